@@ -58,6 +58,11 @@ impl RangeDescriptor {
         key >= &self.start[..] && (self.end.is_empty() || key < &self.end[..])
     }
 
+    /// The copy on a node.
+    pub fn replica_on(&self, node_id: u64) -> Option<&ReplicaDescriptor> {
+        self.replicas.iter().find(|replica| replica.node_id == node_id)
+    }
+
     /// The copies that vote.
     pub fn voters(&self) -> impl Iterator<Item = &ReplicaDescriptor> {
         self.replicas.iter().filter(|replica| replica.role() == ReplicaRole::Voter)

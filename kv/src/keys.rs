@@ -4,7 +4,7 @@
 //!   \x01 i <range id> <what>         by range ID: applied state, lease, threshold, statistics     plain engine keys
 //!   \x01 k <key> <what> …            by key: range descriptor, transaction records                plain engine keys
 //!   \x02 <end key>                   directory: end key of a range → its descriptor               versioned
-//!   \x03 <kind> …                    system: liveness, nodes, counters, settings, rules, jobs,    versioned
+//!   \x03 <kind> …                    system: liveness, nodes, counters, settings, zones, jobs,    versioned
 //!                                    ranges by their IDs
 //!   \x04 <table> <index> …           rows and index entries                                       versioned
 //! ```
@@ -204,12 +204,12 @@ pub fn setting(name: &str) -> Bytes {
     [&[SYSTEM, b's'], name.as_bytes()].concat().into()
 }
 
-/// A placement rule.
-pub fn placement_rule(name: &str) -> Bytes {
-    [&[SYSTEM, b'p'], name.as_bytes()].concat().into()
+/// The zone configurations that one owner has made.
+pub fn zones(owner: u64) -> Bytes {
+    system(b'z', owner)
 }
 
-/// The span of all system keys of a kind (`b'l'`, `b'n'`, `b'j'`, `b'c'`, `b's'`, `b'p'`, `b'r'`).
+/// The span of all system keys of a kind (`b'l'`, `b'n'`, `b'j'`, `b'c'`, `b's'`, `b'z'`, `b'r'`).
 pub fn system_span(kind: u8) -> Span {
     Span { start: vec![SYSTEM, kind].into(), end: vec![SYSTEM, kind + 1].into() }
 }

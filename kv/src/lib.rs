@@ -12,6 +12,7 @@ mod evaluate;
 pub mod keys;
 pub mod lease;
 pub mod liveness;
+pub mod locality;
 pub mod mvcc;
 pub mod node;
 pub mod placement;
@@ -19,6 +20,7 @@ pub mod replica;
 pub mod router;
 pub mod settings;
 pub mod store;
+pub mod zone;
 
 pub use node::{Admin, Begin, Node, NodeConfig, NodeError, NodeInfo, RangeInfo, StatusInfo};
 pub use replica::{LocalProposer, Proposer, Replica, ReplicaContext, ReplicaEvents, local_range};

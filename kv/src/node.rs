@@ -1,7 +1,7 @@
 //! One process of the cluster: a store, a router, and what keeps them healthy.
 //!
 //! ```text
-//!   Node::start ─▶ identity: former life, bootstrap, or join ─▶ store ─▶ router ─▶ heartbeat, keeper, checker, disk
+//!   Node::start ─▶ identity: former life, bootstrap, or join ─▶ store ─▶ router ─▶ heartbeat, zones, keeper, checker, disk
 //!   Node::sender ─▶ the router
 //!   Node::admin  ─▶ ranges, nodes, splits, lease transfers, status
 //!
@@ -24,8 +24,10 @@ mod identity;
 mod keeper;
 mod learners;
 pub mod message;
+mod range_view;
 mod relief;
 mod tend;
+mod zones;
 
 #[cfg(test)]
 mod tests;
@@ -44,12 +46,14 @@ use tokio::sync::{oneshot, watch};
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use explain::DecisionInfo;
+pub use zones::Conformance;
 
 use crate::Settings;
 use crate::api::Sender;
 use crate::consistency::CheckLimits;
 use crate::engine::{Engine, EngineError};
-use crate::liveness::{Locality, NodeDescriptor, Registry};
+use crate::liveness::{NodeDescriptor, Registry};
+use crate::locality::Locality;
 use crate::router::{LocalRanges, Router};
 use crate::store::{DiskGuard, Hints, Store, StoreError, StoreIdentity, StoreParts};
 
@@ -180,6 +184,7 @@ pub(crate) struct Shared {
     tasks: Tasks,
     raft_tasks: Tasks,
     settings: Settings,
+    zones: zones::KnownZones,
     keeper: keeper::Keeper,
     checker: checker::Checker,
     /// Addresses that other nodes may be found at.
@@ -246,6 +251,7 @@ impl Node {
             tasks: config.tasks,
             raft_tasks: config.raft_tasks,
             settings: config.settings,
+            zones: zones::KnownZones::default(),
             keeper: keeper::Keeper::default(),
             checker: checker::Checker::new(config.random.fork(&format!("checker {node_id}"))),
             join,
@@ -264,6 +270,7 @@ impl Node {
     fn start_loops(&self) {
         let (shared, tasks) = (&self.shared, &self.shared.tasks);
         drop(tasks.spawn("heartbeat", heartbeat::run(shared.clone())));
+        drop(tasks.spawn("zones", zones::run(shared.clone())));
         drop(tasks.spawn("keeper", keeper::run(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));

@@ -8,8 +8,11 @@
 //!   action       Add(n2,n3)    JoinLearners     ChangeVoters       Settle      (up-replication, step by step)
 //!
 //!   order        finish what Raft began ─▶ give up learners ─▶ make voters of those that are ready
-//!                ─▶ add copies ─▶ drop copies ─▶ split ─▶ move a copy ─▶ transfer the lease ─▶ wait for learners
+//!                ─▶ split between zones ─▶ add copies ─▶ drop copies ─▶ split ─▶ move a copy, then the lease, for the zone
+//!                ─▶ move a copy, then the lease, for balance ─▶ wait for learners
 //! ```
+//!
+//! What the [zone](crate::zone) asks comes first. Within that:
 //!
 //! Copies move to where they stand further apart, then so that nodes hold about as many, of about as many bytes; leases to where the
 //! requests come from, then so that nodes hold about as many, and serve about as much ([`balance`]). How many a leader may move at a time,
@@ -28,6 +31,7 @@
 //! It knows nothing of time, messages, or how its actions are carried out.
 
 mod balance;
+mod bounds;
 mod choose;
 mod cluster;
 mod copies;
@@ -42,11 +46,14 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 pub use cluster::ClusterView;
 pub use shares::{Openings, Shares};
 
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
-use crate::liveness::Locality;
+use crate::locality::Locality;
+use crate::zone::Zone;
 
 /// How a node does, as far as its peers can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -109,8 +116,10 @@ pub struct RangeView {
     pub target: usize,
     /// Bytes of keys and values.
     pub bytes: u64,
-    /// Above how many bytes it should be split; `None` for a range that may not be.
-    pub split_above_bytes: Option<u64>,
+    /// What holds for its first key.
+    pub zone: Arc<Zone>,
+    /// The first key inside it at which another zone begins.
+    pub zone_boundary: Option<Bytes>,
     /// The replica that looks holds the lease.
     pub holds_lease: bool,
     /// The voters, other than the one that looks, that answer it and lag behind it by little.
@@ -173,6 +182,13 @@ pub enum Action {
         /// The voter that it is to replace.
         replaces: u64,
     },
+    /// The same for one that has to move: it is not counted against the leader's share.
+    Relocate {
+        /// The node, without a copy so far.
+        node: u64,
+        /// The voter that it is to replace.
+        replaces: u64,
+    },
     /// Let Raft send these announced copies what they lack.
     JoinLearners {
         /// Replica IDs.
@@ -194,11 +210,16 @@ pub enum Action {
     TransferLease {
         /// The node.
         node: u64,
-        /// It follows the requests, and is not counted against the leader's share.
+        /// It follows the requests or the zone's preferences, and is not counted against the leader's share.
         follows: bool,
     },
     /// Split the range in its middle.
     Split,
+    /// Split it at a key.
+    SplitAt {
+        /// The first key of the right side.
+        key: Bytes,
+    },
 }
 
 impl Action {
@@ -208,13 +229,13 @@ impl Action {
             Action::Nothing => "nothing",
             Action::Wait => "wait",
             Action::Add { .. } => "add_copies",
-            Action::Move { .. } => "move_copy",
+            Action::Move { .. } | Action::Relocate { .. } => "move_copy",
             Action::JoinLearners { .. } => "join_learners",
             Action::ChangeVoters { .. } => "change_voters",
             Action::DropLearners { .. } => "drop_learners",
             Action::Settle => "enter_voters",
             Action::TransferLease { .. } => "transfer_lease",
-            Action::Split => "split",
+            Action::Split | Action::SplitAt { .. } => "split",
         }
     }
 }
@@ -226,13 +247,15 @@ impl fmt::Display for Action {
             Action::Nothing => write!(f, "nothing"),
             Action::Wait => write!(f, "wait"),
             Action::Add { nodes } => write!(f, "add copies on nodes {}", list(nodes)),
-            Action::Move { node, replaces } => write!(f, "move replica {replaces} to node {node}"),
+            Action::Move { node, replaces } | Action::Relocate { node, replaces } => {
+                write!(f, "move replica {replaces} to node {node}")
+            }
             Action::JoinLearners { replicas } => write!(f, "send replicas {} what they lack", list(replicas)),
             Action::ChangeVoters { voters } => write!(f, "make replicas {} the voters", list(voters)),
             Action::DropLearners { replicas } => write!(f, "drop replicas {}", list(replicas)),
             Action::Settle => write!(f, "enter the voters"),
             Action::TransferLease { node, .. } => write!(f, "transfer the lease to node {node}"),
-            Action::Split => write!(f, "split"),
+            Action::Split | Action::SplitAt { .. } => write!(f, "split"),
         }
     }
 }
@@ -284,9 +307,9 @@ impl<'v> Look<'v> {
         self.view_of(replica).is_some_and(|node| node.health == NodeHealth::Dead)
     }
 
-    /// Whether a replica is to be replaced by one elsewhere: its node is dead, or is being decommissioned.
+    /// Whether a replica is to be replaced by one elsewhere: its node is dead, is being decommissioned, or is outside its zone.
     fn is_lost(&self, replica: u64) -> bool {
-        self.view_of(replica).is_some_and(choose::loses_copies)
+        self.view_of(replica).is_some_and(|node| choose::loses_copies(self, node))
     }
 
     /// The voters to be replaced, those on dead nodes first: they do not answer.
@@ -294,6 +317,17 @@ impl<'v> Look<'v> {
         let mut lost: Vec<u64> = self.voters.iter().copied().filter(|id| self.is_lost(*id)).collect();
         lost.sort_by_key(|id| !self.is_dead(*id));
         lost
+    }
+
+    /// Whether it has the voters it should have, all on nodes that live, and no other copy.
+    fn is_well(&self) -> bool {
+        self.voters.len() == self.range.target && self.is_at_rest()
+    }
+
+    /// Whether all its copies vote, on nodes that live.
+    fn is_at_rest(&self) -> bool {
+        let lives = |id: &u64| self.view_of(*id).is_some_and(|node| node.health == NodeHealth::Live);
+        self.learners.is_empty() && self.voters.iter().all(lives)
     }
 
     /// Whether the learner is as good as a voter, or counted as one already.
@@ -312,8 +346,11 @@ pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
     membership::finish(&look)
         .or_else(|| membership::give_up(&look))
         .or_else(|| membership::promote(&look))
+        .or_else(|| bounds::split_between_zones(&look))
         .or_else(|| copies::change(&look))
-        .or_else(|| copies::split(&look))
+        .or_else(|| bounds::split(&look))
+        .or_else(|| copies::conform(&look))
+        .or_else(|| leases::prefer(&look))
         .or_else(|| copies::spread(&look))
         .or_else(|| leases::balance(&look))
         .unwrap_or_else(|| {

@@ -22,7 +22,7 @@ pub struct Settings {
     /// How many voters the first range should have where there are nodes enough: without it nothing is found any more, so it
     /// should survive what no table does. Never fewer than the others.
     pub system_replication_target: usize,
-    /// A range larger than this, in bytes of keys and values, is split in the middle.
+    /// A range larger than this, in bytes of keys and values, is split in the middle, where its zone does not say.
     pub range_split_bytes: u64,
     /// How long a lease lasts; it is renewed at half of it while the range is used.
     pub lease_duration_ms: u64,
@@ -30,7 +30,7 @@ pub struct Settings {
     pub request_timeout_ms: u64,
     /// How far closed timestamps trail the clock.
     pub closed_timestamp_lag_ms: u64,
-    /// How long versions that were overwritten stay readable.
+    /// How long versions that were overwritten stay readable, where their zone does not say.
     pub gc_ttl_ms: u64,
     /// How often a leaseholder looks for garbage to collect.
     pub gc_interval_ms: u64,

@@ -190,7 +190,7 @@ impl Store {
     /// The lowest replica ID that may still come here: that of this node's replica, if the range has one here again. Were that
     /// spent too, its messages would be dropped for ever.
     fn first_unspent(&self, descriptor: &RangeDescriptor) -> u64 {
-        let own = descriptor.replicas.iter().find(|replica| replica.node_id == self.parts.node_id);
+        let own = descriptor.replica_on(self.parts.node_id);
         own.map_or(descriptor.next_replica_id, |replica| replica.replica_id)
     }
 

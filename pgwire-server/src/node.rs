@@ -23,7 +23,7 @@ use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{ClockFault, Random, Tasks, TimeSource};
-use kv::liveness::Locality;
+use kv::locality::Locality;
 use kv::node::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Pong};
 use kv::node::{Begin, Node, NodeConfig, Waiting};
 use parking_lot::Mutex;

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use clock::Random;
 use kv::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
-use kv::liveness::Locality;
+use kv::locality::Locality;
 use kv::placement::{self, Action, ClusterView, NodeHealth, NodeView, Openings, Origin, RangeLoad, RangeView, Shares};
+use kv::zone::Zone;
 
 use super::Start;
 
@@ -212,7 +213,8 @@ impl Model {
             avoided: BTreeSet::new(),
             target: COPIES,
             bytes,
-            split_above_bytes: None,
+            zone: Arc::new(Zone { range_max_bytes: u64::MAX, ..Zone::default() }),
+            zone_boundary: None,
             holds_lease: true,
             heirs: BTreeSet::new(),
             load: Some(RangeLoad { requests, origins }),
@@ -401,7 +403,8 @@ impl Model {
         let leader = self.ranges[index].leader;
         let Node { shares: (_, shares), openings, .. } = &mut self.nodes[leader];
         match action {
-            Action::Nothing | Action::Wait | Action::Split => return false,
+            Action::Nothing | Action::Wait | Action::Split | Action::SplitAt { .. } => return false,
+            Action::Relocate { node, replaces } => self.ranges[index].announce(node, replaces),
             Action::Add { nodes } => nodes.into_iter().for_each(|node| self.ranges[index].announce(node, 0)),
             Action::Move { node, replaces } => {
                 assert!(shares.take_copy(node), "it is decided only where there is an opening");

@@ -13,12 +13,14 @@ use super::Shared;
 use super::checker::{CheckCounts, CheckInfo};
 use super::explain::DecisionInfo;
 use super::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
+use super::zones::Conformance;
 use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
 use crate::liveness::{Membership, NodeDescriptor, NodeStatus};
 use crate::settings::{ClusterValues, InvalidSetting, SettingInfo, Settings};
+use crate::zone::Zone;
 
 /// How long to wait for one node's word on how large its replica is.
 const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -125,6 +127,15 @@ pub trait Admin: Send + Sync + 'static {
     /// # Errors
     /// `Invalid` when there is no such range; as [`Admin::ranges`].
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionInfo>, KvError>;
+
+    /// How the ranges that overlap a span stand with their zones, in key order.
+    ///
+    /// # Errors
+    /// As [`Admin::ranges`].
+    async fn conformance(&self, span: Span) -> Result<Vec<Conformance>, KvError>;
+
+    /// What holds where no zone is configured, the cluster's replication factor included.
+    fn base_zone(&self) -> Zone;
 
     /// The cluster's settings, as this node knows them.
     fn settings(&self) -> Vec<SettingInfo>;
@@ -280,6 +291,14 @@ impl Admin for Shared {
         self.decisions_about(range_id).await
     }
 
+    async fn conformance(&self, span: Span) -> Result<Vec<Conformance>, KvError> {
+        self.conformance_of(span).await
+    }
+
+    fn base_zone(&self) -> Zone {
+        Zone { num_replicas: Some(self.registry.cluster().get().replication_factor), ..Zone::of(&self.settings) }
+    }
+
     fn settings(&self) -> Vec<SettingInfo> {
         self.registry.cluster().get().all()
     }
@@ -330,11 +349,9 @@ impl Admin for Shared {
 
     fn status(&self) -> StatusInfo {
         let held = self.store.all();
-        let (nodes, within) = (self.registry.active(), self.answers_within());
-        let copies = self.registry.cluster().get().replication_factor;
         let is_short = |held: &crate::store::Held| {
-            let wanted = self.settings.voters_wanted(held.replica.range_id(), copies, nodes);
-            held.live_voters(within).is_some_and(|voters| voters.len() < wanted)
+            let live = held.live_voters(self.answers_within());
+            live.is_some_and(|voters| voters.len() < self.voters_wanted(&held.replica.descriptor()))
         };
         StatusInfo {
             cluster_id: self.identity.cluster_id(),

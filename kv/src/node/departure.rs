@@ -18,9 +18,10 @@ use bytes::Bytes;
 use super::Shared;
 use super::message::{Drained, NodeList, NodeRecord};
 use crate::api::{KvError, Span};
+use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::liveness::{self, Membership, NodeMembership};
-use crate::placement::NodeHealth;
+use crate::placement::{ClusterView, NodeHealth, NodeView};
 
 impl Shared {
     /// All nodes, as this one knows them.
@@ -44,7 +45,10 @@ impl Shared {
             return Err(KvError::invalid(format!("there is no node n{node_id}")));
         }
         let now = self.registry.membership(node_id);
-        let replicas = self.replicas_on(node_id).await?;
+        let everything = Span { start: Bytes::from_static(keys::MIN), end: Bytes::from_static(keys::MAX) };
+        let ranges = self.descriptors(&everything).await?;
+        let is_there = |range: &&RangeDescriptor| range.replica_on(node_id).is_some();
+        let replicas = ranges.iter().filter(is_there).count() as u64;
         if now == wanted {
             return Ok(replicas);
         }
@@ -58,7 +62,12 @@ impl Shared {
             (_, Membership::Decommissioned) if replicas > 0 => {
                 Some(format!("n{node_id} still has {replicas} replicas"))
             }
-            (_, Membership::Decommissioning) => self.lack_without(node_id),
+            (_, Membership::Decommissioning) => {
+                // The first range stands for the cluster as a whole: a node without replicas may be needed for those of one that leaves.
+                let mut concerned = ranges.first().into_iter().chain(ranges.iter().filter(is_there));
+                let cluster = self.registry.view();
+                concerned.find_map(|range| self.lack_without(node_id, &cluster, range))
+            }
             (_, Membership::Active | Membership::Decommissioned) => None,
         };
         if let Some(words) = refusal {
@@ -72,27 +81,22 @@ impl Shared {
         Ok(replicas)
     }
 
-    /// Why the node cannot be done without: where there would be fewer nodes than copies, its replicas would never leave.
-    fn lack_without(&self, node_id: u64) -> Option<String> {
-        let stays = |node: &&crate::placement::NodeView| {
-            node.node_id != node_id && !node.is_leaving && node.health != NodeHealth::Dead
+    /// Why a range cannot do without the node: where there would be fewer nodes than copies, its replica would never leave.
+    fn lack_without(&self, node_id: u64, cluster: &ClusterView, range: &RangeDescriptor) -> Option<String> {
+        let zones = self.zones.get();
+        let stays = |node: &&NodeView| {
+            let is_allowed =
+                zones.as_ref().is_none_or(|zones| zones.at(&range.start).constraints.allows(&node.locality));
+            node.node_id != node_id && !node.is_leaving && node.health != NodeHealth::Dead && is_allowed
         };
-        let left = self.registry.view().nodes().iter().filter(stays).count();
-        let copies = self.registry.cluster().get().replication_factor;
+        let (left, copies) = (cluster.nodes().iter().filter(stays).count(), self.replication_factor(range));
         (left < copies).then(|| {
             format!(
-                "without n{node_id} there are {left} nodes for {copies} copies of each range: add a node first, or lower \
-                 cluster.replication_factor"
+                "without n{node_id} there are {left} nodes for {copies} copies of range {}: add a node first, or ask for less \
+                 by cluster.replication_factor or the range's zone",
+                range.range_id
             )
         })
-    }
-
-    /// How many replicas the directory knows on a node.
-    async fn replicas_on(&self, node_id: u64) -> Result<u64, KvError> {
-        let everything = Span { start: Bytes::from_static(keys::MIN), end: Bytes::from_static(keys::MAX) };
-        let descriptors = self.descriptors(&everything).await?;
-        let replicas = descriptors.iter().flat_map(|descriptor| &descriptor.replicas);
-        Ok(replicas.filter(|replica| replica.node_id == node_id).count() as u64)
     }
 
     /// Takes no more clients, and hands leases over. May be asked again until none is left.

@@ -64,7 +64,7 @@ impl Shared {
     pub(super) fn explain(&self, range_id: u64) -> Explained {
         let past = self.keeper.past(range_id).into_iter().map(|past| (Some(past.at), past.decision));
         let held = self.store.held(range_id).filter(|held| held.group.leader_term().is_some());
-        let now = held.map(|held| (None, tend::decision_about(self, &held)));
+        let now = held.and_then(|held| Some((None, tend::decision_about(self, &held)?)));
         let explanation = |(at, decision): (Option<Timestamp>, crate::placement::Decision)| Explanation {
             at,
             action: decision.action.to_string(),

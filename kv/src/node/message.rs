@@ -17,7 +17,8 @@ pub use nodes::{Drained, MembershipSet, NodeList, NodeRecord, SetMembership};
 use crate::api::{BatchRequest, BatchResponse, WireError};
 use crate::consistency::Piece;
 use crate::descriptor::RangeDescriptor;
-use crate::liveness::{Locality, NodeDescriptor};
+use crate::liveness::NodeDescriptor;
+use crate::locality::Locality;
 use crate::settings::SettingRow;
 
 /// A request from node to node.

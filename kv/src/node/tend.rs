@@ -12,16 +12,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_groups::{Class, GroupStatus, NodeId, ReplicaId};
 
 use super::Shared;
-use super::learners::{Learners, Standing};
+use super::learners::Learners;
 use super::message::{NodeRequest, NodeRequestKind, Removed};
+use super::range_view::view_of;
 use crate::api::{BatchHeader, BatchRequest, KvError, RequestKind, Sender, SplitRange, TransferLease};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::directory;
-use crate::liveness::Membership;
-use crate::placement::{self, Action, ClusterView, Decision, NodeHealth, Openings, Origin, RangeLoad, RangeView};
+use crate::placement::{self, Action, ClusterView, Decision, NodeHealth, Openings, RangeView};
 use crate::store::Held;
 
 /// Steps that one task takes at most before the next look by the keeper.
@@ -31,84 +32,8 @@ const STEPS_MAX: u32 = 400;
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// A voter that was not heard of for longer, or lags by more entries, is not given a lease only because it would be better there.
-const HEARD_WITHIN: Duration = Duration::from_secs(1);
-const LAG_MAX: u64 = 64;
-
 /// How long to keep trying to tell a node of a removal; it finds out by itself, later.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The range as placement sees it.
-fn view_of(shared: &Shared, held: &Held, status: &GroupStatus, openings: Arc<Openings>) -> RangeView {
-    let descriptor = held.replica.descriptor();
-    let range_id = descriptor.range_id;
-    let bytes = u64::try_from(held.replica.stats().total_bytes()).unwrap_or(0);
-    let now = shared.wall_now();
-    let matched_by = |id: &ReplicaId| status.peers.get(id).and_then(|peer| peer.matched);
-    let matched = status.learners.keys().map(|id| (id.0, matched_by(id))).collect();
-    let (newest, patience) = (status.last_log.unwrap_or(0), shared.settings.learner_patience(bytes));
-    let (standings, avoided) = shared.keeper.with_learners(|learners| {
-        (learners.look(range_id, &matched, newest, now, patience), learners.avoided(range_id))
-    });
-    let that_are = |wanted: Standing| {
-        standings.iter().filter(|(_, standing)| **standing == wanted).map(|(replica, _)| *replica).collect()
-    };
-    let may_split = range_id != directory::FIRST_RANGE_ID;
-    RangeView {
-        raft_voters: status.voters.keys().map(|replica| replica.0).collect(),
-        raft_learners: status.learners.keys().map(|replica| replica.0).collect(),
-        is_joint: status.is_joint,
-        leader: held.replica.replica_id(),
-        caught_up: that_are(Standing::CaughtUp),
-        stuck: that_are(Standing::Stuck),
-        avoided,
-        target: target_of(shared, &descriptor),
-        bytes,
-        split_above_bytes: may_split.then_some(shared.settings.range_split_bytes),
-        holds_lease: held.replica.is_leaseholder(),
-        heirs: heirs(status),
-        load: load_of(shared, held),
-        openings,
-        descriptor,
-    }
-}
-
-/// The other voters that answer, and whose log is nearly as good: one that takes the lease over does so at once.
-fn heirs(status: &GroupStatus) -> BTreeSet<u64> {
-    let newest = status.last_log.unwrap_or(0);
-    let is_close = |replica: &ReplicaId| {
-        status.peers.get(replica).is_some_and(|peer| {
-            peer.heard_ago.is_some_and(|ago| ago <= HEARD_WITHIN)
-                && peer.matched.is_some_and(|matched| matched + LAG_MAX >= newest)
-        })
-    };
-    status.voters.keys().filter(|replica| is_close(replica)).map(|replica| replica.0).collect()
-}
-
-/// What the range served lately, and for nodes that stand where, if its lease may move for that.
-fn load_of(shared: &Shared, held: &Held) -> Option<RangeLoad> {
-    let served = held.replica.served();
-    if !served.is_known || !shared.settings.lease_rebalancing {
-        return None;
-    }
-    let requests = served.requests();
-    let origin = |(node_id, of_node): (&u64, &f64)| {
-        let locality = shared.registry.locality(*node_id)?;
-        Some(Origin { node_id: *node_id, locality, part: of_node / requests })
-    };
-    let origins = served.by_node.iter().filter_map(origin).collect();
-    Some(RangeLoad { requests, origins })
-}
-
-/// How many voters a range should have. Where one's node is to go, no more than the nodes that stay can have: it could not leave.
-fn target_of(shared: &Shared, descriptor: &RangeDescriptor) -> usize {
-    let (registry, copies) = (&shared.registry, shared.registry.cluster().get().replication_factor);
-    let leaves = |replica: &ReplicaDescriptor| registry.membership(replica.node_id) != Membership::Active;
-    if descriptor.replicas.iter().any(leaves) {
-        return shared.settings.voters_wanted(descriptor.range_id, copies, registry.active());
-    }
-    shared.settings.voters_of(descriptor.range_id, copies)
-}
 
 fn needs_entry(shared: &Shared, held: &Held) -> bool {
     let descriptor = held.replica.descriptor();
@@ -126,24 +51,31 @@ pub(super) fn has_something_to_do(
     if needs_entry(shared, held) {
         return true;
     }
-    let view = view_of(shared, held, &held.group.status(), openings.clone());
+    let Some(view) = view_of(shared, held, &held.group.status(), openings.clone()) else { return false };
     if placement::decide(&view, cluster).action != Action::Nothing {
         return true;
     }
     is_collection_due(shared, held)
 }
 
-/// What is to be done next about a range led here.
-pub(super) fn decision_about(shared: &Shared, held: &Held) -> Decision {
+/// What is to be done next about a range led here, once its zone is known.
+pub(super) fn decision_about(shared: &Shared, held: &Held) -> Option<Decision> {
     let cluster = shared.registry.view();
-    let view = view_of(shared, held, &held.group.status(), shared.openings(&cluster));
-    placement::decide(&view, &cluster)
+    let view = view_of(shared, held, &held.group.status(), shared.openings(&cluster))?;
+    Some(placement::decide(&view, &cluster))
 }
 
 /// Whether it is time to collect garbage, and worth it; if so, it is taken for done.
 fn is_collection_due(shared: &Shared, held: &Held) -> bool {
     let interval = Duration::from_millis(shared.settings.gc_interval_ms);
-    held.replica.is_upkeep_due() && shared.keeper.take_collection(held.replica.range_id(), shared.wall_now(), interval)
+    gc_ttl(shared, held).is_some_and(|ttl| held.replica.is_upkeep_due(ttl))
+        && shared.keeper.take_collection(held.replica.range_id(), shared.wall_now(), interval)
+}
+
+/// How long the range keeps old versions; `None` unless it is known to lie in one zone.
+fn gc_ttl(shared: &Shared, held: &Held) -> Option<Duration> {
+    let (zones, descriptor) = (shared.zones.get()?, held.replica.descriptor());
+    zones.boundary_in(&descriptor).is_none().then(|| zones.at(&descriptor.start).gc_ttl)
 }
 
 /// Does what the range needs until there is nothing left, or this node no longer leads it.
@@ -154,7 +86,9 @@ pub(super) async fn tend(shared: &Shared, range_id: u64, held: &Held) {
             return;
         }
         let (status, cluster) = (held.group.status(), shared.registry.view());
-        let view = view_of(shared, held, &status, shared.openings(&cluster));
+        let Some(view) = view_of(shared, held, &status, shared.openings(&cluster)) else {
+            return enter(shared, &held.replica.descriptor()).await;
+        };
         let decision = placement::decide(&view, &cluster);
         // The directory can wait while replicas are on the move; it only lags.
         if matches!(decision.action, Action::Nothing | Action::Wait) && needs_entry(shared, held) {
@@ -164,7 +98,7 @@ pub(super) async fn tend(shared: &Shared, range_id: u64, held: &Held) {
             Action::Nothing => break,
             Action::Wait => {
                 if is_collection_due(shared, held) {
-                    collect_garbage(held).await;
+                    collect_garbage(shared, held).await;
                 }
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
@@ -188,9 +122,7 @@ pub(super) async fn tend(shared: &Shared, range_id: u64, held: &Held) {
             }
         }
     }
-    if held.replica.is_upkeep_due() {
-        collect_garbage(held).await;
-    }
+    collect_garbage(shared, held).await;
 }
 
 /// Sees to it that the directory has the range.
@@ -217,11 +149,14 @@ async fn act(
     action: Action,
 ) -> Result<Next, String> {
     let (group, descriptor) = (&held.group, view.descriptor);
+    let is_voter = |replica: &u64| descriptor.voters().any(|voter| voter.replica_id == *replica);
     let words = |error: raft_groups::GroupError| error.to_string();
     match action {
         Action::Nothing | Action::Wait => {}
         Action::Add { nodes } => add(held, descriptor, nodes, 0).await?,
-        Action::Move { node, replaces } => add(held, descriptor, vec![node], replaces).await?,
+        Action::Move { node, replaces } | Action::Relocate { node, replaces } => {
+            add(held, descriptor, vec![node], replaces).await?
+        }
         Action::JoinLearners { replicas } => {
             for id in replicas {
                 let replica = descriptor.replicas.iter().find(|replica| replica.replica_id == id);
@@ -229,8 +164,8 @@ async fn act(
                 group.add_learner(ReplicaId(id), NodeId(replica.node_id)).await.map_err(words)?;
             }
         }
-        Action::ChangeVoters { voters } if !voters.contains(&view.leader) => {
-            // It would have to end what it leads to carry that out: whoever stays does.
+        Action::ChangeVoters { voters } if !voters.contains(&view.leader) && voters.iter().any(is_voter) => {
+            // It would have to end what it leads to carry that out: whoever stays does, if any voter stays.
             hand_over(shared, &descriptor, |replica| {
                 voters.contains(&replica) && status.voters.contains_key(&ReplicaId(replica))
             })
@@ -265,6 +200,7 @@ async fn act(
             return Ok(Next::Leave);
         }
         Action::Split => split(shared, held).await?,
+        Action::SplitAt { key } => split_at(shared, key).await?,
     }
     Ok(Next::Look)
 }
@@ -346,11 +282,17 @@ async fn split(shared: &Shared, held: &Held) -> Result<(), String> {
     let Some(key) = held.replica.find_split_key().await.map_err(|error| error.to_string())? else {
         return Err("the range is large, but has no key to split at".to_owned());
     };
+    split_at(shared, key).await
+}
+
+async fn split_at(shared: &Shared, key: Bytes) -> Result<(), String> {
     shared.send_one(RequestKind::SplitRange(SplitRange { key })).await.map(|_| ()).map_err(|error| error.to_string())
 }
 
-async fn collect_garbage(held: &Held) {
-    if let Err(error) = held.replica.keep_up().await {
+async fn collect_garbage(shared: &Shared, held: &Held) {
+    if let Some(ttl) = gc_ttl(shared, held)
+        && let Err(error) = held.replica.keep_up(ttl).await
+    {
         tracing::debug!(range_id = held.replica.range_id(), %error, "garbage was not collected");
     }
 }

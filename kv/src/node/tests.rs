@@ -10,6 +10,7 @@ mod leases;
 mod settings;
 mod spread;
 mod upkeep;
+mod zones;
 
 use std::time::Duration;
 

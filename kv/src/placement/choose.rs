@@ -1,4 +1,4 @@
-//! Which nodes should have a copy: far apart first, then those that carry little; among equals each range prefers others.
+//! Which nodes should have a copy: what the zone asks first, then far apart, then those that carry little; among equals each range prefers others.
 //!
 //! What is known of how many copies a node has lags behind: were equals always taken in the same order, many ranges that
 //! choose at once would all choose the same.
@@ -16,9 +16,9 @@ pub(super) fn takes_copies(node: &NodeView) -> bool {
     node.health == NodeHealth::Live && !node.disk_full && !node.is_leaving
 }
 
-/// Whether the copies that a node has are to be replaced by others.
-pub(super) fn loses_copies(node: &NodeView) -> bool {
-    node.health == NodeHealth::Dead || node.is_leaving
+/// Whether the range's copy on a node is to be replaced by another.
+pub(super) fn loses_copies(look: &Look<'_>, node: &NodeView) -> bool {
+    node.health == NodeHealth::Dead || node.is_leaving || !look.range.zone.constraints.allows(&node.locality)
 }
 
 /// The nodes that could take a copy.
@@ -27,7 +27,7 @@ pub(super) fn candidates<'n>(look: &Look<'n>) -> Vec<&'n NodeView> {
 }
 
 fn is_candidate(look: &Look<'_>, node: &NodeView) -> bool {
-    takes_copies(node) && look.range.descriptor.replicas.iter().all(|replica| replica.node_id != node.node_id)
+    takes_copies(node) && !loses_copies(look, node) && look.range.descriptor.replica_on(node.node_id).is_none()
 }
 
 /// Whether a node could take a copy, and no learner was stuck there lately.
@@ -52,13 +52,20 @@ pub(super) fn best(look: &Look<'_>, candidates: Vec<&NodeView>, count: usize) ->
         .nodes()
         .iter()
         .filter(|node| replicas.iter().any(|replica| replica.node_id == node.node_id))
-        .filter(|node| !loses_copies(node))
+        .filter(|node| !loses_copies(look, node))
         .collect();
     let mut left = candidates;
     let mut chosen = Vec::new();
     while chosen.len() < count {
-        let score =
-            |node: &NodeView| (is_avoided(look, node), shared(node, &taken), load(look, node), preference(look, node));
+        let score = |node: &NodeView| {
+            (
+                is_avoided(look, node),
+                misfit(look, node, &taken),
+                shared(node, &taken),
+                load(look, node),
+                preference(look, node),
+            )
+        };
         let Some(index) = (0..left.len()).min_by_key(|index| score(left[*index])) else { break };
         let node = left.swap_remove(index);
         taken.push(node);
@@ -77,7 +84,9 @@ pub(super) fn stayers(look: &Look<'_>, count: usize) -> Vec<u64> {
     while stay.len() < count {
         let taken: Vec<&NodeView> = stay.iter().filter_map(|id| look.view_of(*id)).collect();
         let score = |id: u64| {
-            let of_node = |node: &NodeView| (shared(node, &taken), load(look, node), preference(look, node));
+            let of_node = |node: &NodeView| {
+                (misfit(look, node, &taken), shared(node, &taken), load(look, node), preference(look, node))
+            };
             (look.is_dead(id), look.is_lost(id), look.view_of(id).map(of_node))
         };
         let Some(index) = (0..left.len()).min_by_key(|index| score(left[*index])) else { break };
@@ -87,23 +96,24 @@ pub(super) fn stayers(look: &Look<'_>, count: usize) -> Vec<u64> {
     stay
 }
 
-/// The voter whose copy would be better on `to`: it is further from the others there, or as far and the nodes carry more alike.
+/// The voter whose copy would be better on `to`: the zone wants it there, or it is further from the others, or as far
+/// and the nodes carry more alike.
 /// `is_there`: a copy is on `to` already, and counted.
 pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u64> {
     // What is there already need not be worth the way.
     let least = if is_there { f64::MIN_POSITIVE } else { WORTH_MIN };
     let better = look.voters.iter().filter_map(|id| {
-        let Gain { apart, worth } = gain(look, *id, to, is_there)?;
+        let Gain { place, worth } = gain(look, *id, to, is_there)?;
         // The lease goes where the leader's copy goes. Once a copy is there, that counts for nothing: a leader that is to leave hands over
         // first, and the next one would find the same of itself.
         let from = look.view_of(*id)?;
         let goes_with_lease = *id == look.range.leader && !is_there;
         let lease = if goes_with_lease { leases::worth_beside(look, from, to) } else { 0.0 };
         let is_for_lease = !is_there && lease >= LEASE_WORTH_MIN && worth > -LEASE_COST_MAX;
-        let is_better = apart > 0 || apart == 0 && (worth >= least || is_for_lease);
+        let is_better = place > (0, 0) || place == (0, 0) && (worth >= least || is_for_lease);
         // Of several that are as good to move, rather not the leader.
         let tie = (*id != look.range.leader, preference(look, from));
-        is_better.then_some((apart, worth + lease, tie, *id))
+        is_better.then_some((place, worth + lease, tie, *id))
     });
     let best =
         better.max_by(|one, other| (one.0.cmp(&other.0)).then(one.1.total_cmp(&other.1)).then(one.2.cmp(&other.2)));
@@ -113,13 +123,18 @@ pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u6
 /// Whether a copy that was announced on `to`, and is counted there, may still take that voter's place: it has not become worse meanwhile.
 pub(super) fn is_still_better(look: &Look<'_>, voter: u64, to: &NodeView) -> bool {
     gain(look, voter, to, true)
-        .is_some_and(|gain| gain.apart > 0 || gain.apart == 0 && gain.worth > -2.0 * LEASE_COST_MAX)
+        .is_some_and(|gain| gain.place > (0, 0) || gain.place == (0, 0) && gain.worth > -2.0 * LEASE_COST_MAX)
+}
+
+/// Whether the voters would fit the zone better with one of them on `to`.
+pub(super) fn fits_better(look: &Look<'_>, to: &NodeView) -> bool {
+    look.voters.iter().filter_map(|voter| gain(look, *voter, to, false)).any(|gain| gain.place.0 > 0)
 }
 
 /// What it would bring to have a voter's copy elsewhere.
 struct Gain {
-    /// How many tiers of locality fewer it would share with the others.
-    apart: isize,
+    /// By how much the voters would fit the zone better, and then how many tiers of locality fewer it would share with the others.
+    place: (isize, isize),
     /// By how much more alike the nodes would carry.
     worth: f64,
 }
@@ -131,12 +146,18 @@ fn gain(look: &Look<'_>, voter: u64, to: &NodeView, is_there: bool) -> Option<Ga
     let counted = copies_on(to);
     let on_to = if is_there { [counted[0] - moved[0], counted[1] - moved[1]] } else { counted };
     let apart = shared(from, &others).cast_signed() - shared(to, &others).cast_signed();
-    Some(Gain { apart, worth: look.cluster.copies.worth(copies_on(from), on_to, moved) })
+    let fit = misfit(look, from, &others).cast_signed() - misfit(look, to, &others).cast_signed();
+    Some(Gain { place: (fit, apart), worth: look.cluster.copies.worth(copies_on(from), on_to, moved) })
 }
 
 /// What a copy of the range adds to a node.
 fn one_copy(look: &Look<'_>) -> Load {
     [1.0, look.range.bytes as f64]
+}
+
+/// How far voters on a node and on others are from what the zone asks.
+fn misfit(look: &Look<'_>, node: &NodeView, others: &[&NodeView]) -> usize {
+    look.range.zone.misfit(others.iter().map(|other| &other.locality).chain([&node.locality]))
 }
 
 /// How many tiers of locality a node has in common with others, all together.

@@ -1,6 +1,7 @@
-//! How many copies there should be, where, and of how much.
+//! How many copies there should be, and where.
 
-use super::{Action, Decision, Look, NodeHealth, NodeView, choose};
+use super::shares::RECEIVED_MAX;
+use super::{Action, Decision, Look, NodeView, choose};
 
 /// Copies that are missing, or too many.
 pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
@@ -22,7 +23,7 @@ pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
     if there < aim && !candidates.is_empty() {
         let reason = match lost {
             0 => format!("{} voters of {}", voters.len(), range.target),
-            _ => format!("{lost} voters are on nodes that are dead or being decommissioned"),
+            _ => format!("{lost} voters are on nodes that are dead, being decommissioned, or outside the zone"),
         };
         let nodes = choose::best(look, candidates, aim - there);
         return Some(Decision::new(Action::Add { nodes }, reason));
@@ -34,19 +35,25 @@ pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
     None
 }
 
-/// A range that is too large.
-pub(super) fn split(look: &Look<'_>) -> Option<Decision> {
-    let (bytes, limit) = (look.range.bytes, look.range.split_above_bytes?);
-    (bytes > limit).then(|| Decision::new(Action::Split, format!("{bytes} bytes are more than {limit}")))
+/// A copy that the zone wants elsewhere, though it may be where it is.
+pub(super) fn conform(look: &Look<'_>) -> Option<Decision> {
+    let zone = &look.range.zone;
+    let places = look.voters.iter().filter_map(|id| look.view_of(*id)).map(|node| &node.locality);
+    if zone.misfit(places) == 0 || !look.is_well() {
+        return None;
+    }
+    let helps = |node: &&NodeView| node.receiving < RECEIVED_MAX && choose::fits_better(look, node);
+    let node = choose::best(look, choose::promising(look).into_iter().filter(helps).collect(), 1).pop()?;
+    let replaces = choose::mover(look, look.cluster.node(node)?, false)?;
+    let reason =
+        format!("the zone has constraints {} and lease preferences {}", zone.constraints, zone.lease_preferences);
+    Some(Decision::new(Action::Relocate { node, replaces }, reason))
 }
 
 /// A copy that would be better elsewhere, though all is well as it is.
 pub(super) fn spread(look: &Look<'_>) -> Option<Decision> {
     let range = look.range;
-    let is_well = look.learners.is_empty()
-        && look.voters.len() == range.target
-        && look.voters.iter().all(|id| look.view_of(*id).is_some_and(|node| node.health == NodeHealth::Live));
-    if range.openings.copies.is_empty() || !is_well {
+    if range.openings.copies.is_empty() || !look.is_well() {
         return None;
     }
     let open = range.openings.copies.iter().filter_map(|node| look.cluster.node(*node));

@@ -1,4 +1,5 @@
-//! Which replica should hold the lease: one near where the requests come from, best of all on the very node that most of them come
+//! Which replica should hold the lease: one that the zone prefers; of those
+//! one near where the requests come from, best of all on the very node that most of them come
 //! through, which saves each of them a way; then one on a node that holds few.
 
 use super::balance::{WORTH_MIN, leases_on};
@@ -14,6 +15,19 @@ const THROUGH_MIN: f64 = 0.6;
 /// By how much of the way from another place to the same one requests must come nearer on the average, for the lease to follow them.
 const NEARER_MIN: f64 = 0.25;
 
+/// A lease that the zone prefers elsewhere.
+pub(super) fn prefer(look: &Look<'_>) -> Option<Decision> {
+    let here = rank(look, look.view_of(look.range.leader)?);
+    let better = heirs(look).into_iter().filter(|node| rank(look, node) < here);
+    let node = better.min_by_key(|node| (rank(look, node), node.leases))?.node_id;
+    let reason = format!("the zone prefers leases in {}", look.range.zone.lease_preferences);
+    Some(Decision::new(Action::TransferLease { node, follows: true }, reason))
+}
+
+fn rank(look: &Look<'_>, node: &NodeView) -> usize {
+    look.range.zone.lease_preferences.rank(&node.locality)
+}
+
 /// A lease that would be better elsewhere, though all is well as it is.
 pub(super) fn balance(look: &Look<'_>) -> Option<Decision> {
     let load = known_load(look)?;
@@ -27,7 +41,7 @@ pub(super) fn balance(look: &Look<'_>) -> Option<Decision> {
 pub(super) fn worth_beside(look: &Look<'_>, from: &NodeView, to: &NodeView) -> f64 {
     let Some(load) = known_load(look) else { return 0.0 };
     let worth = worth(look, load, from, to);
-    let is_near = is_as_near(load, from, to);
+    let is_near = is_as_near(load, from, to) && rank(look, to) <= rank(look, from);
     let would_do = |heir: &&NodeView| is_as_near(load, from, heir) && self::worth(look, load, from, heir) >= WORTH_MIN;
     if worth > 0.0 && (!is_near || heirs(look).iter().any(would_do)) { 0.0 } else { worth }
 }
@@ -36,10 +50,13 @@ fn known_load<'v>(look: &Look<'v>) -> Option<&'v RangeLoad> {
     look.range.load.as_ref().filter(|_| look.range.holds_lease && !look.range.is_joint)
 }
 
-/// The nodes of the voters that could take the lease over.
+/// The nodes of the voters that could take the lease over, and that the zone prefers no less.
 fn heirs<'v>(look: &Look<'v>) -> Vec<&'v NodeView> {
     let heirs = look.voters.iter().filter(|id| look.range.heirs.contains(id));
-    heirs.filter_map(|id| look.view_of(*id)).filter(|node| choose::takes_copies(node)).collect()
+    let here = look.view_of(look.range.leader).map_or(usize::MAX, |node| rank(look, node));
+    let may =
+        |node: &&NodeView| choose::takes_copies(node) && !choose::loses_copies(look, node) && rank(look, node) <= here;
+    heirs.filter_map(|id| look.view_of(*id)).filter(may).collect()
 }
 
 fn worth(look: &Look<'_>, load: &RangeLoad, from: &NodeView, to: &NodeView) -> f64 {

@@ -10,7 +10,7 @@ pub(super) fn finish(look: &Look<'_>) -> Option<Decision> {
     let is_counted = |id: &u64| range.raft_voters.contains(id);
     let lost: Vec<u64> = learners.iter().copied().filter(|id| look.is_lost(*id) && !is_counted(id)).collect();
     if !lost.is_empty() {
-        let reason = "the learner's node is dead, or is being decommissioned";
+        let reason = "the learner's node is dead, is being decommissioned, or is outside the zone";
         return Some(Decision::new(Action::DropLearners { replicas: lost }, reason));
     }
     let is_known = |id: &u64| voters.contains(id) || learners.contains(id);

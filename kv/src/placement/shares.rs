@@ -15,7 +15,7 @@ use super::balance::{copies_on, leases_on};
 use super::{ClusterView, NodeHealth, NodeView, choose};
 
 /// At most so many copies are on their way to a node at once: each takes a snapshot's room and bandwidth there.
-const RECEIVED_MAX: u64 = 16;
+pub(super) const RECEIVED_MAX: u64 = 16;
 
 /// What one leader may send in one period, by receiver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

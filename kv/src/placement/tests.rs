@@ -59,7 +59,8 @@ fn range(voters: &[u64], learners: &[u64]) -> RangeView {
         avoided: BTreeSet::new(),
         target: 3,
         bytes: 0,
-        split_above_bytes: Some(100),
+        zone: Arc::new(Zone { range_max_bytes: 100, ..Zone::default() }),
+        zone_boundary: None,
         holds_lease: true,
         heirs: voters[1..].iter().copied().collect(),
         load: None,
@@ -69,6 +70,11 @@ fn range(voters: &[u64], learners: &[u64]) -> RangeView {
 
 fn action(range: &RangeView, nodes: &[NodeView]) -> Action {
     decide(range, &ClusterView::new(nodes.to_vec())).action
+}
+
+/// A zone whose ranges are never too large.
+fn unbounded() -> Arc<Zone> {
+    Arc::new(Zone { range_max_bytes: u64::MAX, ..Zone::default() })
 }
 
 /// Something may be moved to any node.
@@ -376,7 +382,7 @@ fn a_large_range_is_split_once_its_copies_are_settled() {
     let mut view = range(&[1, 2, 3], &[]);
     view.bytes = 101;
     assert_eq!(action(&view, &nodes), Action::Split);
-    view.split_above_bytes = None;
+    view.descriptor.range_id = crate::directory::FIRST_RANGE_ID;
     assert_eq!(action(&view, &nodes), Action::Nothing);
 }
 
@@ -394,7 +400,7 @@ fn voters_above_the_target_leave_dead_ones_first() {
 fn simulate(view: &mut RangeView, action: Action) {
     match action {
         Action::Add { nodes } => nodes.into_iter().for_each(|node_id| add(view, node_id, 0)),
-        Action::Move { node, replaces } => add(view, node, replaces),
+        Action::Move { node, replaces } | Action::Relocate { node, replaces } => add(view, node, replaces),
         Action::JoinLearners { replicas } => {
             view.raft_learners.extend(&replicas);
             view.caught_up.extend(&replicas);
@@ -411,7 +417,8 @@ fn simulate(view: &mut RangeView, action: Action) {
             view.descriptor.replicas.retain(|replica| !replicas.contains(&replica.replica_id));
         }
         Action::Settle => settle(view),
-        Action::Nothing | Action::Wait | Action::Split | Action::TransferLease { .. } => {}
+        // The others change no copies.
+        _ => {}
     }
 }
 

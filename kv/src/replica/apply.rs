@@ -224,7 +224,7 @@ impl Replica {
                 gc_threshold: left.gc_threshold,
                 stats: split.right_stats,
             };
-            let own = split.right.replicas.iter().find(|replica| replica.node_id == self.node_id);
+            let own = split.right.replica_on(self.node_id);
             if let Some(own) = own {
                 right.write_all(own.replica_id, &mut staged.batch);
             }

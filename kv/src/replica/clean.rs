@@ -67,25 +67,33 @@ impl Upkeep {
 #[derive(Clone, Copy, Debug, Default)]
 struct Due {
     versions: Timestamp,
+    /// For how long versions were kept when that was worked out.
+    ttl: Duration,
     records: Timestamp,
 }
 
+impl Due {
+    fn has_versions(&self, now: Timestamp, ttl: Duration) -> bool {
+        self.versions <= now || ttl < self.ttl
+    }
+}
+
 impl Replica {
-    /// Whether there may be versions or records to remove.
-    pub fn is_upkeep_due(&self) -> bool {
+    /// Whether there may be versions or records to remove, where versions are kept for `ttl`.
+    pub fn is_upkeep_due(&self, ttl: Duration) -> bool {
         let (now, due) = (self.clock_reading(), *self.upkeep.due.lock());
-        (due.versions <= now && self.has_much_garbage()) || due.records <= now
+        (due.has_versions(now, ttl) && self.has_much_garbage()) || due.records <= now
     }
 
     /// Removes what is due to go. REQUIRES: to be called by one task at a time.
     ///
     /// # Errors
     /// Any [`KvError`]; what is left is found by the next walk.
-    pub async fn keep_up(&self) -> Result<(), KvError> {
+    pub async fn keep_up(&self, ttl: Duration) -> Result<(), KvError> {
         let now = self.clock_reading();
         let due = *self.upkeep.due.lock();
-        if due.versions <= now && self.has_much_garbage() {
-            let ttl = Duration::from_millis(self.settings.gc_ttl_ms);
+        if due.has_versions(now, ttl) && self.has_much_garbage() {
+            self.upkeep.due.lock().ttl = ttl;
             self.upkeep.due.lock().versions = now.plus(RETRY_AFTER.min(ttl));
             let next = self.collect_below(now.minus(ttl), false).await?;
             self.upkeep.due.lock().versions = when_due(next.min(now), ttl);

@@ -95,13 +95,8 @@ impl ClusterValues {
         let refuse = |name, expected| InvalidSetting::Value { name, value: value.to_owned(), expected };
         match name {
             REPLICATION_FACTOR => {
-                let copies = value.parse().ok().filter(|copies| *copies <= COPIES_MAX && copies % 2 == 1);
-                self.replication_factor = copies.ok_or_else(|| {
-                    refuse(
-                        REPLICATION_FACTOR,
-                        "expected 1, 3, 5, 7 or 9: an even number survives no more than one fewer",
-                    )
-                })?;
+                self.replication_factor =
+                    parse_copies(value).ok_or_else(|| refuse(REPLICATION_FACTOR, COPIES_EXPECTED))?;
             }
             CHECK_INTERVAL => {
                 let interval_ms = parse_milliseconds(value).filter(|interval| *interval <= CHECK_INTERVAL_MS_MAX);
@@ -200,6 +195,14 @@ impl ClusterSettings {
     }
 }
 
+/// What [`parse_copies`] takes.
+pub(crate) const COPIES_EXPECTED: &str = "expected 1, 3, 5, 7 or 9: an even number survives no more than one fewer";
+
+/// A number of voters.
+pub(crate) fn parse_copies(text: &str) -> Option<usize> {
+    text.parse().ok().filter(|copies| *copies <= COPIES_MAX && copies % 2 == 1)
+}
+
 /// Units of time, in milliseconds, the longest first.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
@@ -237,7 +240,8 @@ fn words_of_milliseconds(mut interval_ms: u64) -> String {
 /// Units of size, the largest first.
 const SIZES: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
-fn parse_bytes(text: &str) -> Option<u64> {
+/// A number, with or without a unit of size.
+pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
     let text = text.trim();
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let unit = unit.trim();

@@ -20,7 +20,7 @@ use crate::replica::{Replica, ReplicaEvents};
 #[async_trait]
 impl ReplicaEvents for Store {
     async fn before_split(&self, right: &RangeDescriptor, batch: &mut WriteBatch) -> Result<bool, StateMachineError> {
-        let own = right.replicas.iter().find(|replica| replica.node_id == self.parts.node_id);
+        let own = right.replica_on(self.parts.node_id);
         let is_born = match own {
             Some(own) => self.begin_birth(right.range_id, own.replica_id).await.map_err(StateMachineError::new)?,
             None => false,
@@ -36,7 +36,7 @@ impl ReplicaEvents for Store {
         self.parts.router.learn(&split.left);
         self.parts.router.learn(&split.right);
         let right = split.right.clone();
-        let own = right.replicas.iter().find(|replica| replica.node_id == self.parts.node_id);
+        let own = right.replica_on(self.parts.node_id);
         let own_id = own.map_or(0, |own| own.replica_id);
         if self.claims.split(&split.left, &right, own_id) {
             self.ask(Work::StartRight { range_id: right.range_id, campaign: leaseholder });

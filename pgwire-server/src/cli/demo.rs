@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clock::SystemTime;
-use kv::liveness::Locality;
+use kv::locality::Locality;
 use raft_groups::NodeId;
 
 use super::args::Demo;

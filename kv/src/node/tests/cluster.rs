@@ -12,12 +12,13 @@ use raft_groups::disk::{Dir, SimDir, SimFaults};
 use raft_groups::{GroupConfig, NodeId, SimNetwork, WalOptions};
 
 use crate::api::{
-    BatchHeader, BatchRequest, BatchResponse, Delete, Get, KvError, Put, RequestKind, ResponseKind, Rows, Scan,
+    BatchHeader, BatchRequest, BatchResponse, Delete, Get, KvError, Put, RequestKind, ResponseKind, Rows, Scan, Span,
 };
 use crate::consistency::Digest;
 use crate::engine::{Engine, MemoryEngine, Reader, WriteBatch};
 use crate::node::Waiting;
-use crate::{Begin, Node, NodeConfig, Settings};
+use crate::zone::{SpanConfig, SpanConfigs};
+use crate::{Begin, Node, NodeConfig, RangeInfo, Settings};
 
 /// The bound on clock errors that the simulated clocks keep.
 const CLOCK_ERROR: Duration = Duration::from_millis(10);
@@ -318,6 +319,19 @@ impl Cluster {
         !ranges.is_empty() && ranges.values().all(|count| *count == voters)
     }
 
+    /// Replaces the zone configurations by one for the rows between two keys.
+    pub async fn configure(&self, start: &str, end: &str, options: &[(&str, &str)]) {
+        let options = options.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let value = SpanConfigs { spans: vec![SpanConfig { start: row(start), end: row(end), options }] }.to_value();
+        let put = Put { key: crate::keys::zones(7), value, ..Put::default() };
+        self.send(self.running()[0], RequestKind::Put(put)).await.expect("configured");
+    }
+
+    /// The ranges that hold rows, in key order.
+    pub async fn ranges(&self) -> Vec<RangeInfo> {
+        self.node(self.running()[0]).admin().ranges(all_rows()).await.expect("listed")
+    }
+
     /// Every replica of every running node, for people.
     pub fn describe(&self) -> String {
         let mut lines = Vec::new();
@@ -409,6 +423,16 @@ impl Cluster {
         }
         sums
     }
+}
+
+/// The span of all rows.
+pub fn all_rows() -> Span {
+    Span { start: row(""), end: Bytes::from_static(crate::keys::MAX) }
+}
+
+/// Lets so many seconds pass.
+pub async fn pass(seconds: u64) {
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 
 /// A key among the rows.

@@ -11,13 +11,13 @@ fn a_large_copy_moves_to_where_there_are_fewer_bytes() {
     let nodes = [loaded(1, 40, 4_000), loaded(2, 40, 2_000), loaded(3, 40, 2_000), loaded(4, 40, 400)];
     let mut view = range(&[1, 2, 3], &[]);
     view.openings = all_open();
-    view.split_above_bytes = None;
+    view.zone = unbounded();
     assert_eq!(action(&view, &nodes), Action::Nothing, "an empty range's copy makes nothing better");
     view.bytes = 200 << 20;
     assert_eq!(action(&view, &nodes), Action::Move { node: 4, replaces: 1 });
     // It leaves the node with most of them.
     let mut view = range(&[1, 2, 3], &[4]);
-    (view.bytes, view.split_above_bytes, view.leader) = (200 << 20, None, 2);
+    (view.bytes, view.zone, view.leader) = (200 << 20, unbounded(), 2);
     view.caught_up.insert(4);
     let mut nodes = nodes;
     (nodes[3].replicas, nodes[3].bytes) = (41, 600 << 20);
@@ -214,7 +214,7 @@ mod properties {
             let mut views: Vec<RangeView> = (1..).zip(&sizes).map(|(id, (mib, voters))| {
                 let mut view = range(voters, &[]);
                 view.descriptor.range_id = id;
-                (view.bytes, view.split_above_bytes, view.openings) = (mib << 20, None, all_open());
+                (view.bytes, view.zone, view.openings) = (mib << 20, unbounded(), all_open());
                 view
             }).collect();
             let nodes_of = |views: &[RangeView]| -> Vec<NodeView> {

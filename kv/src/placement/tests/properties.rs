@@ -57,7 +57,8 @@ proptest! {
         prop_assert_eq!(last, expected, "{:?}", &view);
         let is_voter = |node: u64| view.descriptor.voters().any(|replica| replica.node_id == node);
         let is_good = |node: &&NodeView| choose::takes_copies(node) && !lame[usize::try_from(node.node_id).unwrap_or(0) - 1];
-        let stays = |r: &&ReplicaDescriptor| !choose::loses_copies(&nodes[usize::try_from(r.node_id).unwrap_or(0) - 1]);
+        let cluster = ClusterView::new(nodes.clone());
+        let stays = |replica: &&ReplicaDescriptor| !Look::at(&view, &cluster).is_lost(replica.replica_id);
         let live = view.descriptor.voters().filter(stays).count();
         let spare = nodes.iter().filter(is_good).filter(|node| !is_voter(node.node_id)).count();
         let lost = view.descriptor.voters().count() - live;

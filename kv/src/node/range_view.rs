@@ -1,0 +1,95 @@
+//! What placement is told of a range that this node leads.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_groups::{GroupStatus, ReplicaId};
+
+use super::Shared;
+use super::learners::Standing;
+use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
+use crate::liveness::Membership;
+use crate::placement::{Openings, Origin, RangeLoad, RangeView};
+use crate::store::Held;
+
+/// A voter that was not heard of for longer, or lags by more entries, is not given a lease only because it would be better there.
+const HEARD_WITHIN: Duration = Duration::from_secs(1);
+const LAG_MAX: u64 = 64;
+
+/// The range as placement sees it; `None` while its zone is not known.
+pub(super) fn view_of(
+    shared: &Shared,
+    held: &Held,
+    status: &GroupStatus,
+    openings: Arc<Openings>,
+) -> Option<RangeView> {
+    let zones = shared.zones.get()?;
+    let descriptor = held.replica.descriptor();
+    let range_id = descriptor.range_id;
+    let bytes = u64::try_from(held.replica.stats().total_bytes()).unwrap_or(0);
+    let now = shared.wall_now();
+    let matched_by = |id: &ReplicaId| status.peers.get(id).and_then(|peer| peer.matched);
+    let matched = status.learners.keys().map(|id| (id.0, matched_by(id))).collect();
+    let (newest, patience) = (status.last_log.unwrap_or(0), shared.settings.learner_patience(bytes));
+    let (standings, avoided) = shared.keeper.with_learners(|learners| {
+        (learners.look(range_id, &matched, newest, now, patience), learners.avoided(range_id))
+    });
+    let that_are = |wanted: Standing| {
+        standings.iter().filter(|(_, standing)| **standing == wanted).map(|(replica, _)| *replica).collect()
+    };
+    Some(RangeView {
+        raft_voters: status.voters.keys().map(|replica| replica.0).collect(),
+        raft_learners: status.learners.keys().map(|replica| replica.0).collect(),
+        is_joint: status.is_joint,
+        leader: held.replica.replica_id(),
+        caught_up: that_are(Standing::CaughtUp),
+        stuck: that_are(Standing::Stuck),
+        avoided,
+        target: target_of(shared, &descriptor),
+        bytes,
+        zone: zones.at(&descriptor.start).clone(),
+        zone_boundary: zones.boundary_in(&descriptor).cloned(),
+        holds_lease: held.replica.is_leaseholder(),
+        heirs: heirs(status),
+        load: load_of(shared, held),
+        openings,
+        descriptor,
+    })
+}
+
+/// The other voters that answer, and whose log is nearly as good: one that takes the lease over does so at once.
+fn heirs(status: &GroupStatus) -> BTreeSet<u64> {
+    let newest = status.last_log.unwrap_or(0);
+    let is_close = |replica: &ReplicaId| {
+        status.peers.get(replica).is_some_and(|peer| {
+            peer.heard_ago.is_some_and(|ago| ago <= HEARD_WITHIN)
+                && peer.matched.is_some_and(|matched| matched + LAG_MAX >= newest)
+        })
+    };
+    status.voters.keys().filter(|replica| is_close(replica)).map(|replica| replica.0).collect()
+}
+
+/// What the range served lately, and for nodes that stand where, if its lease may move for that.
+fn load_of(shared: &Shared, held: &Held) -> Option<RangeLoad> {
+    let served = held.replica.served();
+    if !served.is_known || !shared.settings.lease_rebalancing {
+        return None;
+    }
+    let requests = served.requests();
+    let origin = |(node_id, of_node): (&u64, &f64)| {
+        let locality = shared.registry.locality(*node_id)?;
+        Some(Origin { node_id: *node_id, locality, part: of_node / requests })
+    };
+    let origins = served.by_node.iter().filter_map(origin).collect();
+    Some(RangeLoad { requests, origins })
+}
+
+/// How many voters a range should have. Where one's node is to go, no more than the nodes that stay can have: it could not leave.
+fn target_of(shared: &Shared, descriptor: &RangeDescriptor) -> usize {
+    let leaves = |replica: &ReplicaDescriptor| shared.registry.membership(replica.node_id) != Membership::Active;
+    if descriptor.replicas.iter().any(leaves) {
+        return shared.voters_wanted(descriptor);
+    }
+    shared.settings.voters_of(descriptor.range_id, shared.replication_factor(descriptor))
+}

@@ -1,0 +1,137 @@
+//! The zone configurations as this node knows them, and which ranges are not as theirs says.
+//!
+//! They are read apart from the heartbeats: transactions write them, and an intent on one must not keep a node from seeing who lives.
+//! Until it has read them once a node places nothing and collects no garbage, since the defaults may destroy what a zone keeps.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+
+use super::{RangeInfo, Shared};
+use crate::api::{KvError, RequestKind, ResponseKind, Scan, Span};
+use crate::descriptor::RangeDescriptor;
+use crate::keys;
+use crate::locality::Locality;
+use crate::zone::{SpanConfigs, Zone, Zones};
+
+/// The rows that were read last, and what follows from them.
+#[derive(Default)]
+pub(super) struct KnownZones(RwLock<Option<(Vec<Bytes>, Arc<Zones>)>>);
+
+impl KnownZones {
+    /// `None` before they were read.
+    pub fn get(&self) -> Option<Arc<Zones>> {
+        self.0.read().as_ref().map(|(_, zones)| zones.clone())
+    }
+}
+
+/// How a range stands with its zone, and what it depends on.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Conformance {
+    /// The range.
+    pub descriptor: RangeDescriptor,
+    /// What is not as its zone says, a sentence each.
+    pub violations: Vec<String>,
+    /// The localities without any one of which it has no quorum, given the nodes that live now.
+    pub critical_localities: Vec<Locality>,
+}
+
+impl Shared {
+    /// Reads the zone configurations anew.
+    async fn read_zones(&self) -> Result<Arc<Zones>, KvError> {
+        let Span { start, end } = keys::system_span(b'z');
+        let response = self.send_one(RequestKind::Scan(Scan { start, end, ..Scan::default() })).await?;
+        let Some(ResponseKind::Rows(rows)) = response.responses.into_iter().next().and_then(|response| response.kind)
+        else {
+            return Err(KvError::invalid("a scan was answered with something else"));
+        };
+        let values: Vec<Bytes> = rows.rows.into_iter().map(|row| row.value).collect();
+        if let Some((_, zones)) = self.zones.0.read().as_ref().filter(|(known, _)| *known == values) {
+            return Ok(zones.clone());
+        }
+        let configs = values.iter().cloned().map(SpanConfigs::from_value).collect::<Option<Vec<_>>>();
+        let configs = configs.ok_or_else(|| KvError::invalid("a zone configuration cannot be read"))?;
+        let spans = configs.into_iter().flat_map(|configs| configs.spans).collect();
+        let zones = Arc::new(Zones::new(Zone::of(&self.settings), spans));
+        *self.zones.0.write() = Some((values, zones.clone()));
+        self.store.changed.notify_one();
+        Ok(zones)
+    }
+
+    /// How many copies a range's zone asks for.
+    pub(super) fn replication_factor(&self, range: &RangeDescriptor) -> usize {
+        let of_zone = self.zones.get().and_then(|zones| zones.at(&range.start).num_replicas);
+        of_zone.unwrap_or_else(|| self.registry.cluster().get().replication_factor)
+    }
+
+    /// How many voters a range lacks something without, given the nodes that are to stay.
+    pub(super) fn voters_wanted(&self, range: &RangeDescriptor) -> usize {
+        self.settings.voters_wanted(range.range_id, self.replication_factor(range), self.registry.active())
+    }
+
+    /// How the ranges that overlap a span stand with their zones.
+    pub(super) async fn conformance_of(&self, span: Span) -> Result<Vec<Conformance>, KvError> {
+        let zones = self.read_zones().await?;
+        let conformance = |range: RangeInfo| Conformance {
+            violations: self.violations(&zones, &range),
+            critical_localities: self.critical_localities(&range.descriptor),
+            descriptor: range.descriptor,
+        };
+        Ok(self.measured_ranges(span).await?.into_iter().map(conformance).collect())
+    }
+
+    fn violations(&self, zones: &Zones, range: &RangeInfo) -> Vec<String> {
+        let (descriptor, zone) = (&range.descriptor, zones.at(&range.descriptor.start));
+        if zones.boundary_in(descriptor).is_some() {
+            return vec!["it lies in several zones, and is not split yet".to_owned()];
+        }
+        let (live, wanted) = (self.live_places(descriptor), self.voters_wanted(descriptor));
+        let mut found = Vec::new();
+        if live.len() != wanted {
+            found.push(format!("it has {} live voters, and should have {wanted}", live.len()));
+        }
+        for node in descriptor.replicas.iter().map(|replica| replica.node_id) {
+            if let Some(place) = self.registry.locality(node).filter(|place| !zone.constraints.allows(place)) {
+                found.push(format!("its replica on n{node} ({place}) is outside {}", zone.constraints));
+            }
+        }
+        let shortfalls = zone.constraints.shortfalls(live.iter());
+        found.extend(shortfalls.map(|(filter, lacking)| format!("it lacks {lacking} of its live voters in {filter}")));
+        if let Some(node) = range.leaseholder
+            && let Some(place) = self.registry.locality(node).filter(|place| zone.lease_preferences.rank(place) > 0)
+        {
+            found.push(format!("its lease is on n{node} ({place}), not in the first of {}", zone.lease_preferences));
+        }
+        found
+    }
+
+    fn critical_localities(&self, range: &RangeDescriptor) -> Vec<Locality> {
+        let (live, quorum) = (self.live_places(range), range.voters().count() / 2 + 1);
+        let mut within: BTreeMap<Locality, usize> = BTreeMap::new();
+        for Locality { tiers } in &live {
+            for depth in 1..=tiers.len() {
+                *within.entry(Locality { tiers: tiers[..depth].to_vec() }).or_default() += 1;
+            }
+        }
+        within.into_iter().filter(|(_, voters)| live.len() - voters < quorum).map(|(place, _)| place).collect()
+    }
+
+    /// Where the voters stand whose nodes live.
+    fn live_places(&self, range: &RangeDescriptor) -> Vec<Locality> {
+        let live = range.voters().filter(|voter| self.registry.is_live(voter.node_id));
+        live.filter_map(|voter| self.registry.locality(voter.node_id)).collect()
+    }
+}
+
+/// The loop: reads them as often as heartbeats.
+pub(super) async fn run(shared: Arc<Shared>) {
+    loop {
+        if let Err(error) = shared.read_zones().await {
+            tracing::debug!(%error, "the zone configurations were not read");
+        }
+        tokio::time::sleep(Duration::from_millis(shared.settings.liveness_interval_ms)).await;
+    }
+}

@@ -1,0 +1,187 @@
+//! Zone configurations: how many replicas the ranges of a span have, where they and their leases go, how large they grow, and how
+//! long they keep old versions.
+//!
+//! ```text
+//!   \x03 z <owner> ─▶ spans with options ── read by every node ──▶ Zones: key ─▶ Zone
+//!
+//!   ├────────────────────── default ──────────────────────┤     a span inherits what it does not set
+//!   ├ system ┤      ├────────── table ──────────┤               from the spans around it
+//!                          ├── index ──┤
+//! ```
+//!
+//! A range is split where the zone changes, and never merged over such a boundary.
+//!
+//! The module knows nothing of tables: whoever owns a row says which spans it is about.
+//!
+//! Source: the variables and their notation are those of CockroachDB's replication zones.
+
+mod constraints;
+mod spans;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+pub use constraints::{Constraints, Filter, LeasePreferences};
+pub use spans::{SpanConfig, SpanConfigs, ZoneOptions, Zones};
+
+use crate::locality::Locality;
+use crate::settings::Settings;
+use crate::settings::cluster::{COPIES_EXPECTED, parse_bytes, parse_copies};
+
+/// The name of [`Zone::num_replicas`].
+pub const NUM_REPLICAS: &str = "num_replicas";
+/// The name of [`Zone::range_min_bytes`].
+pub const RANGE_MIN_BYTES: &str = "range_min_bytes";
+/// The name of [`Zone::range_max_bytes`].
+pub const RANGE_MAX_BYTES: &str = "range_max_bytes";
+const GC_TTL_SECONDS: &str = "gc.ttlseconds";
+const CONSTRAINTS: &str = "constraints";
+const LEASE_PREFERENCES: &str = "lease_preferences";
+
+/// The least that [`Zone::range_max_bytes`] can be set to: a range costs about as much memory.
+const RANGE_MAX_BYTES_MIN: u64 = 1 << 20;
+
+/// What holds for the ranges of a span.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Zone {
+    /// How many voters a range should have; `None` for the cluster's replication factor.
+    pub num_replicas: Option<usize>,
+    /// Where they may be, and must be.
+    pub constraints: Constraints,
+    /// Where the lease should be.
+    pub lease_preferences: LeasePreferences,
+    /// How long versions that were overwritten stay readable.
+    pub gc_ttl: Duration,
+    /// A range with fewer bytes of keys and values may be merged; `None` for a quarter of the maximum.
+    pub range_min_bytes: Option<u64>,
+    /// A range with more is split.
+    pub range_max_bytes: u64,
+}
+
+/// Why a zone cannot be as it is asked to be.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidZone {
+    /// There is no such variable.
+    #[error("unknown zone configuration variable \"{0}\"")]
+    Unknown(String),
+    /// CockroachDB has this variable, for replicas that do not vote. There are none here.
+    #[error("zone configuration variable \"{0}\" is not supported")]
+    Unsupported(String),
+    /// The value does not fit.
+    #[error("invalid value for zone configuration variable \"{name}\": \"{value}\": {expected}")]
+    Value {
+        /// Which variable.
+        name: String,
+        /// What was given.
+        value: String,
+        /// What would fit.
+        expected: &'static str,
+    },
+    /// The values do not fit each other, or the cluster.
+    #[error("{0}")]
+    Impossible(String),
+}
+
+impl Zone {
+    /// What holds where nobody has configured anything.
+    pub fn of(settings: &Settings) -> Self {
+        Zone {
+            num_replicas: None,
+            constraints: Constraints::default(),
+            lease_preferences: LeasePreferences::default(),
+            gc_ttl: Duration::from_millis(settings.gc_ttl_ms),
+            range_min_bytes: None,
+            range_max_bytes: settings.range_split_bytes,
+        }
+    }
+
+    /// A range with fewer bytes may be merged.
+    pub fn min_bytes(&self) -> u64 {
+        self.range_min_bytes.unwrap_or(self.range_max_bytes / 4)
+    }
+
+    /// Changes the variable of this name.
+    ///
+    /// # Errors
+    /// [`InvalidZone`]; nothing is changed then.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), InvalidZone> {
+        let refuse = |expected| InvalidZone::Value { name: name.to_owned(), value: value.to_owned(), expected };
+        match name {
+            NUM_REPLICAS => self.num_replicas = Some(parse_copies(value).ok_or_else(|| refuse(COPIES_EXPECTED))?),
+            CONSTRAINTS => {
+                let expected =
+                    "expected a list such as [+region=eu, -zone=a], or counts such as {+region=eu: 2, +region=us: 1}";
+                self.constraints = Constraints::parse(value).ok_or_else(|| refuse(expected))?;
+            }
+            LEASE_PREFERENCES => {
+                let expected = "expected a list of lists such as [[+region=eu], [+region=us]]";
+                self.lease_preferences = LeasePreferences::parse(value).ok_or_else(|| refuse(expected))?;
+            }
+            GC_TTL_SECONDS => {
+                let seconds = value.parse::<u32>().ok().filter(|seconds| *seconds > 0);
+                let seconds = seconds.ok_or_else(|| refuse("expected a number of seconds from 1 to 4294967295"))?;
+                self.gc_ttl = Duration::from_secs(seconds.into());
+            }
+            RANGE_MIN_BYTES => {
+                self.range_min_bytes = Some(parse_bytes(value).ok_or_else(|| refuse("expected a number of bytes"))?);
+            }
+            RANGE_MAX_BYTES => {
+                let bytes = parse_bytes(value).filter(|bytes| *bytes >= RANGE_MAX_BYTES_MIN);
+                self.range_max_bytes = bytes.ok_or_else(|| refuse("expected a number of bytes, at least 1MiB"))?;
+            }
+            "num_voters" | "voter_constraints" | "global_reads" => {
+                return Err(InvalidZone::Unsupported(name.to_owned()));
+            }
+            _ => return Err(InvalidZone::Unknown(name.to_owned())),
+        }
+        Ok(())
+    }
+
+    /// Every variable with its value, as [`Zone::set`] takes it. The number of replicas is left out where it is the cluster's.
+    pub fn variables(&self) -> Vec<(&'static str, String)> {
+        let others = [
+            (CONSTRAINTS, self.constraints.to_string()),
+            (LEASE_PREFERENCES, self.lease_preferences.to_string()),
+            (GC_TTL_SECONDS, self.gc_ttl.as_secs().to_string()),
+            (RANGE_MIN_BYTES, self.min_bytes().to_string()),
+            (RANGE_MAX_BYTES, self.range_max_bytes.to_string()),
+        ];
+        self.num_replicas.map(|count| (NUM_REPLICAS, count.to_string())).into_iter().chain(others).collect()
+    }
+
+    /// Refuses what contradicts itself, or names a place where none of these nodes stands. That there are too few nodes is no reason:
+    /// more may come.
+    ///
+    /// # Errors
+    /// [`InvalidZone::Impossible`].
+    pub fn validate(&self, nodes: &[Locality]) -> Result<(), InvalidZone> {
+        let (min, max, counted) = (self.min_bytes(), self.range_max_bytes, self.constraints.counted_replicas());
+        let mut filters = self.constraints.filters().chain(self.lease_preferences.filters());
+        let is_met = |filter: &Filter| nodes.iter().any(|node| filter.matches(node) && self.constraints.allows(node));
+        let words = if min >= max {
+            format!("range_min_bytes ({min}) must be less than range_max_bytes ({max})")
+        } else if let Some(replicas) = self.num_replicas.filter(|replicas| counted > *replicas) {
+            format!("the constraints place {counted} replicas, but num_replicas is {replicas}")
+        } else if let Some(filter) = filters.find(|filter| !is_met(filter)) {
+            format!("\"{filter}\" matches no node that may hold a replica")
+        } else {
+            return Ok(());
+        };
+        Err(InvalidZone::Impossible(words))
+    }
+
+    /// How far voters in these places are from what is asked of them together; 0 when they fit. A replica that a constraint lacks
+    /// weighs more than that none stands where the lease is wanted most.
+    pub fn misfit<'l>(&self, voters: impl Iterator<Item = &'l Locality> + Clone) -> usize {
+        let lacking: usize = self.constraints.shortfalls(voters.clone()).map(|(_, lacking)| lacking).sum();
+        let best = voters.map(|voter| self.lease_preferences.rank(voter)).min();
+        2 * lacking + usize::from(best != Some(0))
+    }
+}
+
+impl Default for Zone {
+    fn default() -> Self {
+        Zone::of(&Settings::default())
+    }
+}
