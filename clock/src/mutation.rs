@@ -102,6 +102,16 @@ mutants! {
     RecordBeforeIntents = "record-before-intents",
     /// One replica skips a write now and then.
     ReplicaDiverges = "replica-diverges",
+    /// A range that is frozen for a merge goes on serving.
+    FrozenServes = "frozen-serves",
+    /// A merge takes effect although the left range has left the generation that the right one was frozen for.
+    MergeIgnoresGeneration = "merge-ignores-generation",
+    /// A merge does not wait for every replica of the right range to be frozen.
+    MergeWithoutCatchUp = "merge-without-catch-up",
+    /// A merged range does not know what its right part has served.
+    MergeForgetsReads = "merge-forgets-reads",
+    /// A replica of a merged range is cleared before its left neighbour on the same node has taken its data over.
+    MergedClearedEarly = "merged-cleared-early",
     /// ALTER waits for no other node to know of a change before it goes on.
     AlterWaitsForNobody = "alter-waits-for-nobody",
 }

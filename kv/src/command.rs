@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Command { proposal, lease sequence, write batch, statistics, trigger }
-//!       │          │          │                                  └ what a write batch cannot say: split, lease, descriptor, threshold, check
+//!       │          │          │                                  └ what a write batch cannot say: split, merge, lease, descriptor, threshold, check
 //!       │          │          └ application rejects the command when the applied sequence is another
 //!       │          └ which waiting request it answers, on the replica that proposed it
 //!       └ prost, encoded once
@@ -13,6 +13,7 @@
 
 use clock::Timestamp;
 
+use crate::api::FrozenRange;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::WriteBatch;
 use crate::lease::LeaseChange;
@@ -34,7 +35,7 @@ pub struct Command {
     #[prost(message, optional, tag = "4")]
     pub stats_delta: Option<MvccStats>,
     /// What else happens.
-    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11")]
     pub trigger: Option<Trigger>,
 }
 
@@ -59,6 +60,9 @@ pub enum Trigger {
     /// Some replicas are not what a majority is.
     #[prost(message, tag = "10")]
     Condemn(Condemn),
+    /// The range takes in its right neighbour.
+    #[prost(message, tag = "11")]
+    Merge(FrozenRange),
 }
 
 /// The left range ends earlier, and a right one begins there.

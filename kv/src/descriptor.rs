@@ -14,7 +14,7 @@ pub struct RangeDescriptor {
     /// End, exclusive. Empty stands for the end of the keyspace.
     #[prost(bytes = "bytes", tag = "3")]
     pub end: Bytes,
-    /// Rises with each change of bounds or replicas.
+    /// Rises with each change, and over splits and merges: of two descriptors that share a key, the later one has the higher.
     #[prost(uint64, tag = "4")]
     pub generation: u64,
     /// The copies.
@@ -23,6 +23,33 @@ pub struct RangeDescriptor {
     /// The replica ID the next copy gets. Replica IDs are never reused within a range.
     #[prost(uint64, tag = "6")]
     pub next_replica_id: u64,
+    /// It was split off by hand, and is not merged into its left neighbour.
+    #[prost(bool, tag = "7")]
+    pub is_sticky: bool,
+    /// It serves nothing, and does not change, until it is known whether it was merged.
+    #[prost(message, optional, boxed, tag = "8")]
+    pub freeze: Option<Box<Freeze>>,
+}
+
+/// Which range a frozen one may be merged into.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Freeze {
+    /// The left neighbour.
+    #[prost(uint64, tag = "1")]
+    pub left_range_id: u64,
+    /// Its first key. Whichever range has that key knows what came of the merge.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub left_start: Bytes,
+    /// The one generation of it that may merge.
+    #[prost(uint64, tag = "3")]
+    pub left_generation: u64,
+}
+
+impl Freeze {
+    /// Whether this is the left neighbour as it may merge.
+    pub fn names(&self, left: &RangeDescriptor) -> bool {
+        (self.left_range_id, self.left_generation) == (left.range_id, left.generation)
+    }
 }
 
 /// One copy of a range.
@@ -56,6 +83,22 @@ impl RangeDescriptor {
     /// Whether the key lies in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && (self.end.is_empty() || key < &self.end[..])
+    }
+
+    /// Whether the two have a key in common.
+    pub fn overlaps(&self, other: &RangeDescriptor) -> bool {
+        self.contains(&other.start) || other.contains(&self.start)
+    }
+
+    /// Whether this descriptor proves that another range was merged away: a range keeps its first key for as long as it exists.
+    pub fn supersedes(&self, other: &RangeDescriptor) -> bool {
+        self.range_id != other.range_id && self.contains(&other.start) && self.generation > other.generation
+    }
+
+    /// Whether a range begins where this one ends, and both have voters on the same nodes and no other copies.
+    pub fn is_aligned_with(&self, right: &RangeDescriptor) -> bool {
+        let shared = self.voters().filter(|own| right.voters().any(|other| other.node_id == own.node_id)).count();
+        self.end == right.start && shared == self.replicas.len() && shared == right.replicas.len()
     }
 
     /// The copy on a node.

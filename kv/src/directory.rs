@@ -13,7 +13,8 @@
 //!
 //! Invariants: an entry may lag, never lie: it was true at its generation, and generations only rise (the ranges that end at
 //! one key, one after the other, count on from each other). The left side of a split is entered before the right one, so
-//! that no key falls into a gap.
+//! that no key falls into a gap. A merged range's entry removes those that end inside it; the entry by ID of a range that was merged
+//! away stays, and tells a replica without data where to look for its successor.
 
 use bytes::Bytes;
 use prost::Message;

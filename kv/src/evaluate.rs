@@ -307,8 +307,12 @@ impl<'a> Evaluation<'a> {
             RequestKind::QueryIntent(_) | RequestKind::RecoverTxn(_) => {
                 Err(Refusal::Error(crate::replica::invalid("parallel commit is not supported yet: send EndTxn last")))
             }
-            RequestKind::SplitRange(_) | RequestKind::TransferLease(_) | RequestKind::CollectGarbage(_) => {
-                let message = "a split, a lease transfer or a garbage collection is a batch of its own";
+            RequestKind::SplitRange(_)
+            | RequestKind::UnsplitRange(_)
+            | RequestKind::DecideMerge(_)
+            | RequestKind::TransferLease(_)
+            | RequestKind::CollectGarbage(_) => {
+                let message = "a split, a merge, a lease transfer or a garbage collection is a batch of its own";
                 Err(Refusal::Error(crate::replica::invalid(message)))
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   \x01 i <range id> <what>         by range ID: applied state, lease, threshold, statistics     plain engine keys
-//!   \x01 k <key> <what> …            by key: range descriptor, transaction records                plain engine keys
+//!   \x01 k <key> <what> …            by key: range descriptor, records of transactions and merges  plain engine keys
 //!   \x02 <end key>                   directory: end key of a range → its descriptor               versioned
 //!   \x03 <kind> …                    system: liveness, nodes, counters, settings, zones, jobs,    versioned
 //!                                    ranges by their IDs
@@ -108,6 +108,11 @@ pub fn range_descriptor(start: &[u8]) -> Bytes {
     let mut key = key_local_prefix(start);
     key.push(b'd');
     key.into()
+}
+
+/// Where it is kept, for good, that a range was merged into the one that began at `left_start`.
+pub fn merge_record(left_start: &[u8], right_range_id: u64) -> Bytes {
+    [&key_local_prefix(left_start)[..], b"m", &right_range_id.to_be_bytes()].concat().into()
 }
 
 /// Where the record of a transaction anchored at `anchor` is kept.

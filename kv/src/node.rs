@@ -23,6 +23,7 @@ mod heartbeat;
 mod identity;
 mod keeper;
 mod learners;
+mod merge;
 pub mod message;
 mod range_view;
 mod relief;

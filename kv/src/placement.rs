@@ -7,9 +7,9 @@
 //!   Raft         v1            v1               v1 l2 l3           v1 v2 v3
 //!   action       Add(n2,n3)    JoinLearners     ChangeVoters       Settle      (up-replication, step by step)
 //!
-//!   order        finish what Raft began ─▶ give up learners ─▶ make voters of those that are ready
+//!   order        finish a merge, and what Raft began ─▶ give up learners ─▶ make voters of those that are ready
 //!                ─▶ split between zones ─▶ add copies ─▶ drop copies ─▶ split ─▶ move a copy, then the lease, for the zone
-//!                ─▶ move a copy, then the lease, for balance ─▶ wait for learners
+//!                ─▶ merge ─▶ move a copy, then the lease, for balance ─▶ wait for learners
 //! ```
 //!
 //! What the [zone](crate::zone) asks comes first. Within that:
@@ -48,10 +48,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use bounds::may_merge_left;
 pub use cluster::ClusterView;
 pub use shares::{Openings, Shares};
 
-use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
+use crate::descriptor::{Freeze, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::locality::Locality;
 use crate::zone::Zone;
 
@@ -94,7 +95,7 @@ pub struct NodeView {
 }
 
 /// One range, as its leader sees it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct RangeView {
     /// What the range's state says.
     pub descriptor: RangeDescriptor,
@@ -120,6 +121,10 @@ pub struct RangeView {
     pub zone: Arc<Zone>,
     /// The first key inside it at which another zone begins.
     pub zone_boundary: Option<Bytes>,
+    /// The key that would divide what it serves, if that is too much for one range.
+    pub load_split_key: Option<Bytes>,
+    /// Its left neighbour, where both are of one zone and serve little, and it is time to think of a merge.
+    pub cold_neighbour: Option<Neighbour>,
     /// The replica that looks holds the lease.
     pub holds_lease: bool,
     /// The voters, other than the one that looks, that answer it and lag behind it by little.
@@ -128,6 +133,15 @@ pub struct RangeView {
     pub load: Option<RangeLoad>,
     /// Where the leader may move something to only because it is better there.
     pub openings: Arc<Openings>,
+}
+
+/// The range to the left of another.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Neighbour {
+    /// Bounds and replicas.
+    pub descriptor: RangeDescriptor,
+    /// Bytes of keys and values.
+    pub bytes: u64,
 }
 
 /// What a range serves, and for whom.
@@ -220,6 +234,10 @@ pub enum Action {
         /// The first key of the right side.
         key: Bytes,
     },
+    /// Freeze it, so that it can be merged into its left neighbour.
+    Freeze(Freeze),
+    /// Have it merged, or else thaw it.
+    Merge,
 }
 
 impl Action {
@@ -236,6 +254,8 @@ impl Action {
             Action::Settle => "enter_voters",
             Action::TransferLease { .. } => "transfer_lease",
             Action::Split | Action::SplitAt { .. } => "split",
+            Action::Freeze(_) => "freeze",
+            Action::Merge => "merge",
         }
     }
 }
@@ -256,6 +276,8 @@ impl fmt::Display for Action {
             Action::Settle => write!(f, "enter the voters"),
             Action::TransferLease { node, .. } => write!(f, "transfer the lease to node {node}"),
             Action::Split | Action::SplitAt { .. } => write!(f, "split"),
+            Action::Freeze(freeze) => write!(f, "freeze for a merge into range {}", freeze.left_range_id),
+            Action::Merge => write!(f, "merge"),
         }
     }
 }
@@ -343,7 +365,8 @@ impl<'v> Look<'v> {
 /// The next step towards where the range's replicas should be.
 pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
     let look = Look::at(range, cluster);
-    membership::finish(&look)
+    bounds::finish_merge(range)
+        .or_else(|| membership::finish(&look))
         .or_else(|| membership::give_up(&look))
         .or_else(|| membership::promote(&look))
         .or_else(|| bounds::split_between_zones(&look))
@@ -351,6 +374,7 @@ pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
         .or_else(|| bounds::split(&look))
         .or_else(|| copies::conform(&look))
         .or_else(|| leases::prefer(&look))
+        .or_else(|| bounds::merge(&look))
         .or_else(|| copies::spread(&look))
         .or_else(|| leases::balance(&look))
         .unwrap_or_else(|| {

@@ -29,7 +29,9 @@ mod events;
 pub(crate) mod extent;
 mod lease;
 mod load;
+mod load_split;
 mod local;
+mod merge;
 mod propose;
 mod proposer;
 mod resolve;
@@ -54,9 +56,9 @@ pub use local::{first_range_state, local_range};
 pub use proposer::{LocalProposer, Proposer};
 pub use state::{RangeState, ReplicaRecord};
 
-use crate::api::{KvError, Sender, error_detail};
+use crate::api::{BatchRequest, KvError, Sender, error_detail};
 use crate::concurrency::latches::Latches;
-use crate::concurrency::lock_table::{LockHolder, LockTable};
+use crate::concurrency::lock_table::LockTable;
 use crate::concurrency::timestamp_cache::TimestampCache;
 use crate::concurrency::waits::Waits;
 use crate::consistency::CheckLimits;
@@ -118,6 +120,8 @@ pub(crate) struct RangeView {
     pub gc_threshold: Timestamp,
     /// Neighbours this replica knows of: the right sides of its splits, newest first.
     pub split_off: Vec<RangeDescriptor>,
+    /// How often it has taken in data that its own log did not write: by a merge, or by a snapshot, which may hold one.
+    pub merges: u64,
     /// A snapshot is about to take the place of the data, or half-way there.
     pub switching: bool,
     pub destroyed: bool,
@@ -126,7 +130,7 @@ pub(crate) struct RangeView {
 impl RangeView {
     /// Whether nothing may be read under it.
     pub fn is_closed(&self) -> bool {
-        self.switching || self.destroyed
+        self.switching || self.destroyed || merge::is_frozen(&self.descriptor)
     }
 }
 
@@ -160,6 +164,7 @@ pub struct Replica {
     upkeep: clean::Upkeep,
     touched: touched::Touched,
     load: load::LoadMeter,
+    split_finder: load_split::SplitFinder,
     checks: check::Checks,
     limits: Arc<CheckLimits>,
 }
@@ -188,6 +193,7 @@ impl Replica {
             descriptor: state.descriptor.clone(),
             gc_threshold: state.gc_threshold,
             split_off: Vec::new(),
+            merges: 0,
             switching: false,
             destroyed: false,
         };
@@ -217,6 +223,7 @@ impl Replica {
             upkeep: clean::Upkeep::default(),
             touched: touched::Touched::default(),
             load: load::LoadMeter::default(),
+            split_finder: load_split::SplitFinder::default(),
             checks: check::Checks::default(),
             limits,
         }))
@@ -279,13 +286,28 @@ impl Replica {
     }
 
     /// Requests came through a node, for this replica to serve.
-    pub fn count_requests(&self, node: u64, requests: usize) {
-        self.load.count(node, requests as u64);
+    pub fn count_requests(&self, node: u64, batch: &BatchRequest) {
+        self.load.count(node, batch.requests.len() as u64);
+        self.split_finder.note(batch, &self.random);
     }
 
-    /// Takes what was counted into what is known of the load. To be called about once a second.
-    pub fn measure_load(&self, now: Timestamp) {
-        if self.is_leaseholder() { self.load.fold(now) } else { self.load.forget() }
+    /// Takes what was counted into what is known of the load, and looks for a key to split at while that is above so many requests a
+    /// second (0 for never). To be called about once a second.
+    pub fn measure_load(&self, now: Timestamp, split_requests: u64) {
+        if self.is_leaseholder() {
+            self.load.fold(now)
+        } else {
+            self.load.forget()
+        }
+        let is_hot = split_requests > 0 && self.served().requests() > split_requests as f64;
+        if is_hot { self.split_finder.watch(now) } else { self.split_finder.forget() }
+    }
+
+    /// The key that would divide what it serves, if that is much.
+    pub fn load_split_key(&self) -> Option<Bytes> {
+        let key = self.split_finder.found()?;
+        let bounds = &self.view.read().descriptor;
+        (bounds.start < key && bounds.contains(&key)).then_some(key)
     }
 
     /// What it served lately as the leaseholder; nothing as any other.
@@ -341,12 +363,14 @@ impl Replica {
         self.lease.lock().install(state.lease);
         *self.applied.lock() = state.clone();
         self.locks.clear_from(&[]);
+        self.upkeep.start_over();
         self.lose_sight_of_proposals();
         let mut view = self.view.write();
         *view = Arc::new(RangeView {
             descriptor: state.descriptor,
             gc_threshold: state.gc_threshold,
             split_off: Vec::new(),
+            merges: view.merges + 1,
             switching: false,
             destroyed: view.destroyed,
         });
@@ -374,13 +398,6 @@ impl Replica {
     /// Whether [`Replica::shut_down`] was called.
     pub fn is_shut_down(&self) -> bool {
         self.view.read().destroyed
-    }
-
-    /// Unreplicated locks from a key on, for the replica that takes that part over.
-    pub fn take_over_locks(&self, locks: Vec<(Bytes, LockHolder)>) {
-        for (key, holder) in locks {
-            self.locks.acquire(&key, &holder.txn, holder.last_active);
-        }
     }
 
     /// A handle on itself, for tasks that outlive the call.

@@ -24,6 +24,10 @@ pub struct Settings {
     pub system_replication_target: usize,
     /// A range larger than this, in bytes of keys and values, is split in the middle, where its zone does not say.
     pub range_split_bytes: u64,
+    /// A range that serves more requests a second is split where that divides them, if the cluster does not say; 0 for never.
+    pub load_split_requests: u64,
+    /// For how long a small range is cold before it is merged, at least, where the cluster does not say; 0 for never.
+    pub merge_after_ms: u64,
     /// How long a lease lasts; it is renewed at half of it while the range is used.
     pub lease_duration_ms: u64,
     /// How long a request waits for locks and quorums when its batch does not say.
@@ -48,8 +52,7 @@ pub struct Settings {
     pub node_suspect_after_ms: u64,
     /// A node silent for longer is taken for dead, and its replicas are replaced.
     pub node_dead_after_ms: u64,
-    /// Whether leases move only because they are better elsewhere. Off as long as such a move may cost seconds of a range's service when
-    /// nodes are killed at the same time.
+    /// Whether leases move only because they are better elsewhere, where the cluster does not say.
     pub lease_rebalancing: bool,
     /// How often a leaseholder looks at its ranges' size and placement when no event makes it look earlier.
     pub placement_interval_ms: u64,
@@ -80,6 +83,8 @@ impl Default for Settings {
             replication_target: 3,
             system_replication_target: 5,
             range_split_bytes: 256 << 20,
+            load_split_requests: 2_500,
+            merge_after_ms: 300_000,
             lease_duration_ms: 2_000,
             request_timeout_ms: 10_000,
             closed_timestamp_lag_ms: 3_000,
@@ -92,7 +97,7 @@ impl Default for Settings {
             liveness_interval_ms: 1_000,
             node_suspect_after_ms: 4_000,
             node_dead_after_ms: 300_000,
-            lease_rebalancing: false,
+            lease_rebalancing: true,
             placement_interval_ms: 1_000,
             learner_patience_ms: 45_000,
             directory_interval_ms: 30_000,

@@ -5,6 +5,7 @@
 //!
 //!   message for an absent group ─▶ a replica without data, which its leader sends a snapshot
 //!   split applied               ─▶ the right replica, on top of the votes already cast for it
+//!   merge applied               ─▶ the right replica gives up its data, and is destroyed
 //!   descriptor without us       ─▶ log stopped, data cleared, tombstone: that replica ID never returns
 //! ```
 //!
@@ -25,6 +26,7 @@ mod failure;
 mod lifecycle;
 mod local;
 mod log;
+mod merge;
 mod snapshot;
 
 #[cfg(test)]
@@ -43,6 +45,7 @@ use tokio::sync::{Notify, mpsc};
 pub use disk::DiskGuard;
 pub use lifecycle::StoreError;
 pub use local::{FORMAT_VERSION, Fencings, Hints, StoreIdentity};
+pub(crate) use merge::CATCH_UP_TIMEOUT;
 pub use snapshot::is_half_installed;
 
 use self::claims::Claims;
@@ -237,7 +240,7 @@ impl Store {
         let range_id = batch.header.range_id;
         match self.held(range_id) {
             Some(held) if held.is_initialized() => {
-                held.replica.count_requests(from, batch.requests.len());
+                held.replica.count_requests(from, &batch);
                 held.replica.send(batch).await
             }
             _ => {

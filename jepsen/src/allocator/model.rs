@@ -214,11 +214,10 @@ impl Model {
             target: COPIES,
             bytes,
             zone: Arc::new(Zone { range_max_bytes: u64::MAX, ..Zone::default() }),
-            zone_boundary: None,
             holds_lease: true,
             heirs: BTreeSet::new(),
             load: Some(RangeLoad { requests, origins }),
-            openings: Arc::default(),
+            ..RangeView::default()
         };
         Range { view, leader: holders[0], requests, arrivals: BTreeMap::new() }
     }
@@ -404,6 +403,7 @@ impl Model {
         let Node { shares: (_, shares), openings, .. } = &mut self.nodes[leader];
         match action {
             Action::Nothing | Action::Wait | Action::Split | Action::SplitAt { .. } => return false,
+            Action::Freeze(_) | Action::Merge => return false,
             Action::Relocate { node, replaces } => self.ranges[index].announce(node, replaces),
             Action::Add { nodes } => nodes.into_iter().for_each(|node| self.ranges[index].announce(node, 0)),
             Action::Move { node, replaces } => {

@@ -9,6 +9,7 @@
 //! | [`applied_is_synced`] | how far every replica applies, and its log has synced |
 //! | [`lease_disjointness`] | applied leases, and what was served under each |
 //! | [`range_tiling`] | the newest descriptors of all ranges |
+//! | [`merge_is_final`] | the replicas of ranges that were frozen |
 //! | [`replica_equality`] | replicas at the same applied index |
 //! | [`replica_checks`] | what the nodes' own comparison of replicas finds |
 //! | [`implicit_commit_stable`] | transaction records |
@@ -26,6 +27,7 @@ pub mod hlc_monotonic;
 pub mod implicit_commit_stable;
 pub mod lease_disjointness;
 pub mod lease_sequence;
+pub mod merge_is_final;
 pub mod progress;
 pub mod push_stands;
 pub mod range_tiling;
@@ -110,6 +112,7 @@ pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Inv
         Box::new(applied_is_synced::AppliedIsSynced),
         Box::new(lease_disjointness::LeaseDisjointness::default()),
         Box::new(range_tiling::RangeTiling),
+        Box::new(merge_is_final::MergeIsFinal::default()),
         Box::new(replica_equality::ReplicaEquality::default()),
         Box::new(replica_checks::ReplicaChecks),
         Box::new(implicit_commit_stable::ImplicitCommitStable::default()),
@@ -157,7 +160,7 @@ impl Sample {
         self.newest_states().into_iter().map(|state| &state.descriptor).collect()
     }
 
-    /// Of each range the state with the newest descriptor, and then the newest lease, that any store holds, by range ID.
+    /// Of each range that was not merged away the state with the newest descriptor, and then the newest lease, that any store holds, by range ID.
     pub fn newest_states(&self) -> Vec<&RangeState> {
         let mut newest: BTreeMap<u64, &RangeState> = BTreeMap::new();
         let age = |state: &RangeState| (state.descriptor.generation, state.lease.sequence);
@@ -167,7 +170,9 @@ impl Sample {
                 *known = state;
             }
         }
-        newest.into_values().collect()
+        let is_merged =
+            |state: &RangeState| newest.values().any(|other| other.descriptor.supersedes(&state.descriptor));
+        newest.values().copied().filter(|state| !is_merged(state)).collect()
     }
 
     /// Every range has at least so many voters on nodes that run, would have a majority of its voters without one of these, and

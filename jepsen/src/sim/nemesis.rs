@@ -2,6 +2,7 @@
 
 mod rare;
 mod staged;
+mod storms;
 
 use std::time::Duration;
 
@@ -40,6 +41,8 @@ pub async fn carry_out(cluster: &SimCluster, plan: &[Planned], duration: Duratio
             | Fault::FullNewcomer
             | Fault::Unheard(..)
             | Fault::Decommission(_) => staged::hold(cluster, planned).await,
+            Fault::MergeStorm(choice) => storms::merges(cluster, choice, planned.hold).await,
+            Fault::ZoneStorm(choice) => storms::zones(cluster, choice, planned.hold).await,
             _ => tokio::time::sleep(planned.hold).await,
         }
         cluster.watch().note(&format!("fault {}: {name} ends", planned.number));
@@ -157,7 +160,11 @@ fn begin_fault(cluster: &SimCluster, planned: &Planned) {
         }
         // Takes its time: see there.
         Fault::WrongClock(..) | Fault::DisownedClock(..) | Fault::BitRot(..) | Fault::Replace(_) => {}
-        Fault::SplitStorm(..) | Fault::Returning(..) | Fault::FullLearner(_) => {}
+        Fault::SplitStorm(..)
+        | Fault::MergeStorm(_)
+        | Fault::ZoneStorm(_)
+        | Fault::Returning(..)
+        | Fault::FullLearner(_) => {}
         Fault::FullNewcomer | Fault::Unheard(..) | Fault::Decommission(_) => {}
     }
 }

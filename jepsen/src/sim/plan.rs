@@ -86,6 +86,10 @@ pub enum Fault {
     Strike(usize, Strike),
     /// Ranges are split at so many keys at once, as soon as one of them has a copy on its way; the second number chooses where.
     SplitStorm(u64, u64),
+    /// Ranges are split and unsplit over and over, where this number leads to.
+    MergeStorm(u64),
+    /// Zones are configured anew over and over, as this number leads to.
+    ZoneStorm(u64),
     /// The first node is gone until others have taken its place, and comes back while the leaders do not reach it, and the directory
     /// does; meanwhile the second one is gone, so that copies come back to the first.
     Returning(usize, usize),

@@ -5,6 +5,7 @@ use clock::Timestamp;
 
 use super::{LockStrength, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 use crate::descriptor::RangeDescriptor;
+use crate::mvcc::MvccStats;
 
 /// Several requests, evaluated in order at one timestamp.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -55,7 +56,7 @@ pub struct BatchHeader {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Request {
     /// Which one. `None` comes only from a newer or broken peer, and is refused.
-    #[prost(oneof = "RequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
+    #[prost(oneof = "RequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
     pub kind: Option<RequestKind>,
 }
 
@@ -119,6 +120,12 @@ pub enum RequestKind {
     /// Brings an entry of the directory up to a descriptor, unless it has a newer one.
     #[prost(message, tag = "19")]
     EnterRange(EnterRange),
+    /// Decides whether a frozen range is merged into its left neighbour, or tells what was decided.
+    #[prost(message, boxed, tag = "20")]
+    DecideMerge(Box<DecideMerge>),
+    /// Lets a range that was split off by hand be merged again.
+    #[prost(message, tag = "21")]
+    UnsplitRange(UnsplitRange),
 }
 
 impl From<RequestKind> for Request {
@@ -363,6 +370,45 @@ pub struct SplitRange {
     /// First key of the new right range.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
+    /// The boundary is to stay, also if it is there already.
+    #[prost(bool, tag = "2")]
+    pub is_sticky: bool,
+}
+
+/// See [`RequestKind::UnsplitRange`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct UnsplitRange {
+    /// First key of the range. Where none begins there, there is nothing to do.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+}
+
+/// See [`RequestKind::DecideMerge`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct DecideMerge {
+    /// First key of the left neighbour that the freeze names.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    /// The right range.
+    #[prost(message, required, tag = "2")]
+    pub right: FrozenRange,
+    /// Every node of it has said that it is ready. Otherwise the merge is to be ruled out.
+    #[prost(bool, tag = "3")]
+    pub commit: bool,
+}
+
+/// What a merge takes over of a range, beside its data.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct FrozenRange {
+    /// With its freeze.
+    #[prost(message, required, tag = "1")]
+    pub descriptor: RangeDescriptor,
+    /// Statistics of its data.
+    #[prost(message, required, tag = "2")]
+    pub stats: MvccStats,
+    /// Nothing of it can be read below.
+    #[prost(message, required, tag = "3")]
+    pub gc_threshold: Timestamp,
 }
 
 /// See [`RequestKind::TransferLease`].

@@ -29,7 +29,7 @@ pub struct BatchResponse {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Response {
     /// Which one.
-    #[prost(oneof = "ResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "ResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub kind: Option<ResponseKind>,
 }
 
@@ -63,6 +63,9 @@ pub enum ResponseKind {
     /// To a read that was not begun, since the batch's limits were used up.
     #[prost(message, tag = "9")]
     NotBegun(NotBegun),
+    /// To [`super::DecideMerge`]: whether the range is merged. If not, that freeze will never lead to a merge.
+    #[prost(bool, tag = "10")]
+    Merged(bool),
 }
 
 impl From<ResponseKind> for Response {

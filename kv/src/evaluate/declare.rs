@@ -39,6 +39,8 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::ClearSpan(clear) => of(&clear.span),
         RequestKind::CollectGarbage(collect) => (&collect.key, None),
         RequestKind::SplitRange(split) => (&split.key, None),
+        RequestKind::UnsplitRange(unsplit) => (&unsplit.key, None),
+        RequestKind::DecideMerge(merge) => (&merge.key, None),
         RequestKind::TransferLease(transfer) => (&transfer.key, None),
         RequestKind::Increment(increment) => (&increment.key, None),
         RequestKind::EnterRange(enter) => (&enter.key, None),
@@ -115,7 +117,9 @@ pub(crate) fn declare(
             RequestKind::Delete(delete) => out.write(&delete.key, write),
             RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN),
             RequestKind::EnterRange(enter) => {
-                out.write(&enter.key, Timestamp::MIN);
+                // Descriptors that overlap take turns.
+                let first = keys::meta_scan_start(&enter.descriptor.start);
+                out.latch(&first, Some(keys::next(&enter.key)), LatchAccess::Write(Timestamp::MIN));
                 out.write(&keys::range_entry(enter.descriptor.range_id), Timestamp::MIN);
             }
             RequestKind::EndTxn(end) => {
@@ -140,6 +144,8 @@ pub(crate) fn declare(
             // They latch what they need by themselves, or nothing.
             RequestKind::CollectGarbage(_)
             | RequestKind::SplitRange(_)
+            | RequestKind::UnsplitRange(_)
+            | RequestKind::DecideMerge(_)
             | RequestKind::ReleaseLocks(_)
             | RequestKind::TransferLease(_) => {}
         }

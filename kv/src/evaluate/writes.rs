@@ -8,7 +8,7 @@ use super::{Evaluation, LaterCause, Refusal, Stand};
 use crate::api::*;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
-use crate::mvcc::{self, WriteMode, WriteOutcome};
+use crate::mvcc::{self, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 
 impl Evaluation<'_> {
     pub(super) fn write(&mut self, key: &Bytes, value: Option<Bytes>, sequence: u32) -> Result<(), Refusal> {
@@ -113,10 +113,13 @@ impl Evaluation<'_> {
 
     /// An entry of the directory only ever rises: whoever was held up with an older descriptor changes nothing any more.
     pub(super) fn enter_range(&mut self, enter: &EnterRange) -> Result<(), Refusal> {
-        // One that cannot be read is as good as none.
-        let known = self.current(&enter.key)?.and_then(|entry| RangeDescriptor::decode(entry).ok());
-        if known.is_some_and(|known| known.generation >= enter.descriptor.generation) {
+        let entries = self.entries_over(&enter.descriptor)?;
+        if entries.iter().any(|known| known.generation >= enter.descriptor.generation) {
             return Ok(());
+        }
+        // Those that end inside it were merged away.
+        for key in entries.iter().map(|known| keys::meta(&known.end)).filter(|key| *key < enter.key) {
+            self.write_direct(&key, None)?;
         }
         let entry = Bytes::from(enter.descriptor.encode_to_vec());
         self.write_direct(&enter.key, Some(entry.clone()))?;
@@ -127,6 +130,20 @@ impl Evaluation<'_> {
             return Ok(());
         }
         self.write_direct(&by_id, Some(entry))
+    }
+
+    /// The newest entries of the directory that share a key with a range, up to the first that reaches its end. One that cannot be
+    /// read is as good as none.
+    fn entries_over(&self, range: &RangeDescriptor) -> Result<Vec<RangeDescriptor>, Refusal> {
+        let scan = |start: &[u8], end: &[u8], max_rows| {
+            let limits = ScanLimits { max_rows, max_bytes: 0 };
+            mvcc::scan(&self.overlay, start, end, false, &ReadAt::timestamp(Timestamp::MAX), limits)
+        };
+        let own = keys::meta(&range.end);
+        let (inside, last) = (scan(&keys::meta_scan_start(&range.start), &own, 0)?, scan(&own, &keys::meta_end(), 1)?);
+        let entries =
+            inside.rows.into_iter().chain(last.rows).filter_map(|row| RangeDescriptor::decode(row.value).ok());
+        Ok(entries.filter(|entry| entry.overlaps(range)).collect())
     }
 
     /// The value that a write outside any transaction goes by.

@@ -14,7 +14,7 @@ use super::checker::{CheckCounts, CheckInfo};
 use super::explain::DecisionInfo;
 use super::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use super::zones::Conformance;
-use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease};
+use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -102,11 +102,17 @@ pub trait Admin: Send + Sync + 'static {
     /// The nodes of the cluster, by ID.
     fn nodes(&self) -> Vec<NodeInfo>;
 
-    /// Splits the range that contains the key at the key. Returns the new right range, 0 when the key is a boundary already.
+    /// Splits the range that contains the key at the key, for good. Returns the new right range, 0 when the key is a boundary already.
     ///
     /// # Errors
     /// As any write.
     async fn split_at(&self, key: Bytes) -> Result<u64, KvError>;
+
+    /// Lets the ranges that were split off by hand at keys in a span be merged again. Returns those keys.
+    ///
+    /// # Errors
+    /// As any write.
+    async fn unsplit(&self, span: Span) -> Result<Vec<Bytes>, KvError>;
 
     /// Moves the lease (and the leadership) of the range that contains the key to a node.
     ///
@@ -238,7 +244,7 @@ impl Shared {
         })
     }
 
-    async fn measure_at(&self, node: u64, range_id: u64) -> Option<Measured> {
+    pub(super) async fn measure_at(&self, node: u64, range_id: u64) -> Option<Measured> {
         let measure = Measure { range_id };
         if node == self.identity.node_id {
             return Some(self.measure(measure));
@@ -332,11 +338,21 @@ impl Admin for Shared {
         if key[..] <= [keys::TABLE][..] {
             return Err(KvError::invalid("the first range, which holds the directory, is not split"));
         }
-        let response = self.send_one(RequestKind::SplitRange(SplitRange { key })).await?;
+        let response = self.send_one(RequestKind::SplitRange(SplitRange { key, is_sticky: true })).await?;
         match response.responses.into_iter().next().and_then(|response| response.kind) {
             Some(ResponseKind::Split(split)) => Ok(split.right_range_id),
             _ => Err(KvError::invalid("the split was answered with something else")),
         }
+    }
+
+    async fn unsplit(&self, span: Span) -> Result<Vec<Bytes>, KvError> {
+        let ranges = self.measured_ranges(span.clone()).await?.into_iter().map(|range| range.descriptor);
+        let sticky = ranges.filter(|range| range.is_sticky && range.start >= span.start);
+        let keys: Vec<Bytes> = sticky.map(|range| range.start).collect();
+        for key in &keys {
+            self.send_one(RequestKind::UnsplitRange(UnsplitRange { key: key.clone() })).await?;
+        }
+        Ok(keys)
     }
 
     async fn transfer_lease(&self, key: Bytes, node: u64) -> Result<(), KvError> {

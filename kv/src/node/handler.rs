@@ -72,6 +72,10 @@ impl Handler for KvHandler {
             },
             NodeRequestKind::Drain(_) => NodeAnswerKind::Drained(node.drain().await),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
+            NodeRequestKind::PrepareMerge(right) => {
+                node.store.prepare_merge(&right).await?;
+                NodeAnswerKind::Done(Pong {})
+            }
             NodeRequestKind::Init(_) => return Err("the node is part of a cluster already".to_owned()),
         };
         Ok(NodeAnswer::encode_kind(answer))
@@ -137,6 +141,7 @@ impl Shared {
             lease_expiration: lease.expiration,
             live_voters: held.live_voters(self.answers_within()).unwrap_or_default(),
             requests: held.replica.served().requests(),
+            gc_threshold: held.replica.gc_threshold(),
         }
     }
 }

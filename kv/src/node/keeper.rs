@@ -50,6 +50,8 @@ struct State {
     collected: BTreeMap<u64, Timestamp>,
     /// When each replica that does not lead asks next whether it is still a member, and how long it waits then.
     asks: BTreeMap<u64, (Timestamp, Duration)>,
+    /// Since when each range that could be merged is small and cold.
+    cold: BTreeMap<u64, Timestamp>,
     /// How the learners of ranges led here do.
     learners: Learners,
     /// What is left of this node's share of moves, and of which period it is.
@@ -72,6 +74,7 @@ impl State {
     fn keep_only(&mut self, is_held: impl Fn(u64) -> bool) {
         self.entered.retain(|range, _| is_held(*range));
         self.collected.retain(|range, _| is_held(*range));
+        self.cold.retain(|range, _| is_held(*range));
         self.asks.retain(|range, _| is_held(*range));
         self.past.retain(|range, _| is_held(*range));
     }
@@ -98,6 +101,16 @@ impl Keeper {
             state.collected.insert(range_id, now);
         }
         is_due
+    }
+
+    /// A range is small and cold now: since when it is.
+    pub(super) fn cold_since(&self, range_id: u64, now: Timestamp) -> Timestamp {
+        *self.state.lock().cold.entry(range_id).or_insert(now)
+    }
+
+    /// How long a range has been cold is counted anew.
+    pub(super) fn forget_cold(&self, range_id: u64) {
+        self.state.lock().cold.remove(&range_id);
     }
 
     /// Takes note of what is being done about a range.
@@ -137,12 +150,13 @@ impl Keeper {
 
     /// Whether it is time for a replica that no quorum follows to ask after its membership: soon after its start, then
     /// ever more rarely. A replica cannot tell a leader that fell silent from one that has nothing to say to it.
-    fn take_asking(&self, range_id: u64, now: Timestamp, patience: Duration) -> bool {
+    fn take_asking(&self, range_id: u64, now: Timestamp, patience: Duration, longest: Duration) -> bool {
         let mut state = self.state.lock();
         let (at, wait) = state.asks.entry(range_id).or_insert((now.plus(patience), patience));
+        *at = (*at).min(now.plus(longest));
         let is_due = *at <= now;
         if is_due {
-            *wait = (*wait * 2).min(patience * ASK_RARELY);
+            *wait = (*wait * 2).min(longest);
             *at = now.plus(*wait);
         }
         is_due
@@ -190,14 +204,16 @@ impl Shared {
         let openings = self.openings(&cluster);
         let now = self.wall_now();
         let forgotten = Timestamp::new(now.wall_ns.saturating_sub(READS_KEPT_NS), 0);
+        let split_requests = self.registry.cluster().get().load_split_requests;
         let held = self.store.all();
         let is_held = |range: u64| held.binary_search_by_key(&range, |(id, _)| *id).is_ok();
         self.keeper.state.lock().keep_only(is_held);
         for (range_id, held) in held {
             held.replica.forget_reads_before(forgotten);
-            held.replica.measure_load(now);
+            held.replica.measure_load(now, split_requests);
             if held.group.leader_term().is_none() {
                 self.keeper.with_learners(|learners| learners.forget(range_id));
+                self.keeper.forget_cold(range_id);
             } else if tend::has_something_to_do(self, &held, &cluster, &openings) && self.keeper.begin(range_id) {
                 let shared = self.clone();
                 self.tasks.spawn("tend", async move {
@@ -214,16 +230,18 @@ impl Shared {
         let patience = Duration::from_millis(self.settings.replica_silent_after_ms);
         // One that leads in its own eyes only was perhaps removed by what it could not see committed.
         let leads = held.group.leader_term().is_some() && held.group.heard_quorum_within(patience);
-        if !leads && self.keeper.take_asking(range_id, now, patience) {
+        // A frozen one that was left behind is in the way of whoever has its keys now.
+        let longest = if held.replica.descriptor().freeze.is_some() { patience } else { patience * ASK_RARELY };
+        if !leads && self.keeper.take_asking(range_id, now, patience, longest) {
             let shared = self.clone();
             self.tasks.spawn("membership", async move { shared.ask_membership(&held).await });
         }
     }
 
-    /// A replica that hears nobody, or leads nobody, may have been removed without being told: the directory knows, and of the
+    /// A replica that hears nobody, or leads nobody, may have been removed or merged away without being told: the directory knows, and of the
     /// directory's own range the other nodes.
     async fn ask_membership(&self, held: &Held) {
-        let own = held.replica.descriptor();
+        let mut own = held.replica.descriptor();
         let timeout_ms = self.settings.liveness_interval_ms;
         if own.range_id == directory::FIRST_RANGE_ID {
             // Not what this node knows: as long as the leaseholder that it knows answers, that may be as old as its replica.
@@ -234,17 +252,16 @@ impl Shared {
         }
         if own.replicas.is_empty() {
             // It was to be sent its data, and does not know where in the directory it stands.
-            if let Ok(Some(entry)) = directory::find(&*self.router, own.range_id, timeout_ms).await {
-                self.store.told_of_removal(&entry);
-            }
-            return;
+            let Ok(Some(entry)) = directory::find(&*self.router, own.range_id, timeout_ms).await else { return };
+            self.store.told_of_removal(&entry);
+            own = entry;
         }
-        let start = keys::meta_scan_start(&own.start);
-        if let Ok(entries) = directory::lookup(&*self.router, start, timeout_ms).await {
-            for entry in entries.iter().filter(|entry| entry.range_id == own.range_id) {
-                if entry.generation > own.generation {
-                    self.store.told_of_removal(entry);
-                }
+        let entries = directory::lookup(&*self.router, keys::meta_scan_start(&own.start), timeout_ms).await;
+        for entry in entries.iter().flatten() {
+            if entry.supersedes(&own) {
+                self.store.told_of_merge(own.range_id);
+            } else if entry.range_id == own.range_id && entry.generation > own.generation {
+                self.store.told_of_removal(entry);
             }
         }
     }

@@ -25,7 +25,7 @@ use crate::settings::SettingRow;
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
-    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
     pub kind: Option<NodeRequestKind>,
 }
 
@@ -80,6 +80,9 @@ pub enum NodeRequestKind {
     /// What did you decide about a range, and why?
     #[prost(message, tag = "16")]
     Explain(Explain),
+    /// Answer once your replicas of this frozen range and of its left neighbour are ready to be merged.
+    #[prost(message, tag = "17")]
+    PrepareMerge(RangeDescriptor),
 }
 
 /// An answer from node to node.
@@ -256,6 +259,9 @@ pub struct Measured {
     /// Requests a second that the replica serves as the leaseholder; 0 for any other.
     #[prost(double, tag = "7")]
     pub requests: f64,
+    /// Nothing can be read below.
+    #[prost(message, required, tag = "8")]
+    pub gc_threshold: Timestamp,
 }
 
 impl NodeRequest {

@@ -50,6 +50,8 @@ pub(super) fn view_of(
         bytes,
         zone: zones.at(&descriptor.start).clone(),
         zone_boundary: zones.boundary_in(&descriptor).cloned(),
+        load_split_key: held.replica.load_split_key(),
+        cold_neighbour: None,
         holds_lease: held.replica.is_leaseholder(),
         heirs: heirs(status),
         load: load_of(shared, held),
@@ -73,7 +75,7 @@ fn heirs(status: &GroupStatus) -> BTreeSet<u64> {
 /// What the range served lately, and for nodes that stand where, if its lease may move for that.
 fn load_of(shared: &Shared, held: &Held) -> Option<RangeLoad> {
     let served = held.replica.served();
-    if !served.is_known || !shared.settings.lease_rebalancing {
+    if !served.is_known || !shared.registry.cluster().get().lease_rebalancing {
         return None;
     }
     let requests = served.requests();

@@ -48,7 +48,7 @@ pub(super) fn has_something_to_do(
     cluster: &ClusterView,
     openings: &Arc<Openings>,
 ) -> bool {
-    if needs_entry(shared, held) {
+    if shared.is_merge_due(&held.replica) || needs_entry(shared, held) || held.replica.descriptor().freeze.is_some() {
         return true;
     }
     let Some(view) = view_of(shared, held, &held.group.status(), openings.clone()) else { return false };
@@ -81,22 +81,23 @@ fn gc_ttl(shared: &Shared, held: &Held) -> Option<Duration> {
 /// Does what the range needs until there is nothing left, or this node no longer leads it.
 pub(super) async fn tend(shared: &Shared, range_id: u64, held: &Held) {
     let mut pause = PAUSE_MIN;
+    let neighbour = shared.cold_neighbour(&held.replica).await;
     for _ in 0..STEPS_MAX {
         if held.group.leader_term().is_none() || shared.store.held(range_id).is_none() {
             return;
         }
         let (status, cluster) = (held.group.status(), shared.registry.view());
         let Some(view) = view_of(shared, held, &status, shared.openings(&cluster)) else {
-            return enter(shared, &held.replica.descriptor()).await;
+            // Reading the zones may wait for a transaction whose record is in this very range. What fails is tried at the next look.
+            let _ = shared.finish_merge(&held.replica).await;
+            break;
         };
+        let view = RangeView { cold_neighbour: neighbour.clone(), ..view };
         let decision = placement::decide(&view, &cluster);
-        // The directory can wait while replicas are on the move; it only lags.
-        if matches!(decision.action, Action::Nothing | Action::Wait) && needs_entry(shared, held) {
-            enter(shared, &view.descriptor).await;
-        }
         match &decision.action {
             Action::Nothing => break,
             Action::Wait => {
+                enter(shared, held).await;
                 if is_collection_due(shared, held) {
                     collect_garbage(shared, held).await;
                 }
@@ -122,11 +123,17 @@ pub(super) async fn tend(shared: &Shared, range_id: u64, held: &Held) {
             }
         }
     }
+    // The directory can wait while replicas are on the move; it only lags.
+    enter(shared, held).await;
     collect_garbage(shared, held).await;
 }
 
 /// Sees to it that the directory has the range.
-async fn enter(shared: &Shared, descriptor: &RangeDescriptor) {
+async fn enter(shared: &Shared, held: &Held) {
+    if !needs_entry(shared, held) {
+        return;
+    }
+    let descriptor = &held.replica.descriptor();
     match directory::repair(&*shared.router, descriptor, shared.settings.request_timeout_ms).await {
         Ok(()) => shared.keeper.enter(descriptor.range_id, descriptor.generation, shared.wall_now()),
         Err(error) => tracing::debug!(range_id = descriptor.range_id, %error, "the directory was not repaired"),
@@ -197,6 +204,13 @@ async fn act(
             let transfer = TransferLease { key: descriptor.start, target_node: node };
             let sent = shared.send_one(RequestKind::TransferLease(transfer)).await;
             sent.map_err(|error| error.to_string())?;
+            return Ok(Next::Leave);
+        }
+        Action::Freeze(freeze) => {
+            shared.freeze(&held.replica, descriptor, freeze).await.map_err(|error| error.to_string())?
+        }
+        Action::Merge => {
+            shared.finish_merge(&held.replica).await.map_err(|error| error.to_string())?;
             return Ok(Next::Leave);
         }
         Action::Split => split(shared, held).await?,
@@ -271,10 +285,8 @@ async fn settle(
 }
 
 /// Replicates a new descriptor with the same bounds.
-async fn change(held: &Held, mut next: RangeDescriptor) -> Result<(), String> {
-    let expected_generation = next.generation;
-    next.generation += 1;
-    held.replica.change_descriptor(expected_generation, next).await.map_err(|error| error.to_string())
+async fn change(held: &Held, next: RangeDescriptor) -> Result<(), String> {
+    held.replica.change_descriptor(next).await.map_err(|error| error.to_string())
 }
 
 /// Splits the range in its middle.
@@ -286,7 +298,11 @@ async fn split(shared: &Shared, held: &Held) -> Result<(), String> {
 }
 
 async fn split_at(shared: &Shared, key: Bytes) -> Result<(), String> {
-    shared.send_one(RequestKind::SplitRange(SplitRange { key })).await.map(|_| ()).map_err(|error| error.to_string())
+    shared
+        .send_one(RequestKind::SplitRange(SplitRange { key, is_sticky: false }))
+        .await
+        .map(|_| ())
+        .map_err(|error| error.to_string())
 }
 
 async fn collect_garbage(shared: &Shared, held: &Held) {

@@ -7,6 +7,7 @@ mod directory;
 mod founding;
 mod garbage;
 mod leases;
+mod merges;
 mod settings;
 mod spread;
 mod upkeep;

@@ -122,13 +122,21 @@ pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u6
 
 /// Whether a copy that was announced on `to`, and is counted there, may still take that voter's place: it has not become worse meanwhile.
 pub(super) fn is_still_better(look: &Look<'_>, voter: u64, to: &NodeView) -> bool {
-    gain(look, voter, to, true)
-        .is_some_and(|gain| gain.place > (0, 0) || gain.place == (0, 0) && gain.worth > -2.0 * LEASE_COST_MAX)
+    let neighbour = look.range.cold_neighbour.as_ref();
+    let is_for_merge = neighbour.is_some_and(|left| left.descriptor.replica_on(to.node_id).is_some());
+    is_for_merge
+        || gain(look, voter, to, true)
+            .is_some_and(|gain| gain.place > (0, 0) || gain.place == (0, 0) && gain.worth > -2.0 * LEASE_COST_MAX)
 }
 
 /// Whether the voters would fit the zone better with one of them on `to`.
 pub(super) fn fits_better(look: &Look<'_>, to: &NodeView) -> bool {
     look.voters.iter().filter_map(|voter| gain(look, *voter, to, false)).any(|gain| gain.place.0 > 0)
+}
+
+/// Whether the voters would fit the zone no worse, and stand no closer, with this one on another node.
+pub(super) fn fits_as_well(look: &Look<'_>, voter: u64, to: u64) -> bool {
+    look.cluster.node(to).and_then(|to| gain(look, voter, to, false)).is_some_and(|gain| gain.place >= (0, 0))
 }
 
 /// What it would bring to have a voter's copy elsewhere.

@@ -47,6 +47,7 @@ fn range(voters: &[u64], learners: &[u64]) -> RangeView {
         generation: 1,
         replicas,
         next_replica_id: 10,
+        ..RangeDescriptor::default()
     };
     RangeView {
         descriptor,
@@ -60,11 +61,9 @@ fn range(voters: &[u64], learners: &[u64]) -> RangeView {
         target: 3,
         bytes: 0,
         zone: Arc::new(Zone { range_max_bytes: 100, ..Zone::default() }),
-        zone_boundary: None,
         holds_lease: true,
         heirs: voters[1..].iter().copied().collect(),
-        load: None,
-        openings: Arc::default(),
+        ..RangeView::default()
     }
 }
 

@@ -25,30 +25,36 @@ const COUNTS_MAX: u32 = 3;
 
 impl Replica {
     /// Splits the range so that a new one begins at the key; 0 when one begins there already.
-    pub(super) async fn split(&self, key: &Bytes) -> Result<u64, KvError> {
+    pub(super) async fn split(&self, SplitRange { key, is_sticky }: &SplitRange) -> Result<u64, KvError> {
         let now = self.clock_now()?;
         self.lease_for(now).await?;
         self.check_split_key(key)?;
         if self.descriptor().start == *key {
+            if *is_sticky {
+                self.set_sticky(key, true).await?;
+            }
             return Ok(0);
         }
         // Before any latch is taken: the counter may live in this very range.
         let right_range_id = self.allocate_range_id().await?;
         let counted = self.count_from(key).await?;
-        let descriptor = self.descriptor();
-        let mut latches = self.latches.enter(whole(&descriptor));
+        let mut latches = self.latches.enter(whole());
         latches.ready().await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let (view, reader) = self.read_view()?;
         let descriptor = &view.descriptor;
         self.check_split_key(key)?;
-        if descriptor.start == *key {
-            return Ok(0);
-        }
         let generation = descriptor.generation + 1;
         let left = RangeDescriptor { end: key.clone(), generation, ..descriptor.clone() };
-        let right = RangeDescriptor { range_id: right_range_id, start: key.clone(), generation, ..descriptor.clone() };
-        if counted.end != right.end {
+        let right = RangeDescriptor {
+            range_id: right_range_id,
+            start: key.clone(),
+            generation,
+            is_sticky: *is_sticky,
+            ..descriptor.clone()
+        };
+        // Even if the end is the same again: what was split off and merged back meanwhile was written to unwatched.
+        if counted.end != right.end || counted.merges != view.merges {
             return Err(self.mismatch());
         }
         let right_stats = counted.now(&*reader).map_err(|error| self.engine_failed(&error))?;
@@ -60,6 +66,17 @@ impl Replica {
             Fate::Rejected => Err(self.not_leaseholder(0)),
             Fate::Unknown => Err(self.ambiguous("the split was proposed, and its fate is not known")),
         }
+    }
+
+    /// Says whether the boundary at a key is to stay, if the range begins there.
+    pub(super) async fn set_sticky(&self, key: &Bytes, is_sticky: bool) -> Result<(), KvError> {
+        self.lease_for(self.clock_now()?).await?;
+        self.check_split_key(key)?;
+        let descriptor = self.read_view()?.0.descriptor.clone();
+        if descriptor.start != *key || descriptor.is_sticky == is_sticky {
+            return Ok(());
+        }
+        self.change_descriptor(RangeDescriptor { is_sticky, ..descriptor }).await
     }
 
     /// Counts what the right side of a split holds, on a thread that may block and under no latch; once more while too much is
@@ -79,14 +96,14 @@ impl Replica {
         let end = self.descriptor().end;
         let replica = self.handle();
         let watch = replica.touched.watch(key.clone(), end.clone());
-        let reader = match self.read_view() {
-            Ok((_, reader)) => reader,
+        let (merges, reader) = match self.read_view() {
+            Ok((view, reader)) => (view.merges, reader),
             Err(error) => {
                 replica.touched.end(&watch);
                 return Err(error);
             }
         };
-        let mut counted = Counted { replica, watch, reader, end, stats: MvccStats::default() };
+        let mut counted = Counted { replica, watch, reader, end, merges, stats: MvccStats::default() };
         let start = key.clone();
         let count = move || {
             counted.stats = mvcc::compute_stats(&*counted.reader, &start, &counted.end)?;
@@ -118,12 +135,14 @@ impl Replica {
         Ok(found)
     }
 
-    /// Replaces the descriptor by one with the same bounds and the next generation: the replicas change. What the
+    /// Replaces the descriptor by a changed copy of it, with the same bounds, and gives that the next generation. What the
     /// group's own membership needs is the caller's.
     ///
     /// # Errors
     /// `NotLeaseholder`; `RangeMismatch` when the descriptor changed since; `Ambiguous`.
-    pub async fn change_descriptor(&self, expected_generation: u64, next: RangeDescriptor) -> Result<(), KvError> {
+    pub async fn change_descriptor(&self, mut next: RangeDescriptor) -> Result<(), KvError> {
+        let expected_generation = next.generation;
+        next.generation += 1;
         let now = self.clock_now()?;
         self.lease_for(now).await?;
         let mut latches = self.latches.enter(vec![LatchSpan::key(
@@ -134,7 +153,7 @@ impl Replica {
         let held = self.lease_to_write(now).await?;
         let current = self.descriptor();
         let same_bounds = (&current.start, &current.end) == (&next.start, &next.end);
-        if current.generation != expected_generation || !same_bounds || next.generation <= expected_generation {
+        if current.generation != expected_generation || !same_bounds {
             return Err(self.mismatch());
         }
         let trigger = Some(Trigger::Descriptor(DescriptorChange { expected_generation, descriptor: next }));
@@ -182,6 +201,7 @@ struct Counted {
     watch: Arc<Watch>,
     reader: Box<dyn Reader>,
     end: Bytes,
+    merges: u64,
     stats: MvccStats,
 }
 
@@ -200,9 +220,7 @@ impl Drop for Counted {
     }
 }
 
-/// Everything of a range: no writer beside, while readers go on.
-pub(super) fn whole(descriptor: &RangeDescriptor) -> Vec<LatchSpan> {
-    let access = LatchAccess::Write(clock::Timestamp::MAX);
-    let (start, end) = keys::key_local_span(&descriptor.start, &descriptor.end);
-    vec![LatchSpan::span(descriptor.start.clone(), descriptor.end.clone(), access), LatchSpan::span(start, end, access)]
+/// Everything of a range, whatever its bounds are by then: no writer beside, while readers go on.
+pub(super) fn whole() -> Vec<LatchSpan> {
+    vec![LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(clock::Timestamp::MAX))]
 }

@@ -25,7 +25,8 @@ use raft_groups::{
 
 use super::propose::Fate;
 use super::state::RangeState;
-use super::{RangeView, Replica};
+use super::{RangeView, Replica, merge};
+use crate::api::FrozenRange;
 use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
@@ -42,6 +43,7 @@ enum After {
     Settle(u64, Fate),
     Lease(u64, LeaseChange),
     Split(Box<Split>),
+    Merge(Box<RangeDescriptor>),
     Descriptor,
     Check(Check),
     Condemn(String),
@@ -155,11 +157,7 @@ impl Replica {
             }
             return Ok(false);
         }
-        let stale = match &command.trigger {
-            Some(Trigger::Descriptor(change)) => change.expected_generation != staged.state.descriptor.generation,
-            Some(Trigger::Split(split)) => split.left.generation != staged.state.descriptor.generation + 1,
-            _ => false,
-        };
+        let stale = !fits(&staged.state.descriptor, command.trigger.as_ref());
         let other_lease = command.lease_sequence != staged.state.lease.sequence;
         if stale || (other_lease && !mutation::is(Mutant::LeaseSequenceIgnored)) {
             staged.after.push(After::Settle(proposal, Fate::Rejected));
@@ -174,7 +172,7 @@ impl Replica {
         if let Some(delta) = &command.stats_delta {
             staged.state.stats.add(delta);
         }
-        let ends_batch = matches!(command.trigger, Some(Trigger::Split(_) | Trigger::Check(_)));
+        let ends_batch = matches!(command.trigger, Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Check(_)));
         match command.trigger {
             Some(Trigger::GcThreshold(gc)) => {
                 staged.state.gc_threshold = staged.state.gc_threshold.max(gc.threshold);
@@ -183,6 +181,7 @@ impl Replica {
             }
             Some(Trigger::Descriptor(change)) => self.stage_descriptor(staged, change),
             Some(Trigger::Split(split)) => self.stage_split(staged, split).await?,
+            Some(Trigger::Merge(right)) => self.stage_merge(staged, right).await?,
             // First of all that follows: nothing may come between its entry and its snapshot.
             Some(Trigger::Check(check)) => staged.after.insert(0, After::Check(check)),
             Some(Trigger::Condemn(condemn)) => self.stage_condemn(staged, condemn),
@@ -234,6 +233,24 @@ impl Replica {
         Ok(())
     }
 
+    /// Takes over the data of the right neighbour, which lies beside this replica's own.
+    async fn stage_merge(&self, staged: &mut Staged, right: FrozenRange) -> Result<(), StateMachineError> {
+        let left = &mut staged.state;
+        if !left.descriptor.replicas.iter().any(|replica| replica.replica_id == self.replica_id) {
+            return Err(StateMachineError::refused("a replica that was removed has no neighbour to merge with"));
+        }
+        self.events.before_merge(self.range_id, &right.descriptor, &mut staged.batch).await?;
+        left.descriptor.end = right.descriptor.end.clone();
+        left.descriptor.generation = left.descriptor.generation.max(right.descriptor.generation) + 1;
+        left.stats.add(&right.stats);
+        left.gc_threshold = left.gc_threshold.max(right.gc_threshold);
+        left.write_descriptor(self.replica_id, &mut staged.batch);
+        left.write_gc_threshold(&mut staged.batch);
+        staged.view_changes = true;
+        staged.after.push(After::Merge(Box::new(right.descriptor)));
+        Ok(())
+    }
+
     /// Hands the batch to the engine, where that may block, and then tells everyone.
     async fn flush(&self, staged: Staged) -> Result<(), StateMachineError> {
         let Staged { state, mut batch, view_changes, after } = staged;
@@ -270,8 +287,10 @@ impl Replica {
         self.engine.write(batch)?;
         let mut split_off = view.split_off.clone();
         rights.into_iter().for_each(|right| split_off.insert(0, right));
+        split_off.retain(|right| !descriptor.overlaps(right));
         split_off.truncate(8);
-        *view = Arc::new(RangeView { descriptor, gc_threshold, split_off, ..(**view).clone() });
+        let merges = view.merges + u64::from(descriptor.contains(&view.descriptor.end));
+        *view = Arc::new(RangeView { descriptor, gc_threshold, split_off, merges, ..(**view).clone() });
         Ok(())
     }
 
@@ -282,7 +301,13 @@ impl Replica {
             After::Split(split) => {
                 let leaseholder = self.lease.lock().held().is_some();
                 self.locks.clear_from(&split.right.start);
+                self.load.forget();
+                self.split_finder.forget();
                 self.events.split_applied(&self.handle(), &split, leaseholder);
+            }
+            After::Merge(right) => {
+                self.upkeep.start_over();
+                self.events.merge_applied(&self.handle(), &right);
             }
             After::Descriptor => {
                 let descriptor = self.descriptor();
@@ -321,5 +346,20 @@ impl Replica {
             self.events.lease_changed(&self.handle(), &change.lease, held);
         }
         self.changed.notify_waiters();
+    }
+}
+
+/// Whether a command was made for the range as it is now.
+fn fits(range: &RangeDescriptor, trigger: Option<&Trigger>) -> bool {
+    match trigger {
+        Some(Trigger::Descriptor(change)) => {
+            // Of a frozen range only the thaw.
+            change.expected_generation == range.generation
+                && (range.freeze.is_none() || change.descriptor.freeze.is_none())
+        }
+        _ if merge::is_frozen(range) => false,
+        Some(Trigger::Split(split)) => split.left.generation == range.generation + 1,
+        Some(Trigger::Merge(right)) => merge::may_merge(range, &right.descriptor),
+        _ => true,
     }
 }

@@ -58,6 +58,11 @@ impl Upkeep {
         self.whole_at_bytes.lock().is_some_and(|known| bytes < known + known / 8)
     }
 
+    /// The range has taken in data that no walk here has seen.
+    pub fn start_over(&self) {
+        *self.due.lock() = Due::default();
+    }
+
     /// What the search for such a key came to: the size of the range if it found none.
     pub fn note_search(&self, whole_at_bytes: Option<i64>) {
         *self.whole_at_bytes.lock() = whole_at_bytes;
@@ -181,7 +186,7 @@ impl Replica {
             return Ok(());
         }
         self.lease_for(self.clock_now()?).await?;
-        let mut latches = self.latches.enter(super::admin::whole(&self.descriptor()));
+        let mut latches = self.latches.enter(super::admin::whole());
         latches.ready().await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let command = Command { trigger: Some(Trigger::GcThreshold(GcThreshold { threshold })), ..Command::default() };
@@ -213,7 +218,7 @@ impl Replica {
         self.applied(self.propose(command, held, latches, Vec::new()).await?)
     }
 
-    fn applied(&self, fate: Fate) -> Result<(), KvError> {
+    pub(super) fn applied(&self, fate: Fate) -> Result<(), KvError> {
         match fate {
             Fate::Applied => Ok(()),
             Fate::Rejected => Err(self.not_leaseholder(0)),

@@ -30,6 +30,23 @@ pub trait ReplicaEvents: Send + Sync + 'static {
     /// election at once when `leaseholder`.
     fn split_applied(&self, _left: &Arc<Replica>, _split: &Split, _leaseholder: bool) {}
 
+    /// A merge is about to apply: the right replica gives its data up to the left one, by what is added to the batch.
+    /// [`ReplicaEvents::merge_applied`] follows, unless the engine fails.
+    ///
+    /// # Errors
+    /// When the engine fails, or does not hold the right range as it was frozen.
+    async fn before_merge(
+        &self,
+        _left_range_id: u64,
+        _right: &RangeDescriptor,
+        _batch: &mut WriteBatch,
+    ) -> Result<(), StateMachineError> {
+        Err(StateMachineError::new("this replica's holder merges no ranges"))
+    }
+
+    /// A merge has applied: what is left of the right replica is to be destroyed.
+    fn merge_applied(&self, _left: &Arc<Replica>, _right: &RangeDescriptor) {}
+
     /// A new descriptor has applied.
     fn descriptor_changed(&self, _replica: &Arc<Replica>, _descriptor: &RangeDescriptor) {}
 

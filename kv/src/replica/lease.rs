@@ -348,8 +348,16 @@ impl Replica {
 
     /// Gives the lease to another replica, and leadership with it.
     pub(super) async fn transfer_lease(&self, target_node: u64) -> Result<(), KvError> {
+        self.lease_for(self.clock_now()?).await?;
+        // A task of its own: given up half-way, it would leave the lease with nobody, or with one that does not lead.
+        let replica = self.handle();
+        let transfer = self.tasks.spawn("lease transfer", async move { replica.hand_lease_to(target_node).await });
+        transfer.await.unwrap_or_else(|_| Err(self.not_leaseholder(0)))
+    }
+
+    async fn hand_lease_to(&self, target_node: u64) -> Result<(), KvError> {
         if target_node == self.node_id {
-            return self.keep_lease().await;
+            return Ok(());
         }
         let Some(proposer) = self.proposer.get().cloned() else { return Err(self.not_leaseholder(0)) };
         let target = self.descriptor().replicas.into_iter().find(|replica| replica.node_id == target_node);
@@ -357,8 +365,6 @@ impl Replica {
         else {
             return Err(super::invalid(format!("node {target_node} holds no voting replica of the range")));
         };
-        let now = self.clock_now()?;
-        self.lease_for(now).await?;
         let (change, term) = {
             let mut state = self.lease.lock();
             let Some(held) = state.held().filter(|_| state.transferred_to.is_none()) else {

@@ -53,6 +53,7 @@ pub fn first_range_state(range_id: u64, nodes: &[u64]) -> RangeState {
         generation: 1,
         next_replica_id: replicas.len() as u64 + 1,
         replicas,
+        ..RangeDescriptor::default()
     };
     RangeState { descriptor, applied: initial_state(&voters), ..RangeState::default() }
 }

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::lease::HeldLease;
 use super::propose::Fate;
-use super::{Replica, invalid};
+use super::{Replica, invalid, merge};
 use crate::api::*;
 use crate::concurrency::lock_table::LockRequest;
 use crate::engine::EngineError;
@@ -108,11 +108,22 @@ impl Replica {
     }
 
     async fn run(&self, batch: BatchRequest, phase: &Mutex<Phase>) -> Result<BatchResponse, KvError> {
+        if merge::is_frozen(&self.view.read().descriptor) {
+            // Not by way of the lease: once the others are merged, there is no quorum to give one.
+            return Err(self.not_leaseholder(0));
+        }
         if let [Request { kind: Some(kind) }] = &batch.requests[..] {
             match kind {
                 RequestKind::SplitRange(split) => {
-                    let right_range_id = Box::pin(self.split(&split.key)).await?;
+                    let right_range_id = Box::pin(self.split(split)).await?;
                     return Ok(self.plain(ResponseKind::Split(SplitDone { right_range_id })));
+                }
+                RequestKind::UnsplitRange(unsplit) => {
+                    Box::pin(self.set_sticky(&unsplit.key, false)).await?;
+                    return Ok(self.plain(ResponseKind::Done(Done {})));
+                }
+                RequestKind::DecideMerge(merge) => {
+                    return Ok(self.plain(ResponseKind::Merged(Box::pin(self.decide_merge(merge)).await?)));
                 }
                 RequestKind::TransferLease(transfer) => {
                     Box::pin(self.transfer_lease(transfer.target_node)).await?;
@@ -175,7 +186,6 @@ impl Replica {
         }
         let Declared { latches, locks, writes } =
             evaluate::declare(batch, &view.descriptor, times.read, times.write, times.uncertainty_limit);
-        drop(view);
         if writes {
             if attempt.trusted_lease().is_none() {
                 self.lease_to_write(times.read.max(times.write)).await?;
@@ -188,10 +198,9 @@ impl Replica {
         if !guard.is_uncontended() {
             guard.ready().await;
         }
-        let held = match self.lease.lock().serve(times.read.max(times.write)).or(attempt.trusted_lease()) {
-            Some(held) => held,
-            None => return Ok(Round::Again),
-        };
+        let held = self.lease.lock().serve(times.read.max(times.write)).or(attempt.trusted_lease());
+        // A commit resolves the intents that the range has, and has latched those that it had before a merge.
+        let Some(held) = held.filter(|_| self.view.read().merges == view.merges) else { return Ok(Round::Again) };
         attempt.held = Some(held);
         let arrival = attempt.arrival.get_or_insert_with(|| Arrival {
             replica: self,

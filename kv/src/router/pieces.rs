@@ -56,7 +56,7 @@ async fn send_unlimited(
         loop {
             let descriptor = match ranges.range(..=position.clone()).next_back() {
                 Some((_, known)) if known.contains(&position) => known.clone(),
-                _ => router.range_of(&position, trip).await?.descriptor,
+                _ => apart_from(&ranges, &position, &router.range_of(&position, trip).await?.descriptor),
             };
             ranges.insert(descriptor.start.clone(), descriptor.clone());
             let share = shares.entry(descriptor.start.clone()).or_insert_with(|| Share {
@@ -80,6 +80,23 @@ async fn send_unlimited(
         whole.add(&share.origins, answer?)?;
     }
     whole.finish()
+}
+
+/// The part of a range around `position` that none of the known ones has: a merge that is learnt of while a batch is cut must not give
+/// a key to two pieces. REQUIRES: no known one contains `position`.
+fn apart_from(
+    known: &BTreeMap<bytes::Bytes, Arc<RangeDescriptor>>,
+    position: &bytes::Bytes,
+    range: &Arc<RangeDescriptor>,
+) -> Arc<RangeDescriptor> {
+    let mut part = range.clone();
+    if let Some((_, before)) = known.range(..position.clone()).next_back().filter(|(_, known)| known.overlaps(range)) {
+        Arc::make_mut(&mut part).start = before.end.clone();
+    }
+    if let Some((after, _)) = known.range(position.clone()..).next().filter(|(_, known)| known.overlaps(range)) {
+        Arc::make_mut(&mut part).end = after.clone();
+    }
+    part
 }
 
 /// The shares are routed like any batch, since their ranges may change meanwhile.
@@ -284,4 +301,19 @@ async fn send_one(
     note(whole, &answer);
     let response: Option<Response> = answer.responses.into_iter().next();
     response.and_then(|response| response.kind).ok_or_else(|| KvError::invalid("a range gave no answer"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_merged_range_gets_only_what_no_piece_has_yet() {
+        let range = |start: &'static str, end: &'static str| {
+            Arc::new(RangeDescriptor { start: start.into(), end: end.into(), ..RangeDescriptor::default() })
+        };
+        let known = [range("a", "f"), range("p", "t")].map(|range| (range.start.clone(), range)).into();
+        assert_eq!(apart_from(&known, &"f".into(), &range("a", "")), range("f", "p"));
+        assert_eq!(apart_from(&known, &"h".into(), &range("g", "k")), range("g", "k"));
+    }
 }

@@ -32,6 +32,8 @@ pub(super) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::ClearSpan(clear)) => Ok(clear.span.clone()),
         Some(RequestKind::CollectGarbage(collect)) => point(&collect.key),
         Some(RequestKind::SplitRange(split)) => point(&split.key),
+        Some(RequestKind::UnsplitRange(unsplit)) => point(&unsplit.key),
+        Some(RequestKind::DecideMerge(merge)) => point(&merge.key),
         Some(RequestKind::TransferLease(transfer)) => point(&transfer.key),
         Some(RequestKind::Increment(increment)) => point(&increment.key),
         Some(RequestKind::EnterRange(enter)) => point(&enter.key),

@@ -20,8 +20,8 @@ use crate::keys;
 /// The most voters a range can have.
 const COPIES_MAX: usize = 9;
 
-/// The longest interval between two checks of a range, in milliseconds: a year.
-const CHECK_INTERVAL_MS_MAX: u64 = 365 * 86_400_000;
+/// The longest duration that can be set, in milliseconds: a year.
+const DURATION_MS_MAX: u64 = 365 * 86_400_000;
 
 /// What the numbers are.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +32,12 @@ pub struct ClusterValues {
     pub check_interval_ms: u64,
     /// How many bytes a second a node reads for that, at most.
     pub check_bytes_a_second: u64,
+    /// A range that serves more requests a second is split; 0 for never.
+    pub load_split_requests: u64,
+    /// For how long a small range is cold before it is merged, at least, in milliseconds; 0 for never.
+    pub merge_after_ms: u64,
+    /// Whether leases move only because they are better elsewhere.
+    pub lease_rebalancing: bool,
 }
 
 /// A name that no setting has, or a value that does not fit it.
@@ -63,11 +69,60 @@ pub struct SettingInfo {
     pub description: &'static str,
 }
 
-/// A setting's name, and what it does.
-const NAMES: [(&str, &str); 3] = [
-    (REPLICATION_FACTOR, "how many nodes keep a copy of each range: 1, 3, 5, 7 or 9"),
-    (CHECK_INTERVAL, "how often the replicas of each range are compared: a duration, 0 for never"),
-    (CHECK_MAX_RATE, "how many bytes a second each node reads to compare replicas, at most"),
+/// All that there is to know of a setting.
+struct Definition {
+    name: &'static str,
+    description: &'static str,
+    /// What `set` takes.
+    expected: &'static str,
+    show: fn(&ClusterValues) -> String,
+    /// `None`, and nothing changed, for a text that does not fit.
+    set: fn(&mut ClusterValues, &str) -> Option<()>,
+}
+
+const DEFINITIONS: &[Definition] = &[
+    Definition {
+        name: REPLICATION_FACTOR,
+        description: "how many nodes keep a copy of each range: 1, 3, 5, 7 or 9",
+        expected: COPIES_EXPECTED,
+        show: |values| values.replication_factor.to_string(),
+        set: |values, text| parse_copies(text).map(|copies| values.replication_factor = copies),
+    },
+    Definition {
+        name: CHECK_INTERVAL,
+        description: "how often the replicas of each range are compared: a duration, 0 for never",
+        expected: DURATION_EXPECTED,
+        show: |values| words_of_milliseconds(values.check_interval_ms),
+        set: |values, text| parse_milliseconds(text).map(|interval_ms| values.check_interval_ms = interval_ms),
+    },
+    Definition {
+        name: CHECK_MAX_RATE,
+        description: "how many bytes a second each node reads to compare replicas, at most",
+        expected: "expected a number of bytes above 0, such as 8MiB or 1048576",
+        show: |values| words_of_bytes(values.check_bytes_a_second),
+        set: |values, text| parse_bytes(text).filter(|rate| *rate > 0).map(|rate| values.check_bytes_a_second = rate),
+    },
+    Definition {
+        name: "kv.range_split.load_qps_threshold",
+        description: "above how many requests a second a range is split, 0 for never",
+        expected: "expected a number of requests a second; 0 for never",
+        show: |values| values.load_split_requests.to_string(),
+        set: |values, text| text.parse().ok().map(|requests| values.load_split_requests = requests),
+    },
+    Definition {
+        name: MERGE_AFTER,
+        description: "for how long a small range serves little before it is merged: a duration, 0 for never",
+        expected: DURATION_EXPECTED,
+        show: |values| words_of_milliseconds(values.merge_after_ms),
+        set: |values, text| parse_milliseconds(text).map(|after_ms| values.merge_after_ms = after_ms),
+    },
+    Definition {
+        name: "kv.allocator.lease_rebalancing.enabled",
+        description: "whether leases move to where requests come from, and so that nodes serve alike",
+        expected: "expected true or false",
+        show: |values| values.lease_rebalancing.to_string(),
+        set: |values, text| text.to_ascii_lowercase().parse().ok().map(|is_on| values.lease_rebalancing = is_on),
+    },
 ];
 
 /// The name of [`ClusterValues::replication_factor`].
@@ -76,6 +131,8 @@ pub const REPLICATION_FACTOR: &str = "cluster.replication_factor";
 pub const CHECK_INTERVAL: &str = "server.consistency_check.interval";
 /// The name of [`ClusterValues::check_bytes_a_second`].
 pub const CHECK_MAX_RATE: &str = "server.consistency_check.max_rate";
+/// The name of [`ClusterValues::merge_after_ms`].
+pub const MERGE_AFTER: &str = "kv.range_merge.cold_after";
 
 impl ClusterValues {
     /// What a node was started with.
@@ -84,6 +141,9 @@ impl ClusterValues {
             replication_factor: settings.replication_target,
             check_interval_ms: settings.check_interval_ms,
             check_bytes_a_second: settings.check_bytes_a_second,
+            load_split_requests: settings.load_split_requests,
+            merge_after_ms: settings.merge_after_ms,
+            lease_rebalancing: settings.lease_rebalancing,
         }
     }
 
@@ -92,40 +152,15 @@ impl ClusterValues {
     /// # Errors
     /// [`InvalidSetting`].
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), InvalidSetting> {
-        let refuse = |name, expected| InvalidSetting::Value { name, value: value.to_owned(), expected };
-        match name {
-            REPLICATION_FACTOR => {
-                self.replication_factor =
-                    parse_copies(value).ok_or_else(|| refuse(REPLICATION_FACTOR, COPIES_EXPECTED))?;
-            }
-            CHECK_INTERVAL => {
-                let interval_ms = parse_milliseconds(value).filter(|interval| *interval <= CHECK_INTERVAL_MS_MAX);
-                self.check_interval_ms = interval_ms.ok_or_else(|| {
-                    refuse(
-                        CHECK_INTERVAL,
-                        "expected a duration of at most a year, such as 24h, 30m or 10s; 0 for never",
-                    )
-                })?;
-            }
-            CHECK_MAX_RATE => {
-                let rate = parse_bytes(value).filter(|rate| *rate > 0);
-                self.check_bytes_a_second = rate.ok_or_else(|| {
-                    refuse(CHECK_MAX_RATE, "expected a number of bytes above 0, such as 8MiB or 1048576")
-                })?;
-            }
-            _ => return Err(InvalidSetting::Unknown(name.to_owned())),
-        }
-        Ok(())
+        let found = DEFINITIONS.iter().find(|definition| definition.name == name);
+        let Definition { name, expected, set, .. } = found.ok_or_else(|| InvalidSetting::Unknown(name.to_owned()))?;
+        set(self, value).ok_or_else(|| InvalidSetting::Value { name, value: value.to_owned(), expected })
     }
 
     /// All of them, for people.
     pub fn all(&self) -> Vec<SettingInfo> {
-        let value = |name: &str| match name {
-            REPLICATION_FACTOR => self.replication_factor.to_string(),
-            CHECK_INTERVAL => words_of_milliseconds(self.check_interval_ms),
-            _ => words_of_bytes(self.check_bytes_a_second),
-        };
-        NAMES.iter().map(|(name, description)| SettingInfo { name, value: value(name), description }).collect()
+        let info = |&Definition { name, description, show, .. }| SettingInfo { name, value: show(self), description };
+        DEFINITIONS.iter().map(info).collect()
     }
 }
 
@@ -206,6 +241,9 @@ pub(crate) fn parse_copies(text: &str) -> Option<usize> {
 /// Units of time, in milliseconds, the longest first.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
+/// What [`parse_milliseconds`] takes.
+const DURATION_EXPECTED: &str = "expected a duration of at most a year, such as 24h, 30m or 10s; 0 for never";
+
 /// One or several numbers with units, as `24h`, `1h30m`, `500ms`; 0 needs none.
 fn parse_milliseconds(text: &str) -> Option<u64> {
     let mut rest = text.trim();
@@ -220,7 +258,7 @@ fn parse_milliseconds(text: &str) -> Option<u64> {
         sum = sum.checked_add(number.parse::<u64>().ok()?.checked_mul(*factor)?)?;
         rest = tail;
     }
-    (!text.trim().is_empty()).then_some(sum)
+    (!text.trim().is_empty() && sum <= DURATION_MS_MAX).then_some(sum)
 }
 
 fn words_of_milliseconds(mut interval_ms: u64) -> String {

@@ -3,6 +3,7 @@
 //! ```text
 //!   snapshot begun ──▶ incoming ── switched to ──▶ held by its replica
 //!   held by a replica ── split applied ──▶ left │ right: its replica's, or left over
+//!                     ── merged ──▶ its left neighbour's
 //!                     ── replica destroyed ──▶ clearing ┐
 //!                                         left over ────┴── last byte cleared ──▶ free
 //! ```
@@ -36,7 +37,7 @@ mod tests;
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     state: Mutex<State>,
-    /// Rung when a replica has come into being, or has not after all.
+    /// Rung when a replica has come into being, or has not after all, and when a snapshot is in place.
     settled: Notify,
 }
 
@@ -118,9 +119,12 @@ fn span_of(descriptor: &RangeDescriptor) -> Vec<KeySpan> {
 }
 
 impl Claim {
+    fn all_spans(&self) -> impl Iterator<Item = &KeySpan> {
+        self.spans.iter().chain(self.incoming.iter().map(|incoming| &incoming.span))
+    }
+
     fn overlaps(&self, span: &KeySpan) -> bool {
-        let incoming = self.incoming.iter().map(|incoming| &incoming.span);
-        self.spans.iter().chain(incoming).any(|own| own.overlaps(span))
+        self.all_spans().any(|own| own.overlaps(span))
     }
 }
 
@@ -145,15 +149,30 @@ impl State {
         self.ranges.get(&range_id).is_some_and(|claim| claim.stage == Stage::Starting)
     }
 
-    /// Whether the claims of different ranges lie apart.
-    fn is_disjoint(&self) -> bool {
-        let claims = self.ranges.iter().flat_map(|(range, claim)| claim.spans.iter().map(move |span| (*range, span)));
-        mutation::is(Mutant::SnapshotOverSplit)
-            || claims.clone().all(|(range, span)| self.in_the_way(range, span).is_none())
+    /// Gives the span of a frozen range to its left neighbour. Not while a snapshot of it is being put into place.
+    fn subsume(&mut self, left_range_id: u64, right: &RangeDescriptor) -> Option<()> {
+        if let Some(claim) = self.ranges.get_mut(&right.range_id) {
+            if claim.spans.len() > 1 {
+                return None;
+            }
+            (claim.stage, claim.spans, claim.incoming) = (Stage::Clearing, Vec::new(), None);
+        }
+        if let Some(span) = self.ranges.get_mut(&left_range_id).and_then(|claim| claim.spans.first_mut()) {
+            span.end = right.end.clone();
+        }
+        self.check(left_range_id);
+        Some(())
     }
 
-    fn check(&self) {
-        debug_assert!(self.is_disjoint(), "span_claimed: two ranges have the same keys: {self:?}");
+    /// Whether a range's claim lies apart from all others.
+    fn is_apart(&self, range_id: u64) -> bool {
+        let mut spans = self.ranges.get(&range_id).into_iter().flat_map(Claim::all_spans);
+        mutation::is(Mutant::SnapshotOverSplit) || spans.all(|span| self.in_the_way(range_id, span).is_none())
+    }
+
+    /// REQUIRES: to be called for each range whose claim has grown.
+    fn check(&self, range_id: u64) {
+        debug_assert!(self.is_apart(range_id), "span_claimed: two ranges have the same keys: {self:?}");
     }
 }
 
@@ -259,8 +278,14 @@ impl Claims {
         } else {
             state.leftovers.insert(right.range_id, KeySpan::of(right));
         }
-        state.check();
+        state.check(right.range_id);
         was_born
+    }
+
+    /// A merge is about to apply: the right range's span is the left one's from now on. Waits while a snapshot of the right one is
+    /// being put into place.
+    pub async fn merge(&self, left_range_id: u64, right: &RangeDescriptor) {
+        clock::wait_for(&self.settled, || self.state.lock().subsume(left_range_id, right)).await;
     }
 
     /// Claims the span of a snapshot for a replica. `has_data`: whether the replica has any so far.
@@ -288,26 +313,34 @@ impl Claims {
             return Err(words);
         }
         claim.incoming = Some(Incoming { install_id, span });
-        state.check();
+        state.check(range_id);
         Ok(())
     }
 
-    /// The snapshot takes the place of what was there: both spans are the range's until [`Claims::installed`].
+    /// The snapshot takes the place of what was there, and of the right neighbour that it `subsumes`: all of that is the range's until
+    /// [`Claims::installed`].
     ///
     /// # Errors
     /// When its span is not claimed any more: the words say why.
-    pub fn switch(&self, install_id: u64, descriptor: &RangeDescriptor) -> Result<(), String> {
+    pub fn switch(
+        &self,
+        install_id: u64,
+        descriptor: &RangeDescriptor,
+        subsumes: Option<&RangeDescriptor>,
+    ) -> Result<(), String> {
         let (range_id, mut state) = (descriptor.range_id, self.state.lock());
         let claim = state.ranges.get_mut(&range_id);
-        let incoming = claim.and_then(|claim| {
-            let incoming = claim.incoming.take_if(|incoming| incoming.install_id == install_id)?;
-            Some((claim, incoming))
-        });
-        let Some((claim, incoming)) = incoming else {
+        if claim.and_then(|claim| claim.incoming.take_if(|incoming| incoming.install_id == install_id)).is_none() {
             return Err(format!("a split of range {range_id} was faster than its snapshot"));
-        };
-        claim.spans.push(incoming.span);
-        state.check();
+        }
+        if let Some(right) = subsumes {
+            state.subsume(range_id, right).ok_or("the range that it has merged is being installed")?;
+        } else if !mutation::is(Mutant::SnapshotOverSplit) {
+            // It may have counted on a neighbour's span.
+            state.in_the_way(range_id, &KeySpan::of(descriptor)).map_or(Ok(()), Err)?;
+        }
+        state.ranges.entry(range_id).and_modify(|claim| claim.spans.push(KeySpan::of(descriptor)));
+        state.check(range_id);
         Ok(())
     }
 
@@ -316,6 +349,7 @@ impl Claims {
         if let Some(claim) = self.state.lock().ranges.get_mut(&descriptor.range_id) {
             claim.spans = vec![KeySpan::of(descriptor)];
         }
+        self.settled.notify_waiters();
     }
 
     /// The snapshot was given up before it was switched to.

@@ -1,6 +1,6 @@
 //! What replicas tell their store, and ask of it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
@@ -10,7 +10,7 @@ use super::chores::Chore;
 use super::data::EngineSpan;
 use super::lifecycle::Work;
 use super::local::{Condemned, Leftover, Tombstone};
-use super::snapshot::{InstallHost, RangeSink, RangeSource, SinkState};
+use super::snapshot::{InstallHost, RangeSink, RangeSource, Replaced, SinkState};
 use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
@@ -36,14 +36,31 @@ impl ReplicaEvents for Store {
         self.parts.router.learn(&split.left);
         self.parts.router.learn(&split.right);
         let right = split.right.clone();
-        let own = right.replica_on(self.parts.node_id);
-        let own_id = own.map_or(0, |own| own.replica_id);
-        if self.claims.split(&split.left, &right, own_id) {
+        if self.claims.split(&split.left, &right, self.own_replica_id(&right)) {
             self.ask(Work::StartRight { range_id: right.range_id, campaign: leaseholder });
         } else {
             self.begin_chore(Chore::Leftover { range_id: right.range_id });
         }
         self.changed.notify_one();
+    }
+
+    async fn before_merge(
+        &self,
+        left_range_id: u64,
+        right: &RangeDescriptor,
+        batch: &mut WriteBatch,
+    ) -> Result<(), StateMachineError> {
+        self.claims.merge(left_range_id, right).await;
+        let stored = self.stored(right.range_id).map_err(StateMachineError::new)?;
+        assert!(stored.as_ref() == Some(right), "merge_caught_up: {right:?} is merged, and the store has {stored:?}");
+        self.put_subsumed(right, batch);
+        Ok(())
+    }
+
+    fn merge_applied(&self, left: &Arc<Replica>, right: &RangeDescriptor) {
+        tracing::info!(left = left.range_id(), right = right.range_id, "ranges merged");
+        self.destroy_merged(right.range_id, self.own_replica_id(right));
+        self.descriptor_changed(left, &left.descriptor());
     }
 
     fn descriptor_changed(&self, _replica: &Arc<Replica>, descriptor: &RangeDescriptor) {
@@ -83,7 +100,7 @@ impl ReplicaEvents for Store {
         let install_id = self.parts.random.next_u64();
         Ok(Box::new(RangeSink {
             steps: self.steps(),
-            host: Arc::new(Install { store, replica: replica.clone(), install_id }),
+            host: Arc::new(Install { store, replica: replica.clone(), install_id, subsumed: OnceLock::new() }),
             replica_id: replica.replica_id(),
             range_id: replica.range_id(),
             install_id,
@@ -144,32 +161,45 @@ struct Install {
     store: Arc<Store>,
     replica: Arc<Replica>,
     install_id: u64,
+    /// The right neighbour whose place it takes as well.
+    subsumed: OnceLock<RangeDescriptor>,
 }
 
 impl InstallHost for Install {
-    fn former(&self) -> RangeDescriptor {
-        self.replica.descriptor()
-    }
-
     fn claim(&self, descriptor: &RangeDescriptor) -> Result<(), String> {
         let replica_id = self.replica.replica_id();
         if !descriptor.replicas.iter().any(|replica| replica.replica_id == replica_id) {
             return Err(format!("the snapshot of range {} knows no replica {replica_id}", descriptor.range_id));
         }
-        let has_data = !self.replica.descriptor().replicas.is_empty();
-        self.store.claims.begin_install(replica_id, has_data, self.install_id, descriptor)
+        let former = self.replica.descriptor();
+        let mut claimed = descriptor.clone();
+        if let Some(right) = self.store.subsumed_by(&former, descriptor) {
+            // Until the switch the neighbour keeps its span, and its data: the merge may yet come by the log. Beyond it the snapshot does
+            // not reach, since no further merge is made without this replica.
+            claimed.end = right.start;
+        }
+        self.store.claims.begin_install(replica_id, !former.replicas.is_empty(), self.install_id, &claimed)
     }
 
-    fn begin_switch(&self, descriptor: &RangeDescriptor) -> Result<(), String> {
-        self.store.claims.switch(self.install_id, descriptor)?;
+    fn begin_switch(&self, descriptor: &RangeDescriptor) -> Result<Replaced, String> {
+        let mut replaced = Replaced { former: self.replica.descriptor(), ..Replaced::default() };
+        let right = self.store.subsumed_by(&replaced.former, descriptor);
+        self.store.claims.switch(self.install_id, descriptor, right.as_ref())?;
+        if let Some(right) = right {
+            self.store.put_subsumed(&right, &mut replaced.batch);
+            replaced.former.end = self.subsumed.get_or_init(|| right).end.clone();
+        }
         self.replica.begin_switch();
-        Ok(())
+        Ok(replaced)
     }
 
     fn installed(&self, descriptor: &RangeDescriptor) -> Result<(), StateMachineError> {
         tracing::info!(range = descriptor.range_id, generation = descriptor.generation, "snapshot installed");
         self.replica.reload().map_err(StateMachineError::new)?;
         self.store.claims.installed(descriptor);
+        if let Some(right) = self.subsumed.get() {
+            self.store.merge_applied(&self.replica, right);
+        }
         self.store.parts.router.learn(descriptor);
         self.store.changed.notify_one();
         Ok(())

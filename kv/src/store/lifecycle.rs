@@ -14,8 +14,8 @@ use super::data::Steps;
 use super::failure::{Failure, WatchedEngine};
 use super::local::{self, Condemned, Leftover, Tombstone};
 use super::log::Log;
-use super::snapshot;
 use super::{Held, Lifecycle, Store, StoreParts};
+use super::{merge, snapshot};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, EngineWriter, WriteBatch};
 use crate::keys::{self, RangeLocal};
@@ -136,6 +136,9 @@ impl Store {
         let Some((record, _)) = RangeState::load(&*reader, range_id)? else { return Ok(false) };
         let descriptor = RangeDescriptor { range_id, ..record.descriptor };
         self.claims.hold(record.replica_id, &descriptor).map_err(overlap)?;
+        if merge::is_subsumed(&descriptor) {
+            self.destroy_merged(range_id, record.replica_id);
+        }
         Ok(true)
     }
 

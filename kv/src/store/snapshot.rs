@@ -130,11 +130,17 @@ impl SnapshotSource for RangeSource {
     }
 }
 
+/// What a snapshot takes the place of.
+#[derive(Default)]
+pub(super) struct Replaced {
+    /// The replica's bounds so far, with those of a neighbour that the snapshot has merged; without replicas when it has none.
+    pub former: RangeDescriptor,
+    /// What is written in one batch with the first step that cannot be undone.
+    pub batch: WriteBatch,
+}
+
 /// What a sink asks of the store whose replica it is for.
 pub(super) trait InstallHost: Send + Sync + 'static {
-    /// The replica's bounds so far; without replicas when it has none.
-    fn former(&self) -> RangeDescriptor;
-
     /// Claims the span of the data, unless something stands in the way: the sentence says what.
     fn claim(&self, descriptor: &RangeDescriptor) -> Result<(), String>;
 
@@ -142,7 +148,7 @@ pub(super) trait InstallHost: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the snapshot has come too late: the words say why.
-    fn begin_switch(&self, descriptor: &RangeDescriptor) -> Result<(), String>;
+    fn begin_switch(&self, descriptor: &RangeDescriptor) -> Result<Replaced, String>;
 
     /// The data is in place.
     ///
@@ -199,16 +205,20 @@ impl RangeSink {
     }
 
     /// One batch does it all, if both the old and the new data are small.
-    async fn install_at_once(&mut self, descriptor: &RangeDescriptor) -> Result<bool, EngineError> {
+    async fn install_at_once(
+        &mut self,
+        descriptor: &RangeDescriptor,
+        replaced: &Replaced,
+    ) -> Result<bool, EngineError> {
         if self.state.is_staged {
             return Ok(false);
         }
         let mut spans = vec![data::id_span(self.range_id)];
-        spans.extend(data::key_spans(&self.host.former()));
+        spans.extend(data::key_spans(&replaced.former));
         spans.extend(data::key_spans(descriptor));
         let old = self.steps.run(move |engine| data::few_keys(&*engine.snapshot(), &spans)).await?;
         let Some(old) = old else { return Ok(false) };
-        let mut batch = WriteBatch::new();
+        let mut batch = replaced.batch.clone();
         old.into_iter().for_each(|key| batch.delete(key));
         batch.append(std::mem::take(&mut self.state.kept));
         put_record(self.replica_id, descriptor, &mut batch);
@@ -216,15 +226,15 @@ impl RangeSink {
         Ok(true)
     }
 
-    async fn install_staged(&mut self, descriptor: &RangeDescriptor) -> Result<(), EngineError> {
+    async fn install_staged(&mut self, descriptor: &RangeDescriptor, replaced: Replaced) -> Result<(), EngineError> {
         self.stage().await?;
         let mark = InstallMark {
             install_id: self.install_id,
             replica_id: self.replica_id,
             descriptor: descriptor.clone(),
-            former: self.host.former(),
+            former: replaced.former,
         };
-        let mut batch = WriteBatch::new();
+        let mut batch = replaced.batch;
         batch.put(mark_key(self.range_id), mark.encode_to_vec());
         self.steps.run(move |engine| engine.write(batch)).await?;
         roll_forward(&self.steps, &mark).await
@@ -273,10 +283,10 @@ impl SnapshotSink for RangeSink {
         let Some(descriptor) = self.state.descriptor.take() else {
             return Err(StateMachineError::refused("the snapshot names no range"));
         };
-        self.host.begin_switch(&descriptor).map_err(StateMachineError::refused)?;
+        let replaced = self.host.begin_switch(&descriptor).map_err(StateMachineError::refused)?;
         self.state.is_switching = true;
-        if !self.install_at_once(&descriptor).await.map_err(StateMachineError::new)? {
-            self.install_staged(&descriptor).await.map_err(StateMachineError::new)?;
+        if !self.install_at_once(&descriptor, &replaced).await.map_err(StateMachineError::new)? {
+            self.install_staged(&descriptor, replaced).await.map_err(StateMachineError::new)?;
         }
         self.steps.sync().await.map_err(StateMachineError::new)?;
         self.host.installed(&descriptor)

@@ -62,7 +62,9 @@ fn read_again(sample: &Sample, read: &Read, timestamp: Timestamp) -> Option<(u64
             Some((node, state))
         });
         // The last reads may be of what has applied at the leaseholder alone so far.
-        let (node, state) = holders.max_by_key(|(_, state)| state.applied.last_applied.map(|last| last.index))?;
+        let (node, state) = holders.max_by_key(|(_, state)| {
+            (state.descriptor.generation, state.applied.last_applied.map(|last| last.index))
+        })?;
         if timestamp < state.gc_threshold {
             return None;
         }

@@ -38,6 +38,11 @@ pub fn has_starved(seed: u64) -> bool {
     Random::from_seed(seed).fork("coordinators without heartbeats").chance(STARVED)
 }
 
+/// Whether a run has ranges split and unsplit all the time: they are merged much sooner than usual then.
+pub fn has_merges(seed: u64) -> bool {
+    Random::from_seed(seed).fork("merges").chance(0.4)
+}
+
 /// Those of a run. `is_copy_lost`: a node is lost for good in it.
 pub(super) fn draw(seed: u64, nodes: usize, duration: Duration, number: usize, is_copy_lost: bool) -> Vec<Planned> {
     let mut plan = Vec::new();
@@ -80,6 +85,13 @@ pub(super) fn draw(seed: u64, nodes: usize, duration: Duration, number: usize, i
         for node in 0..nodes {
             add(milliseconds(&random, 0, 5_000), milliseconds(&random, 6_000, 14_000), Fault::Starved(node));
         }
+    }
+    let (random, nearly_all) = (Random::from_seed(seed).fork("storms"), duration * 9 / 10);
+    if has_merges(seed) {
+        add(Duration::ZERO, nearly_all, Fault::MergeStorm(random.next_u64()));
+    }
+    if random.chance(0.2) && !is_copy_lost {
+        add(Duration::ZERO, nearly_all, Fault::ZoneStorm(random.next_u64()));
     }
     plan
 }

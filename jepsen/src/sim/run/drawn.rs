@@ -6,7 +6,7 @@ use clock::Random;
 
 use super::RunOptions;
 use crate::sim::cluster::SimSettings;
-use crate::sim::plan::harsh::{has_returning, has_starved};
+use crate::sim::plan::harsh::{has_merges, has_returning, has_starved};
 use crate::sim::plan::{self, Founding, Planned};
 
 /// When a node is taken for dead, at the latest, where that happens within a run, in milliseconds.
@@ -152,6 +152,13 @@ fn make_smaller(options: &RunOptions, settings: &mut SimSettings) {
     if has_returning(options.seed, settings.nodes) {
         settings.kv.node_suspect_after_ms = 1_800;
         settings.kv.node_dead_after_ms = dead_after_ms;
+    }
+    let bounds = Random::from_seed(options.seed).fork("bounds of ranges");
+    if has_merges(options.seed) {
+        settings.kv.merge_after_ms = bounds.range(10, 1_500);
+    }
+    if bounds.chance(0.15) {
+        settings.kv.load_split_requests = bounds.range(5, 40);
     }
     if has_starved(options.seed) {
         let starved = Random::from_seed(options.seed).fork("beside the starved");

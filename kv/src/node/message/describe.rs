@@ -41,6 +41,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
         }
         NodeRequestKind::ListNodes(_) => "which nodes are there?".to_owned(),
         NodeRequestKind::SetMembership(set) => format!("node {} is {}", set.node_id, set.membership().word()),
+        NodeRequestKind::PrepareMerge(right) => format!("get ready to merge range {}", right.range_id),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
         NodeRequestKind::Explain(explain) => format!("why is range {} where it is?", explain.range_id),
         NodeRequestKind::ReadChecked(read) => {
@@ -90,6 +91,10 @@ fn kind_words(kind: &RequestKind) -> String {
         RequestKind::ClearSpan(clear) => span("clear", &clear.span),
         RequestKind::CollectGarbage(collect) => format!("collect garbage below {}", collect.threshold),
         RequestKind::SplitRange(split) => format!("split at {}", split.key.escape_ascii()),
+        RequestKind::UnsplitRange(unsplit) => format!("unsplit at {}", unsplit.key.escape_ascii()),
+        RequestKind::DecideMerge(merge) => {
+            format!("{} range {}", if merge.commit { "merge" } else { "do not merge" }, merge.right.descriptor.range_id)
+        }
         RequestKind::TransferLease(transfer) => format!("give the lease to node {}", transfer.target_node),
         RequestKind::Increment(increment) => format!("increment {}", increment.key.escape_ascii()),
         RequestKind::EnterRange(enter) => {
@@ -129,6 +134,7 @@ fn response_words(batch: &BatchResponse) -> String {
             ResponseKind::Record(record) => format!("record {:?}", record.status()),
             ResponseKind::Counter(counter) => format!("{}", counter.value),
             ResponseKind::Split(split) => format!("split off range {}", split.right_range_id),
+            ResponseKind::Merged(is_merged) => format!("merged: {is_merged}"),
             _ => "done".to_owned(),
         });
     format!("{}; written at {}", words.collect::<Vec<_>>().join(", "), batch.write_timestamp)

@@ -6,7 +6,15 @@ use crate::descriptor::ReplicaDescriptor;
 fn descriptor(range_id: u64, start: &'static str, end: &'static str) -> RangeDescriptor {
     let replica = ReplicaDescriptor { replica_id: 1, node_id: 1, ..ReplicaDescriptor::default() };
     let (start, end) = (Bytes::from(start), Bytes::from(end));
-    RangeDescriptor { range_id, start, end, generation: 1, replicas: vec![replica], next_replica_id: 2 }
+    RangeDescriptor {
+        range_id,
+        start,
+        end,
+        generation: 1,
+        replicas: vec![replica],
+        next_replica_id: 2,
+        ..RangeDescriptor::default()
+    }
 }
 
 /// A replica comes into being by a message.
@@ -47,13 +55,13 @@ fn a_snapshot_that_a_split_overtakes_is_given_up() {
     claims.begin_install(1, true, 1, &whole).expect("its own span is free for it");
     assert_eq!(birth(&claims, 6, 1), Some(true));
     assert!(claims.split(&left, &right, 1));
-    let refused = claims.switch(1, &whole).expect_err("it would take the right side with it");
+    let refused = claims.switch(1, &whole, None).expect_err("it would take the right side with it");
     assert!(refused.contains("faster than its snapshot"), "{refused}");
     claims.abandon(2, 1);
     // What is left of it alone goes on.
     claims.begin_install(1, true, 2, &left).expect("its own span is free for it");
     assert!(!claims.split(&descriptor(6, "m", "n"), &descriptor(7, "n", "z"), 1), "nobody announced it");
-    claims.switch(2, &left).expect("the other range's split has nothing to do with it");
+    claims.switch(2, &left, None).expect("the other range's split has nothing to do with it");
 }
 
 #[test]
@@ -101,7 +109,7 @@ fn a_replica_that_a_split_makes_is_left_alone_meanwhile() {
     assert!(claims.split(&descriptor(2, "a", "m"), &descriptor(5, "m", "z"), 1));
     claims.begin_install(1, false, 1, &descriptor(5, "m", "n")).expect_err("the empty one gives way");
     claims.begin_install(1, true, 1, &descriptor(5, "m", "n")).expect("the new one does not");
-    claims.switch(1, &descriptor(5, "m", "n")).expect("its span is claimed");
+    claims.switch(1, &descriptor(5, "m", "n"), None).expect("its span is claimed");
     start(&claims, 7, 1);
     claims.begin_install(1, false, 2, &descriptor(7, "n", "z")).expect_err("the former data is still there");
     claims.installed(&descriptor(5, "m", "n"));

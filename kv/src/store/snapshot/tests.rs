@@ -15,16 +15,12 @@ struct Host {
 }
 
 impl InstallHost for Host {
-    fn former(&self) -> RangeDescriptor {
-        self.former.clone()
-    }
-
     fn claim(&self, _descriptor: &RangeDescriptor) -> Result<(), String> {
         if self.refuses { Err("not now".to_owned()) } else { Ok(()) }
     }
 
-    fn begin_switch(&self, _descriptor: &RangeDescriptor) -> Result<(), String> {
-        Ok(())
+    fn begin_switch(&self, _descriptor: &RangeDescriptor) -> Result<Replaced, String> {
+        Ok(Replaced { former: self.former.clone(), ..Replaced::default() })
     }
 
     fn installed(&self, _descriptor: &RangeDescriptor) -> Result<(), StateMachineError> {
@@ -51,6 +47,7 @@ fn descriptor(end: &'static [u8], generation: u64) -> RangeDescriptor {
         generation,
         replicas: vec![replica(1), replica(2)],
         next_replica_id: 3,
+        ..RangeDescriptor::default()
     }
 }
 
@@ -167,7 +164,7 @@ async fn install_rolls_forward() {
         while let Some(chunk) = source_view.next_chunk().await.expect("readable") {
             sink.write_chunk(chunk).await.expect("staged");
         }
-        sink.install_staged(&newer).await.expect("switched");
+        sink.install_staged(&newer, Replaced { former: older.clone(), ..Replaced::default() }).await.expect("switched");
         if surviving > memory.unsynced_batches() {
             break;
         }

@@ -71,6 +71,7 @@ pub fn descriptor(range_id: u64, start: u64, end: Option<u64>, generation: u64) 
         generation,
         replicas: (1..=3).map(replica).collect(),
         next_replica_id: 4,
+        ..RangeDescriptor::default()
     }
 }
 

@@ -119,20 +119,16 @@ fn open(engine: Arc<dyn Engine>) -> (Arc<Replica>, Arc<AtomicBool>) {
 }
 
 /// A host as the store is one, of one replica.
-struct Replaced(Arc<Replica>);
+struct Overwritten(Arc<Replica>);
 
-impl InstallHost for Replaced {
-    fn former(&self) -> RangeDescriptor {
-        self.0.descriptor()
-    }
-
+impl InstallHost for Overwritten {
     fn claim(&self, _descriptor: &RangeDescriptor) -> Result<(), String> {
         Ok(())
     }
 
-    fn begin_switch(&self, _descriptor: &RangeDescriptor) -> Result<(), String> {
+    fn begin_switch(&self, _descriptor: &RangeDescriptor) -> Result<Replaced, String> {
         self.0.begin_switch();
-        Ok(())
+        Ok(Replaced { former: self.0.descriptor(), ..Replaced::default() })
     }
 
     fn installed(&self, _descriptor: &RangeDescriptor) -> Result<(), StateMachineError> {
@@ -180,7 +176,7 @@ async fn a_paused_leaseholder_serves_nothing_half_installed() {
                 heard.lock().extend(found(asked.send(get(row, at)).now_or_never()));
             }
         }));
-        carry(&source, sink(&target, &Arc::new(Replaced(replica.clone())), batch_bytes)).await.expect("installed");
+        carry(&source, sink(&target, &Arc::new(Overwritten(replica.clone())), batch_bytes)).await.expect("installed");
         *seen.after_each.lock() = None;
         assert!(!answers.lock().contains(&false), "half_installed_is_unseen: a row was not there, of {rows}");
         assert!(!replica.is_leaseholder(), "its lease went with the data it was for");

@@ -1,0 +1,113 @@
+//! A merge as the leader of the right range drives it; [`crate::replica`] has the protocol.
+//!
+//! ```text
+//!   small and cold for long ─▶ the left neighbour, too? ─▶ copies to its nodes ─▶ freeze ─▶ every node prepares ─▶ the left one decides
+//! ```
+//!
+//! All that counts is in the frozen descriptor: whoever leads next goes on from there.
+
+use std::time::Duration;
+
+use clock::mutation::{self, Mutant};
+use raft_groups::{Class, NodeId};
+
+use super::Shared;
+use super::message::{NodeRequest, NodeRequestKind};
+use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
+use crate::descriptor::{Freeze, RangeDescriptor};
+use crate::placement::{self, Neighbour};
+use crate::replica::{RangeState, Replica};
+use crate::store::CATCH_UP_TIMEOUT;
+use crate::{directory, keys};
+
+/// A range is cold below this part of what it would be split for: two of them stay well below that.
+const COLD_PART: f64 = 0.25;
+
+impl Shared {
+    /// Whether a range has been small and cold for long enough to look at its left neighbour.
+    pub(super) fn is_merge_due(&self, replica: &Replica) -> bool {
+        let (range, after_ms) = (replica.descriptor(), self.registry.cluster().get().merge_after_ms);
+        let bytes = u64::try_from(replica.stats().total_bytes()).unwrap_or(0);
+        let may_merge = self.zones.get().is_some_and(|zones| {
+            !zones.is_boundary(&range.start) && placement::may_merge_left(&range, bytes, zones.at(&range.start))
+        });
+        if after_ms == 0 || !may_merge || !self.is_cold(replica.served().requests()) {
+            self.keeper.forget_cold(range.range_id);
+            return false;
+        }
+        // Neighbours that froze at the same time would be in each other's way.
+        let jitter_ms = (range.range_id + range.generation).wrapping_mul(0x9e37_79b9_7f4a_7c15) % after_ms.div_ceil(2);
+        let now = self.wall_now();
+        self.keeper.cold_since(range.range_id, now).plus(Duration::from_millis(after_ms + jitter_ms)) <= now
+    }
+
+    fn is_cold(&self, requests: f64) -> bool {
+        let split_requests = self.registry.cluster().get().load_split_requests;
+        split_requests == 0 || requests < COLD_PART * split_requests as f64
+    }
+
+    /// The left neighbour, if a merge is due and that one is cold as well. The next look is due after as long again.
+    pub(super) async fn cold_neighbour(&self, replica: &Replica) -> Option<Neighbour> {
+        if !self.is_merge_due(replica) {
+            return None;
+        }
+        let own = replica.descriptor();
+        self.keeper.forget_cold(own.range_id);
+        let entries =
+            directory::lookup(&*self.router, keys::meta(&own.start), self.settings.liveness_interval_ms).await;
+        let entry = entries.ok()?.into_iter().next()?;
+        let asked = entry.replicas.iter().map(|copy| self.measure_at(copy.node_id, entry.range_id));
+        let answers: Vec<_> = futures::future::join_all(asked).await.into_iter().collect::<Option<_>>()?;
+        let is_cold = answers.iter().all(|left| self.is_cold(left.requests));
+        let left = answers.into_iter().max_by_key(|left| left.descriptor.as_ref().map(|left| left.generation))?;
+        // The higher threshold will hold for both: one from a zone that kept less must not cut the other's past short.
+        let kept_from = self.wall_now().minus(self.zones.get()?.at(&own.start).gc_ttl);
+        let keeps_past = left.gc_threshold.max(replica.gc_threshold()) <= kept_from;
+        let descriptor = left.descriptor.filter(|left| left.end == own.start && is_cold && keeps_past)?;
+        Some(Neighbour { descriptor, bytes: left.bytes })
+    }
+
+    /// Freezes a range, if it still has this descriptor.
+    pub(super) async fn freeze(
+        &self,
+        replica: &Replica,
+        range: RangeDescriptor,
+        freeze: Freeze,
+    ) -> Result<(), KvError> {
+        // Whoever has a stale replica of it must find it there, to learn that it is gone.
+        directory::repair(&*self.router, &range, self.settings.liveness_interval_ms).await?;
+        replica.change_descriptor(RangeDescriptor { freeze: Some(Box::new(freeze)), ..range }).await
+    }
+
+    /// Has a frozen range merged if all its nodes are ready, and thaws it once it cannot be.
+    pub(super) async fn finish_merge(&self, replica: &Replica) -> Result<(), KvError> {
+        let RangeState { descriptor, stats, gc_threshold, .. } = replica.state();
+        let Some(freeze) = &descriptor.freeze else { return Ok(()) };
+        let prepared = descriptor.replicas.iter().map(|copy| self.prepare_merge_on(copy.node_id, &descriptor));
+        let commit = mutation::is(Mutant::MergeWithoutCatchUp) || futures::future::try_join_all(prepared).await.is_ok();
+        let right = FrozenRange { descriptor: descriptor.clone(), stats, gc_threshold };
+        let request = DecideMerge { key: freeze.left_start.clone(), right, commit };
+        let response = self.send_one(RequestKind::DecideMerge(Box::new(request))).await?;
+        match response.responses.into_iter().next().and_then(|response| response.kind) {
+            Some(ResponseKind::Merged(true)) => {
+                self.store.told_of_merge(descriptor.range_id);
+                Ok(())
+            }
+            Some(ResponseKind::Merged(false)) => {
+                replica.change_descriptor(RangeDescriptor { freeze: None, ..descriptor }).await
+            }
+            _ => Err(KvError::invalid("the merge was answered with something else")),
+        }
+    }
+
+    async fn prepare_merge_on(&self, node: u64, right: &RangeDescriptor) -> Result<(), String> {
+        let prepared = if node == self.identity.node_id {
+            self.store.prepare_merge(right).await
+        } else {
+            let body = NodeRequest::encode_kind(NodeRequestKind::PrepareMerge(right.clone()));
+            let answer = self.transport.call(NodeId(node), Class::Kv, body, CATCH_UP_TIMEOUT).await;
+            answer.map(drop).map_err(|error| error.to_string())
+        };
+        prepared.inspect_err(|reason| tracing::info!(range = right.range_id, node, reason, "not ready for a merge"))
+    }
+}
