@@ -14,6 +14,9 @@ use crate::directory::FIRST_RANGE_ID;
 /// A copy on its way that is slower than this gets nowhere.
 const COPIED_BYTES_A_SECOND_MIN: u64 = 2 << 20;
 
+/// How many voters the first range has at least, where there are nodes enough.
+pub const SYSTEM_REPLICAS: usize = 5;
+
 /// Every number that somebody may want to change.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
@@ -81,7 +84,7 @@ impl Default for Settings {
     fn default() -> Self {
         Settings {
             replication_target: 3,
-            system_replication_target: 5,
+            system_replication_target: SYSTEM_REPLICAS,
             range_split_bytes: 256 << 20,
             load_split_requests: 2_500,
             merge_after_ms: 300_000,

@@ -22,6 +22,7 @@ mod tests;
 
 use std::time::Duration;
 
+pub use crate::settings::SYSTEM_REPLICAS;
 pub use constraints::{Constraints, Filter, LeasePreferences};
 pub use spans::{SpanConfig, SpanConfigs, ZoneOptions, Zones};
 

@@ -35,6 +35,7 @@ mod readable;
 mod snapshot;
 mod store;
 mod table;
+mod zones;
 
 pub use descriptor::{
     CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
@@ -49,6 +50,7 @@ pub(crate) use keys::sequence_key;
 pub(crate) use manager::{Activity, CatalogManager, Pin};
 pub(crate) use readable::key_in_words;
 pub(crate) use store::{CatalogPart, CatalogWriter};
+pub(crate) use zones::NamedZone;
 
 /// `pg_catalog`'s OID.
 pub const PG_CATALOG_OID: u32 = 11;

@@ -21,15 +21,19 @@ mod schema;
 mod sequence;
 mod split;
 mod truncate;
+mod zone;
 
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast;
 
 pub(crate) use describe::create_statement;
+pub(crate) use zone::{ZoneChange, ZoneTarget};
 
 use crate::bind::{name_parts, normalize};
-use crate::catalog::{Catalog, CatalogPart, CatalogWriter, Descriptor, RelationRef, Table, TableDescriptor};
+use crate::catalog::{
+    Catalog, CatalogPart, CatalogWriter, Descriptor, IndexDescriptor, RelationRef, Table, TableDescriptor,
+};
 use crate::error::{SqlError, code};
 use crate::pg_catalog;
 use crate::session::{DdlState, Handle, Outcome, Session, SessionView, Statement};
@@ -196,6 +200,23 @@ fn resolve(
     let parts = name_parts(name)?;
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     Ok((catalog.resolve(view.database_id, &view.search_path, &names)?, parts.join(".")))
+}
+
+/// The table of a name, or the index of that name with its table.
+///
+/// # Errors
+/// As [`crate::session::find_table`].
+pub(crate) fn table_or_index(
+    catalog: &Catalog,
+    view: &SessionView,
+    name: &ast::ObjectName,
+) -> Result<(Arc<Table>, Option<IndexDescriptor>), SqlError> {
+    if let (Some(RelationRef::Index { table, index }), _) = resolve(catalog, view, name)?
+        && let Some(table) = catalog.table(table)
+    {
+        return Ok((table.clone(), table.all_indexes().find(|known| known.id == index).cloned()));
+    }
+    Ok((crate::session::find_table(catalog, view, &name_parts(name)?)?, None))
 }
 
 /// The role of this name.

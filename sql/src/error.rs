@@ -291,3 +291,13 @@ impl fmt::Display for SqlError {
 }
 
 impl std::error::Error for SqlError {}
+
+impl From<txn::zone::InvalidZone> for SqlError {
+    fn from(error: txn::zone::InvalidZone) -> Self {
+        match error {
+            txn::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string())
+                .hint("Every replica votes: use num_replicas and constraints."),
+            _ => SqlError::new(code::INVALID_PARAMETER_VALUE, error.to_string()),
+        }
+    }
+}

@@ -4,6 +4,7 @@ mod apart;
 pub mod arrow;
 mod bind;
 pub mod catalog;
+mod check_table;
 pub mod copy;
 mod ddl;
 mod dml;
@@ -27,8 +28,8 @@ pub use copy::{CopyFormat, CopyIn};
 pub use error::SqlError;
 pub use memory::{ClientMemory, Hold, Meter, install_meter};
 pub use node::{
-    CheckView, ClusterView, DEFAULT_QUERY_MEMORY_BYTES, DecisionView, NodeView, RangeView, SettingView, SqlNode,
-    SqlNodeConfig, SqlSettings,
+    CheckView, ClusterView, ConformanceView, DEFAULT_QUERY_MEMORY_BYTES, DecisionView, NodeView, RangeView,
+    SettingView, SqlNode, SqlNodeConfig, SqlSettings,
 };
 pub use query::{ExplainOptions, QueryContext, QueryPlan, QueryPlanner};
 pub use select::Planner;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
+use txn::zone::Zone;
 
 use crate::apart::Apart;
 use crate::catalog::{CatalogManager, TableLock};
@@ -43,6 +44,24 @@ pub trait ClusterView: Send + Sync + 'static {
     /// As a write.
     async fn split_at(&self, key: Bytes) -> Result<(), SqlError>;
 
+    /// Lets the ranges that were split off by hand at keys in `[start, end)` be merged again. Returns those keys.
+    ///
+    /// # Errors
+    /// As a write.
+    async fn unsplit(&self, start: Bytes, end: Bytes) -> Result<Vec<Bytes>, SqlError>;
+
+    /// How the ranges that overlap `[start, end)` stand with their zones, in key order.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError>;
+
+    /// What holds where no zone is configured, the number of replicas included.
+    ///
+    /// # Errors
+    /// When the node has stopped.
+    fn base_zone(&self) -> Result<Zone, SqlError>;
+
     /// Compares the replicas of the ranges that overlap `[start, end)`, in key order.
     ///
     /// # Errors
@@ -72,6 +91,21 @@ pub struct CheckView {
     pub status: &'static str,
     /// Which replicas hold what.
     pub detail: String,
+}
+
+/// How a range stands with its zone, as `SHOW ZONE VIOLATIONS` and `SHOW CRITICAL LOCALITIES` print it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ConformanceView {
+    /// Identity.
+    pub range_id: u64,
+    /// First key, inclusive.
+    pub start: Bytes,
+    /// End, exclusive; empty for the end of the keyspace.
+    pub end: Bytes,
+    /// What is not as its zone says, a sentence each.
+    pub violations: Vec<String>,
+    /// The localities without any one of which it has no quorum.
+    pub critical_localities: Vec<String>,
 }
 
 /// One setting of the cluster, as `SHOW CLUSTER SETTINGS` prints it.

@@ -14,10 +14,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
 use goldenscript::{Command, Context};
+use kv::zone::Zone;
 use sql::types::{Datum, to_text};
 use sql::{
-    CheckView, ClusterView, CopyIn, DecisionView, ExecuteOptions, NodeView, Outcome, RangeView, Session, SessionParams,
-    SettingView, SqlError, SqlNode, SqlNodeConfig, SqlSettings,
+    CheckView, ClusterView, ConformanceView, CopyIn, DecisionView, ExecuteOptions, NodeView, Outcome, RangeView,
+    Session, SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig, SqlSettings,
 };
 
 struct OneRange;
@@ -56,6 +57,21 @@ impl ClusterView for OneRange {
     }
     async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
         Ok(())
+    }
+    async fn unsplit(&self, start: Bytes, _: Bytes) -> Result<Vec<Bytes>, SqlError> {
+        Ok(vec![start])
+    }
+    async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
+        Ok(vec![ConformanceView {
+            range_id: 1,
+            start,
+            end,
+            violations: vec!["it has 1 live voters, and should have 3".to_owned()],
+            critical_localities: vec!["region=a".to_owned()],
+        }])
+    }
+    fn base_zone(&self) -> Result<Zone, SqlError> {
+        Ok(Zone { num_replicas: Some(3), ..Zone::default() })
     }
     async fn check(&self, start: Bytes, end: Bytes) -> Result<Vec<CheckView>, SqlError> {
         let detail = "n1: checksum 0000abcd, 7 entries, 70 bytes at index 9".to_owned();

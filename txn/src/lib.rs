@@ -37,4 +37,4 @@ pub use kv::api::{KeyValue, KvError, LockStrength, RetryReason, Sender, Span, Tx
 pub use kv::descriptor::{RangeDescriptor, ReplicaDescriptor};
 pub use kv::liveness::{NodeDescriptor, NodeStatus};
 pub use kv::node::{Admin, NodeInfo, RangeInfo, StatusInfo};
-pub use kv::{encoding, keys};
+pub use kv::{encoding, keys, zone};

@@ -1,4 +1,4 @@
-//! The cluster as SQL asks for it: `SHOW RANGES`, `SHOW RANGE … WHY`, `SHOW NODES`, `SPLIT AT`, `CHECK REPLICAS`, cluster settings.
+//! The cluster as SQL asks for it: `SHOW RANGES`, `SHOW RANGE … WHY`, `SHOW NODES`, `SPLIT AT`, `CHECK REPLICAS`, zones, cluster settings.
 
 use std::sync::{Arc, Weak};
 
@@ -7,7 +7,8 @@ use bytes::Bytes;
 use kv::api::Span;
 use kv::node::{Admin, SettingError};
 use kv::settings::InvalidSetting;
-use sql::{CheckView, ClusterView, DecisionView, NodeView, RangeView, SettingView, SqlError};
+use kv::zone::Zone;
+use sql::{CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, SqlError};
 
 /// Does not keep the node: a plan that is still being torn down may hold the view.
 struct View(Weak<dyn Admin>);
@@ -81,6 +82,26 @@ impl ClusterView for View {
 
     async fn split_at(&self, key: Bytes) -> Result<(), SqlError> {
         self.admin()?.split_at(key).await.map(|_| ()).map_err(|error| SqlError::from(txn::Error::from(error)))
+    }
+
+    async fn unsplit(&self, start: Bytes, end: Bytes) -> Result<Vec<Bytes>, SqlError> {
+        Ok(self.admin()?.unsplit(Span { start, end }).await.map_err(txn::Error::from)?)
+    }
+
+    async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
+        let ranges = self.admin()?.conformance(Span { start, end }).await.map_err(txn::Error::from)?;
+        let view = |range: kv::node::Conformance| ConformanceView {
+            range_id: range.descriptor.range_id,
+            start: range.descriptor.start,
+            end: range.descriptor.end,
+            violations: range.violations,
+            critical_localities: range.critical_localities.iter().map(ToString::to_string).collect(),
+        };
+        Ok(ranges.into_iter().map(view).collect())
+    }
+
+    fn base_zone(&self) -> Result<Zone, SqlError> {
+        Ok(self.admin()?.base_zone())
     }
 
     async fn check(&self, start: Bytes, end: Bytes) -> Result<Vec<CheckView>, SqlError> {

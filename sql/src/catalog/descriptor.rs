@@ -1,6 +1,7 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
 use serde::{Deserialize, Serialize};
+use txn::zone::ZoneOptions;
 
 use crate::types::PgType;
 
@@ -27,6 +28,9 @@ pub struct DatabaseDescriptor {
     pub name: String,
     /// The role that owns it.
     pub owner: String,
+    /// What its zone sets.
+    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    pub zone: ZoneOptions,
 }
 
 /// A schema.
@@ -70,6 +74,9 @@ pub struct TableDescriptor {
     /// Storage parameters, kept and shown, without effect.
     #[serde(default)]
     pub options: Vec<(String, String)>,
+    /// What its zone sets.
+    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    pub zone: ZoneOptions,
     /// Who is changing it.
     #[serde(default)]
     pub lock: Option<TableLock>,
@@ -147,6 +154,9 @@ pub struct IndexDescriptor {
     pub unique: bool,
     /// Whether it belongs to a PRIMARY KEY or UNIQUE constraint of the same name.
     pub constraint: bool,
+    /// What its zone sets.
+    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    pub zone: ZoneOptions,
 }
 
 /// A column of an index.

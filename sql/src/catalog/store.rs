@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use txn::{LockStrength, ScanRequest, Transaction};
 
-use super::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SchemaDescriptor, TableLock, keys};
+use super::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SchemaDescriptor, TableLock, keys, zones};
 use crate::error::SqlError;
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
@@ -15,7 +15,7 @@ const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defa
 /// What of the catalog is changed by one transaction at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CatalogPart {
-    /// Which databases there are.
+    /// Which databases there are, and the zones that belong to none.
     Databases,
     /// What is in the database with this OID.
     Database(u32),
@@ -58,7 +58,7 @@ pub(super) async fn load(transaction: &Transaction, known: &Catalog) -> Result<O
 pub(super) async fn bootstrap(transaction: &Transaction) -> Result<(), SqlError> {
     let owner = || "postgres".to_owned();
     for (id, name, public_id) in FIRST_DATABASES {
-        let database = DatabaseDescriptor { id, name: name.into(), owner: owner() };
+        let database = DatabaseDescriptor { id, name: name.into(), owner: owner(), zone: Default::default() };
         let public = SchemaDescriptor { id: public_id, database_id: id, name: "public".into(), owner: owner() };
         put(transaction, &Descriptor::Database(database)).await?;
         put(transaction, &Descriptor::Schema(public)).await?;
@@ -200,6 +200,11 @@ impl CatalogWriter {
 
     /// Makes the changes part of a new catalog version: right before the commit. Returns it.
     pub async fn seal(&self, transaction: &Transaction) -> Result<u64, SqlError> {
+        for part in &self.parts {
+            if let CatalogPart::Database(id) = part {
+                zones::publish(transaction, &self.catalog, *id).await?;
+            }
+        }
         let version = bump_version(transaction).await?;
         for part in &self.parts {
             write_counter(transaction, keys::guard_key(*part), version).await?;

@@ -64,6 +64,7 @@ impl<'a> TableBuilder<'a> {
             columns: vec![],
             unique: true,
             constraint: true,
+            zone: Default::default(),
         };
         let table = TableDescriptor {
             id,
@@ -79,6 +80,7 @@ impl<'a> TableBuilder<'a> {
             checks: Vec::new(),
             options: Vec::new(),
             lock: None,
+            zone: Default::default(),
         };
         let taken = vec![name.to_owned()];
         TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, text, has_primary: false, taken }
@@ -231,6 +233,7 @@ impl<'a> TableBuilder<'a> {
             columns: parts,
             unique: true,
             constraint: true,
+            zone: Default::default(),
         };
         self.table.has_primary_key = true;
         self.has_primary = true;
@@ -260,7 +263,15 @@ impl<'a> TableBuilder<'a> {
         let suffix = if constraint { "key" } else { "idx" };
         let name = self.index_name(name, &format!("{}_{}_{suffix}", self.table.name, names.join("_")))?;
         let id = manager.allocate_id().await?;
-        self.table.indexes.push(IndexDescriptor { id, index_id: id, name, columns: parts, unique, constraint });
+        self.table.indexes.push(IndexDescriptor {
+            id,
+            index_id: id,
+            name,
+            columns: parts,
+            unique,
+            constraint,
+            zone: Default::default(),
+        });
         Ok(id)
     }
 

@@ -58,7 +58,7 @@ impl Session {
         let public = self.shared.manager.allocate_id().await?;
         self.begin_ddl_of(CatalogPart::Database(id)).await?;
         let owner = view.user.clone();
-        let database = DatabaseDescriptor { id, name, owner: owner.clone() };
+        let database = DatabaseDescriptor { id, name, owner: owner.clone(), zone: Default::default() };
         self.put_descriptor(Descriptor::Database(database)).await?;
         let schema = SchemaDescriptor { id: public, database_id: id, name: "public".into(), owner };
         self.put_descriptor(Descriptor::Schema(schema)).await?;

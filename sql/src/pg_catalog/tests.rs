@@ -40,6 +40,7 @@ fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor 
         columns: columns.collect(),
         unique: false,
         constraint: false,
+        zone: Default::default(),
     }
 }
 
@@ -58,6 +59,7 @@ fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) ->
         checks: Vec::new(),
         options: Vec::new(),
         lock: None,
+        zone: Default::default(),
     }
 }
 
@@ -66,7 +68,12 @@ fn catalog() -> Catalog {
     let mut catalog = Catalog::default();
     for (id, name, public) in [(5, "postgres", 2200), (4, "defaultdb", 2201)] {
         let owner = || "postgres".to_owned();
-        catalog.insert(Descriptor::Database(DatabaseDescriptor { id, name: name.into(), owner: owner() }));
+        catalog.insert(Descriptor::Database(DatabaseDescriptor {
+            id,
+            name: name.into(),
+            owner: owner(),
+            zone: Default::default(),
+        }));
         let schema = SchemaDescriptor { id: public, database_id: id, name: "public".into(), owner: owner() };
         catalog.insert(Descriptor::Schema(schema));
     }

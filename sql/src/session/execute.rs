@@ -462,7 +462,14 @@ impl Plan {
             Plan::Rows(source) => return source.moves_sequences().map(|function| format!("{function}()")),
             Plan::Insert(_) => return Some("INSERT".to_owned()),
             Plan::Change(_, word) | Plan::Joined(_, word) => return Some((*word).to_owned()),
-            Plan::Utility if matches!(&**statement.kind, StatementKind::SetClusterSetting { .. }) => true,
+            Plan::Utility
+                if matches!(
+                    &**statement.kind,
+                    StatementKind::SetClusterSetting { .. } | StatementKind::ConfigureZone { .. }
+                ) =>
+            {
+                true
+            }
             Plan::Utility => !matches!(
                 statement.ast(),
                 None | Some(

@@ -5,6 +5,7 @@ mod cluster;
 mod dialect;
 mod levels;
 mod mend;
+mod ranges;
 mod tidy;
 
 use std::sync::Arc;
@@ -230,13 +231,16 @@ fn statement(tokens: &mut Vec<TokenWithSpan>, text: &str, as_of: bool) -> Result
         ("listen" | "notify", _) => return Err(SqlError::unsupported(words[0].to_uppercase())),
         ("show", "cluster") if cluster::is_setting(word(2)) => return cluster::show_settings(tokens, text),
         ("show", "all") if word(2) == "cluster" => return cluster::show_settings(tokens, text),
+        ("show", "cluster") if word(2).is_empty() => return Ok(StatementKind::ShowCluster),
+        ("show", "zone" | "critical") if !matches!(word(2), "" | ".") => return ranges::show(tokens, text),
+        ("show", "all") if word(2) == "zone" => return ranges::show(tokens, text),
         ("show", _) => return show(tokens, text, word(1)),
         ("check", "replicas") => return cluster::check_replicas(tokens, text),
         ("set" | "reset", "cluster") if cluster::is_setting(word(2)) => return cluster::set_setting(tokens, text),
-        ("alter", "table" | "index") => {
-            if let Some(split) = split_at(tokens, text)? {
-                return Ok(split);
-            }
+        ("check", "table") => return cluster::check_table(tokens, text),
+        ("alter", "partition") => return Err(SqlError::unsupported("ALTER PARTITION")),
+        ("alter", "table" | "index" | "database" | "range") if ranges::is_alter(tokens) => {
+            return ranges::alter(tokens, text);
         }
         ("create", "database") if !matches!(word(3), "" | ";" | "not") => {
             return Err(SqlError::unsupported("CREATE DATABASE with options"));
@@ -296,7 +300,8 @@ fn show(tokens: &mut Vec<TokenWithSpan>, text: &str, what: &str) -> Result<State
         if hot {
             cluster::words(&mut parser, &["ranges"]).map_err(wrong)?;
         }
-        StatementKind::ShowRanges { table: from_table(&mut parser).map_err(wrong)?, hot }
+        let table = from_table(&mut parser).map_err(wrong)?;
+        StatementKind::ShowRanges { table, locality: ranges::in_locality(&mut parser).map_err(wrong)?, hot }
     } else if what == "nodes" {
         parser.next_token();
         StatementKind::ShowNodes
@@ -323,45 +328,6 @@ fn show(tokens: &mut Vec<TokenWithSpan>, text: &str, what: &str) -> Result<State
     };
     at_end(&mut parser, text)?;
     Ok(kind)
-}
-
-/// `ALTER TABLE t SPLIT AT VALUES (…), …`.
-fn split_at(tokens: &[TokenWithSpan], text: &str) -> Result<Option<StatementKind>, SqlError> {
-    let is_split = tokens.iter().any(|token| match &token.token {
-        Token::Word(word) => word.quote_style.is_none() && word.value.eq_ignore_ascii_case("split"),
-        _ => false,
-    });
-    if !is_split {
-        return Ok(None);
-    }
-    let dialect = Postgres::for_tokens(tokens.len());
-    let mut parser = parser(&dialect, tokens.to_vec());
-    let wrong = |error: ParserError| syntax_error(&error, text);
-    parser.next_token();
-    parser.next_token();
-    let _ = parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
-    let table = parser.parse_object_name(false).map_err(wrong)?;
-    let is_word = |token: &TokenWithSpan, wanted: &str| match &token.token {
-        Token::Word(word) => word.value.eq_ignore_ascii_case(wanted),
-        _ => false,
-    };
-    for wanted in ["split", "at"] {
-        if !is_word(&parser.peek_token(), wanted) {
-            return Ok(None);
-        }
-        parser.next_token();
-    }
-    parser.expect_keyword(Keyword::VALUES).map_err(wrong)?;
-    let rows = parser
-        .parse_comma_separated(|parser| {
-            parser.expect_token(&Token::LParen)?;
-            let row = parser.parse_comma_separated(Parser::parse_expr)?;
-            parser.expect_token(&Token::RParen)?;
-            Ok(row)
-        })
-        .map_err(wrong)?;
-    at_end(&mut parser, text)?;
-    Ok(Some(StatementKind::SplitAt { table, rows }))
 }
 
 fn remove_word(tokens: &mut Vec<TokenWithSpan>, wanted: &str) {

@@ -135,7 +135,10 @@ impl Planner<'_> {
             _ => (Plan::Utility, super::utility::columns(statement)),
         };
         let tables = match &plan {
-            Plan::Empty | Plan::Utility => Vec::new(),
+            Plan::Empty | Plan::Utility => match &**statement.kind {
+                StatementKind::CheckTable { table } => vec![self.table(&crate::bind::name_parts(table)?)?.id],
+                _ => Vec::new(),
+            },
             Plan::Rows(source) => source.tables(),
             Plan::Insert(plan) => plan.tables(),
             Plan::Change(plan, _) => vec![plan.table.id],

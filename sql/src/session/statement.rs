@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast;
 
+use crate::ddl::{ZoneChange, ZoneTarget};
 use crate::memory::Hold;
 use crate::stack::Deep;
 
@@ -37,10 +38,22 @@ pub(crate) enum StatementKind {
     Empty,
     /// What the parser library makes of it.
     Sql(ast::Statement),
-    /// `ALTER TABLE t SPLIT AT VALUES (…), …` or `ALTER INDEX t@i SPLIT AT VALUES …`.
-    SplitAt { table: ast::ObjectName, rows: Vec<Vec<ast::Expr>> },
-    /// `SHOW [HOT] RANGES [FROM TABLE t]`.
-    ShowRanges { table: Option<ast::ObjectName>, hot: bool },
+    /// `ALTER {TABLE | INDEX} t [UN]SPLIT AT VALUES (…), …`; without rows `UNSPLIT ALL`.
+    SplitAt { relation: ast::ObjectName, rows: Vec<Vec<ast::Expr>>, is_undone: bool },
+    /// `ALTER … CONFIGURE ZONE …`.
+    ConfigureZone { target: ZoneTarget, change: ZoneChange },
+    /// `SHOW ZONE CONFIGURATION FROM …`, `SHOW [ALL] ZONE CONFIGURATIONS`.
+    ShowZones { target: Option<ZoneTarget> },
+    /// `SHOW ZONE VIOLATIONS`.
+    ShowZoneViolations,
+    /// `SHOW CRITICAL LOCALITIES`.
+    ShowCriticalLocalities,
+    /// `SHOW CLUSTER`.
+    ShowCluster,
+    /// `CHECK TABLE t`.
+    CheckTable { table: ast::ObjectName },
+    /// `SHOW [HOT] RANGES [FROM {TABLE | INDEX} t] [IN LOCALITY '…']`.
+    ShowRanges { table: Option<ast::ObjectName>, locality: Option<String>, hot: bool },
     /// `SHOW RANGE <id> WHY`.
     ExplainRange { range_id: u64 },
     /// `SHOW NODES`.
@@ -140,6 +153,7 @@ impl Statement {
         match &**self.kind {
             StatementKind::ShowSetting { .. }
             | StatementKind::ShowNodes
+            | StatementKind::ShowCluster
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::Ignored { .. } => true,

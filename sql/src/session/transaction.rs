@@ -292,19 +292,23 @@ impl Session {
         }
     }
 
-    /// Removes the contents of indexes that nobody uses, in the background.
+    /// Removes the contents of indexes that nobody uses, and lets their ranges be merged, in the background.
     pub(super) fn clear(&self, indexes: BTreeSet<(u32, u32)>) {
         if indexes.is_empty() {
             return;
         }
-        let database = self.shared.database.clone();
+        let (database, cluster) = (self.shared.database.clone(), self.shared.cluster.clone());
         self.shared.tasks.spawn("clear dropped indexes", async move {
             for (table, index) in indexes {
                 let (start, end) = crate::catalog::index_span(table, index);
                 let mut pause = CLEAR_PAUSE_MIN;
                 for attempt in 1..=CLEAR_ATTEMPTS {
-                    match database.clear_span(txn::Span { start: start.clone(), end: end.clone() }).await {
-                        Ok(()) => break,
+                    let cleared = async {
+                        database.clear_span(txn::Span { start: start.clone(), end: end.clone() }).await?;
+                        cluster.unsplit(start.clone(), end.clone()).await
+                    };
+                    match cleared.await {
+                        Ok(_) => break,
                         Err(error) if attempt < CLEAR_ATTEMPTS => {
                             tracing::info!(%error, table, index, "a dropped index is not cleared yet");
                         }

@@ -27,11 +27,8 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowObjects { .. }
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
-        StatementKind::CheckReplicas { .. }
-        | StatementKind::ShowClusterSettings { .. }
-        | StatementKind::ExplainRange { .. } => cluster::columns(&statement.kind),
         StatementKind::Sql(ast::Statement::Explain { .. }) => texts(&["QUERY PLAN"]),
-        _ => None,
+        kind => cluster::columns(kind),
     }
 }
 
@@ -50,13 +47,12 @@ impl Session {
                 }
                 done(*tag)
             }
-            StatementKind::SplitAt { table, rows } => self.split_at(statement, table, rows, params).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
-            kind @ (StatementKind::CheckReplicas { .. }
-            | StatementKind::ShowClusterSettings { .. }
-            | StatementKind::ExplainRange { .. }
-            | StatementKind::SetClusterSetting { .. }) => self.run_cluster_statement(kind).await,
-            kind => self.show(kind).await,
+            kind @ (StatementKind::ShowSetting { .. }
+            | StatementKind::ShowObjects { .. }
+            | StatementKind::ShowRanges { .. }
+            | StatementKind::ShowNodes) => self.show(kind).await,
+            _ => Box::pin(self.run_cluster_statement(statement, params)).await,
         }
     }
 

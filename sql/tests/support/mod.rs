@@ -7,9 +7,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
+use kv::zone::Zone;
 use sql::{
-    CancelToken, CheckView, ClusterView, DecisionView, ExecuteOptions, NodeView, Outcome, RangeView, Row, Session,
-    SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig, SqlSettings,
+    CancelToken, CheckView, ClusterView, ConformanceView, DecisionView, ExecuteOptions, NodeView, Outcome, RangeView,
+    Row, Session, SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig, SqlSettings,
 };
 
 struct OneRange;
@@ -27,6 +28,15 @@ impl ClusterView for OneRange {
     }
     async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
         Ok(())
+    }
+    async fn unsplit(&self, _: Bytes, _: Bytes) -> Result<Vec<Bytes>, SqlError> {
+        Ok(Vec::new())
+    }
+    async fn conformance(&self, _: Bytes, _: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
+        Ok(Vec::new())
+    }
+    fn base_zone(&self) -> Result<Zone, SqlError> {
+        Ok(Zone { num_replicas: Some(3), ..Zone::default() })
     }
     async fn check(&self, _: Bytes, _: Bytes) -> Result<Vec<CheckView>, SqlError> {
         Ok(Vec::new())

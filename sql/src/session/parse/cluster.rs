@@ -1,7 +1,7 @@
 //! Statements about the cluster as a whole, which the parser library does not know.
 //!
 //! ```text
-//!   CHECK REPLICAS [FROM [TABLE] t]
+//!   CHECK REPLICAS [FROM [TABLE] t]                           CHECK TABLE t
 //!   SET CLUSTER SETTING a.b.c {= | TO} {value | DEFAULT}      RESET CLUSTER SETTING a.b.c
 //!   SHOW CLUSTER SETTING a.b.c                                SHOW [ALL] CLUSTER SETTINGS
 //! ```
@@ -22,6 +22,14 @@ pub(super) fn check_replicas(tokens: &mut Vec<TokenWithSpan>, text: &str) -> Res
         }
         let _ = parser.parse_keyword(Keyword::TABLE);
         parser.parse_object_name(false).map(|table| StatementKind::CheckReplicas { table: Some(table) })
+    })
+}
+
+/// `CHECK TABLE …`.
+pub(super) fn check_table(tokens: &mut Vec<TokenWithSpan>, text: &str) -> Result<StatementKind, SqlError> {
+    parsed(tokens, text, |parser| {
+        words(parser, &["check", "table"])?;
+        parser.parse_object_name(false).map(|table| StatementKind::CheckTable { table })
     })
 }
 
@@ -61,7 +69,7 @@ pub(super) fn is_setting(word: &str) -> bool {
     matches!(word, "setting" | "settings")
 }
 
-fn parsed(
+pub(super) fn parsed(
     tokens: &mut Vec<TokenWithSpan>,
     text: &str,
     parse: impl FnOnce(&mut Parser<'_>) -> Result<StatementKind, ParserError>,
@@ -73,7 +81,7 @@ fn parsed(
     Ok(kind)
 }
 
-fn is_word(token: &TokenWithSpan, wanted: &str) -> bool {
+pub(super) fn is_word(token: &TokenWithSpan, wanted: &str) -> bool {
     matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
 }
 
@@ -88,7 +96,7 @@ pub(super) fn words(parser: &mut Parser<'_>, wanted: &[&str]) -> Result<(), Pars
     Ok(())
 }
 
-fn setting_name(parser: &mut Parser<'_>) -> Result<String, ParserError> {
+pub(super) fn setting_name(parser: &mut Parser<'_>) -> Result<String, ParserError> {
     let mut name = String::new();
     loop {
         let Token::Word(word) = &parser.peek_token().token else {
@@ -104,7 +112,7 @@ fn setting_name(parser: &mut Parser<'_>) -> Result<String, ParserError> {
 }
 
 /// Text, a number, or a word; `None` for DEFAULT.
-fn setting_value(parser: &mut Parser<'_>) -> Result<Option<String>, ParserError> {
+pub(super) fn setting_value(parser: &mut Parser<'_>) -> Result<Option<String>, ParserError> {
     if parser.parse_keyword(Keyword::DEFAULT) {
         return Ok(None);
     }

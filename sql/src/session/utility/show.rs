@@ -73,7 +73,9 @@ impl Session {
                 vec![vec![text(if self.is_read_only() { "on" } else { "off" })]]
             }
             StatementKind::ShowSetting { name } => vec![vec![text(&self.settings.show(name)?.1)]],
-            StatementKind::ShowRanges { table, hot } => self.ranges(table.as_ref(), *hot).await?,
+            StatementKind::ShowRanges { table, locality, hot } => {
+                self.ranges(table.as_ref(), locality.as_deref(), *hot).await?
+            }
             StatementKind::ShowNodes => self
                 .shared
                 .cluster
@@ -103,13 +105,21 @@ impl Session {
         })
     }
 
-    /// The ranges, all of them in key order or only those that serve something, the busiest first.
-    async fn ranges(&mut self, table: Option<&ast::ObjectName>, hot: bool) -> Result<Vec<Row>, SqlError> {
-        let (start, end) = match table {
-            None => (Bytes::from_static(txn::keys::MIN), Bytes::from_static(txn::keys::MAX)),
-            Some(name) => self.shown_table(name)?.span(),
-        };
+    /// The ranges, all of them in key order or only those that serve something, the busiest first; with a locality, those that
+    /// have a replica there.
+    async fn ranges(
+        &mut self,
+        table: Option<&ast::ObjectName>,
+        locality: Option<&str>,
+        hot: bool,
+    ) -> Result<Vec<Row>, SqlError> {
+        let (start, end) = self.shown_span(table)?;
         let mut ranges = self.shared.cluster.ranges(start, end).await?;
+        if let Some(locality) = locality {
+            let mut nodes = self.shared.cluster.nodes();
+            nodes.retain(|node| locality.split(',').all(|tier| node.locality.split(',').any(|own| own == tier.trim())));
+            ranges.retain(|range| nodes.iter().any(|node| range.replicas.contains(&node.node_id)));
+        }
         if hot {
             ranges.retain(|range| range.requests.is_some_and(|requests| requests >= REQUESTS_SHOWN_MIN));
             ranges.sort_by(|one, other| other.requests.partial_cmp(&one.requests).unwrap_or(std::cmp::Ordering::Equal));
@@ -134,6 +144,14 @@ impl Session {
                 ]
             })
             .collect())
+    }
+
+    /// The span of a table or an index; without a name, the whole keyspace.
+    pub(super) fn shown_span(&self, name: Option<&ast::ObjectName>) -> Result<(Bytes, Bytes), SqlError> {
+        let Some(name) = name else { return Ok((txn::keys::MIN.into(), txn::keys::MAX.into())) };
+        let running = self.running(Arc::from([]));
+        let (table, index) = crate::ddl::table_or_index(&running.catalog, &running.view, name)?;
+        Ok(index.map_or_else(|| table.span(), |index| table.index_span(&index)))
     }
 
     pub(super) fn shown_table(&self, name: &ast::ObjectName) -> Result<Arc<Table>, SqlError> {
