@@ -112,6 +112,8 @@ mutants! {
     MergeForgetsReads = "merge-forgets-reads",
     /// A replica of a merged range is cleared before its left neighbour on the same node has taken its data over.
     MergedClearedEarly = "merged-cleared-early",
+    /// A replica that hibernates is not woken by its peers' messages.
+    SleepsThroughMessages = "sleeps-through-messages",
     /// ALTER waits for no other node to know of a change before it goes on.
     AlterWaitsForNobody = "alter-waits-for-nobody",
 }

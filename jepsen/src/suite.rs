@@ -8,6 +8,7 @@ mod differential;
 mod disk;
 mod drivers;
 mod faults;
+mod hibernation;
 mod hostile;
 mod limits;
 mod load;
@@ -17,12 +18,13 @@ mod rust_driver;
 mod splits;
 mod storm;
 mod tools;
+mod zones;
 
 use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use pgwire_server::cli::parse_duration;
 
@@ -47,6 +49,9 @@ pub struct SuiteArguments {
     /// How much the check `load` loads, in mebibytes.
     #[arg(long, default_value_t = 128)]
     load_mib: u64,
+    /// Into how many ranges the check `ranges hibernate` splits a table.
+    #[arg(long, default_value_t = 100)]
+    ranges: usize,
 }
 
 type Check = for<'a> fn(&'a mut Cluster, &'a SuiteArguments) -> Pin<Box<dyn Future<Output = Result<String>> + 'a>>;
@@ -80,6 +85,8 @@ const CHECKS: &[(&str, Check)] = &[
     ("disk full", |_, _| Box::pin(limits::disk_full())),
     ("any two of five nodes are lost", |_, _| Box::pin(losses::any_two())),
     ("nodes leave", |_, _| Box::pin(departures::check())),
+    ("zones", |_, _| Box::pin(zones::check())),
+    ("ranges hibernate", |_, arguments| Box::pin(hibernation::check(arguments.ranges))),
     ("load", |_, arguments| Box::pin(load::check(arguments.load_mib))),
     ("disk taken by others", |_, _| Box::pin(disk::taken_by_others())),
 ];
@@ -134,6 +141,19 @@ async fn on_own_cluster<T>(
         cluster.print_logs();
     }
     result
+}
+
+/// How long the cluster may take for what it does by itself.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Looks until something is so; tells how long that took.
+async fn until(what: &str, is_so: impl AsyncFn() -> Result<bool>) -> Result<Duration> {
+    let begun = Instant::now();
+    while !is_so().await? {
+        ensure!(begun.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Ok(begun.elapsed())
 }
 
 /// A short run on fresh tables.

@@ -51,6 +51,8 @@ pub enum RangeLocal {
     Replica = b'd',
     /// The garbage collection threshold.
     GcThreshold = b'g',
+    /// The applied index at which this replica went into hibernation last.
+    Hibernated = b'h',
     /// The lease.
     Lease = b'l',
     /// Statistics.

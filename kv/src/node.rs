@@ -20,6 +20,7 @@ mod fence;
 mod founding;
 mod handler;
 mod heartbeat;
+mod hibernation;
 mod identity;
 mod keeper;
 mod learners;
@@ -273,6 +274,7 @@ impl Node {
         drop(tasks.spawn("heartbeat", heartbeat::run(shared.clone())));
         drop(tasks.spawn("zones", zones::run(shared.clone())));
         drop(tasks.spawn("keeper", keeper::run(shared.clone())));
+        drop(tasks.spawn("hibernation", hibernation::run(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));
         drop(tasks.spawn("fence", fence::run(shared.clone())));

@@ -321,6 +321,11 @@ impl Replica {
         self.reads.remembered()
     }
 
+    /// Whether nothing would be lost with its lease: no request is under way, and no lock is held or waited for.
+    pub fn is_idle(&self) -> bool {
+        !self.is_leaseholder() && self.latches.is_idle() && self.locks.is_empty()
+    }
+
     /// The lock table as text, one line a key.
     pub fn describe_locks(&self) -> Vec<String> {
         self.locks.describe()

@@ -31,6 +31,8 @@ pub struct Settings {
     pub load_split_requests: u64,
     /// For how long a small range is cold before it is merged, at least, where the cluster does not say; 0 for never.
     pub merge_after_ms: u64,
+    /// For how long a range's lease has run out before the range hibernates, where the cluster does not say; 0 for never.
+    pub hibernate_after_ms: u64,
     /// How long a lease lasts; it is renewed at half of it while the range is used.
     pub lease_duration_ms: u64,
     /// How long a request waits for locks and quorums when its batch does not say.
@@ -88,6 +90,7 @@ impl Default for Settings {
             range_split_bytes: 256 << 20,
             load_split_requests: 2_500,
             merge_after_ms: 300_000,
+            hibernate_after_ms: 300_000,
             lease_duration_ms: 2_000,
             request_timeout_ms: 10_000,
             closed_timestamp_lag_ms: 3_000,

@@ -23,6 +23,7 @@ mod data;
 mod disk;
 mod events;
 mod failure;
+mod hibernation;
 mod lifecycle;
 mod local;
 mod log;
@@ -32,26 +33,26 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::{Hlc, Random, Tasks};
 use parking_lot::RwLock;
-use raft_groups::{Group, GroupHost, ReplicaId};
+use raft_groups::GroupHost;
 use tokio::sync::{Notify, mpsc};
 
 pub use disk::DiskGuard;
 pub use lifecycle::StoreError;
 pub use local::{FORMAT_VERSION, Fencings, Hints, StoreIdentity};
+pub use log::Log;
 pub(crate) use merge::CATCH_UP_TIMEOUT;
 pub use snapshot::is_half_installed;
 
 use self::claims::Claims;
 use self::failure::Failure;
 use self::lifecycle::Work;
-use self::log::Log;
+use self::log::LogState;
 use crate::Settings;
 use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::consistency::CheckLimits;
@@ -90,6 +91,8 @@ pub struct Store {
     /// The way of all replicas to the engine.
     writer: Arc<EngineWriter>,
     held: RwLock<BTreeMap<u64, Held>>,
+    /// Those of them whose groups run. Locked before `held`.
+    awake: RwLock<BTreeSet<u64>>,
     claims: Claims,
     /// Where what is cleared is cleared.
     chores: Tasks,
@@ -117,25 +120,10 @@ pub struct Held {
     /// The replica.
     pub replica: Arc<Replica>,
     /// Its group.
-    pub group: Group,
-    /// What the replica knows its group by.
-    log: Arc<Log>,
+    pub log: Arc<Log>,
 }
 
 impl Held {
-    /// The nodes of the voters that answer: this one, and those that it has heard of within so long. Only the group's leader
-    /// knows; `None` for others.
-    pub fn live_voters(&self, within: Duration) -> Option<Vec<u64>> {
-        let status = self.group.status();
-        let own = self.group.replica_id();
-        let is_live = |replica: &ReplicaId| {
-            let heard = status.peers.get(replica).and_then(|peer| peer.heard_ago);
-            *replica == own || heard.is_some_and(|ago| ago <= within)
-        };
-        let live = status.voters.iter().filter(|(replica, _)| is_live(replica)).map(|(_, node)| node.0);
-        status.is_leader.then(|| live.collect())
-    }
-
     /// Whether it votes, by its own descriptor.
     pub fn is_voter(&self) -> bool {
         let descriptor = self.replica.descriptor();
@@ -179,6 +167,26 @@ impl Store {
         self.held.read().iter().map(|(range, held)| (*range, held.clone())).collect()
     }
 
+    /// So many replicas from a range ID on.
+    pub fn some(&self, from: u64, count: usize) -> Vec<(u64, Held)> {
+        self.held.read().range(from..).take(count).map(|(range, held)| (*range, held.clone())).collect()
+    }
+
+    /// The replicas that do not hibernate, by range ID.
+    pub fn awake(&self) -> Vec<(u64, Held)> {
+        self.awake.read().iter().filter_map(|range| Some((*range, self.held(*range)?))).collect()
+    }
+
+    /// How many replicas there are.
+    pub fn count(&self) -> usize {
+        self.held.read().len()
+    }
+
+    /// How many of them do not hibernate.
+    pub fn count_awake(&self) -> usize {
+        self.awake.read().len()
+    }
+
     /// A peer says that a range has this descriptor. If it has none of our replica of it, that one goes.
     pub fn told_of_removal(&self, descriptor: &RangeDescriptor) {
         let Some(held) = self.held(descriptor.range_id) else { return };
@@ -207,7 +215,7 @@ impl Store {
         let held = std::mem::take(&mut *self.held.write());
         held.values().for_each(|held| held.replica.shut_down());
         self.parts.host.shutdown().await;
-        held.values().for_each(|held| held.log.detach());
+        held.values().for_each(|held| held.log.set(LogState::Detached));
     }
 
     /// Why the store cannot go on: its engine failed, or one of its replicas' groups did. `None` while it can.

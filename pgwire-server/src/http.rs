@@ -128,6 +128,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         requests: as_gauge(status.requests),
         actions: status.actions.into_iter().map(|(action, count)| (action, as_gauge(count))).collect(),
         underreplicated: count(status.underreplicated),
+        hibernating: count(status.hibernating),
         disk_free_bytes: i64::try_from(status.free_bytes).unwrap_or(i64::MAX),
         live_nodes: count(live_nodes),
         clock_fenced: status.clock_fault.is_some().into(),

@@ -25,6 +25,7 @@ pub struct Metrics {
     requests: Gauge,
     actions: Family<ActionLabel, Gauge>,
     underreplicated: Gauge,
+    hibernating: Gauge,
     disk_free_bytes: Gauge,
     live_nodes: Gauge<i64, std::sync::atomic::AtomicI64>,
     checks: Family<CheckLabel, Gauge>,
@@ -59,6 +60,8 @@ pub struct Readings {
     pub actions: Vec<(&'static str, i64)>,
     /// Ranges led from here that have too few live voters.
     pub underreplicated: i64,
+    /// Replicas whose Raft groups are stopped until they are needed.
+    pub hibernating: i64,
     /// Free room on the disk.
     pub disk_free_bytes: i64,
     /// Nodes heard of lately.
@@ -85,6 +88,7 @@ impl Metrics {
             requests: Gauge::default(),
             actions: Family::default(),
             underreplicated: Gauge::default(),
+            hibernating: Gauge::default(),
             disk_free_bytes: Gauge::default(),
             live_nodes: Gauge::default(),
             checks: Family::default(),
@@ -116,6 +120,11 @@ impl Metrics {
             "ranges_underreplicated",
             "Ranges led from here with fewer voters that answer than wanted",
             metrics.underreplicated.clone(),
+        );
+        registry.register(
+            "replicas_hibernating",
+            "Replicas whose Raft groups are stopped",
+            metrics.hibernating.clone(),
         );
         registry.register("disk_free_bytes", "Free room on the store's disk", metrics.disk_free_bytes.clone());
         registry.register("live_nodes", "Nodes heard of lately", metrics.live_nodes.clone());
@@ -164,6 +173,7 @@ impl Metrics {
             self.actions.get_or_create(&ActionLabel { action }).set(count);
         }
         self.underreplicated.set(readings.underreplicated);
+        self.hibernating.set(readings.hibernating);
         self.disk_free_bytes.set(readings.disk_free_bytes);
         self.live_nodes.set(readings.live_nodes);
         self.clock_fenced.set(readings.clock_fenced);

@@ -256,6 +256,14 @@ impl Group {
         self.inner.raft.trigger().elect(false).await.map_err(stopped)
     }
 
+    /// The same where there may be a leader: asks first whether it would be elected, and disturbs nobody if not.
+    ///
+    /// # Errors
+    /// [`GroupError::Stopped`].
+    pub async fn pre_campaign(&self) -> Result<(), GroupError> {
+        self.inner.raft.trigger().elect(true).await.map_err(stopped)
+    }
+
     /// Adds a learner; returns once the membership is committed, not once the learner has caught up
     /// (its match index in [`GroupStatus`] tells).
     ///

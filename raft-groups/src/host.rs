@@ -17,6 +17,7 @@ use bytes::Bytes;
 use clock::{Random, Tasks};
 use parking_lot::{Mutex, RwLock};
 use prost::Message;
+use tokio::sync::Notify;
 
 use crate::group::{
     Group, GroupEnd, GroupError, GroupParts, RaftAnswer, RaftRequest, SnapshotRequest, raft_config, start,
@@ -78,8 +79,9 @@ impl Default for GroupConfig {
     }
 }
 
-/// Told of messages for a group that does not run here: which, for which replica, from which node.
-pub type AbsentGroupCallback = Arc<dyn Fn(GroupId, ReplicaId, NodeId) + Send + Sync>;
+/// Told of messages for a group that does not run here: which, for which replica, from which node. Answers whether the group is about to
+/// run, so that the message should wait for it.
+pub type AbsentGroupCallback = Arc<dyn Fn(GroupId, ReplicaId, NodeId) -> bool + Send + Sync>;
 
 /// Told of groups that ended by themselves, and why: which, and which replica.
 pub type GroupEndCallback = Arc<dyn Fn(GroupId, ReplicaId, GroupEnd) + Send + Sync>;
@@ -94,6 +96,8 @@ pub struct GroupHost {
     config: GroupConfig,
     raft_config: Arc<openraft::Config>,
     groups: Mutex<BTreeMap<GroupId, Slot>>,
+    /// Rung when a group has begun to run.
+    started: Notify,
     on_absent: RwLock<Option<AbsentGroupCallback>>,
     on_end: RwLock<Option<GroupEndCallback>>,
     this: Weak<GroupHost>,
@@ -130,6 +134,7 @@ impl GroupHost {
             config,
             raft_config,
             groups: Mutex::default(),
+            started: Notify::new(),
             on_absent: RwLock::default(),
             on_end: RwLock::default(),
             this: this.clone(),
@@ -212,6 +217,7 @@ impl GroupHost {
         drop(groups);
         if let Ok(started) = &started {
             self.supervise(started.clone());
+            self.started.notify_waiters();
         }
         started
     }
@@ -222,6 +228,11 @@ impl GroupHost {
             Some(Slot::Running(group)) => Some(group.clone()),
             _ => None,
         }
+    }
+
+    /// The index of the newest entry that a group's log has had, whether or not the group runs.
+    pub fn last_index(&self, group: GroupId) -> Option<u64> {
+        self.wal.group(group).state().last.map(|last| last.index)
     }
 
     /// The IDs of all running groups, in order.
@@ -275,7 +286,7 @@ impl GroupHost {
         let _ = futures::future::join_all(stopping).await;
     }
 
-    fn find(&self, group: u64, replica: u64, from: NodeId) -> Result<Group, String> {
+    async fn find(&self, group: u64, replica: u64, from: NodeId) -> Result<Group, String> {
         let (group, replica) = (GroupId(group), ReplicaId(replica));
         let running = self.group(group);
         let own = running.as_ref().map(Group::replica_id);
@@ -286,8 +297,12 @@ impl GroupHost {
             // The one here was removed without hearing of it when its successor is spoken to.
             _ => {
                 let callback = self.on_absent.read().clone();
-                if let Some(callback) = callback {
-                    callback(group, replica, from);
+                if callback.is_some_and(|callback| callback(group, replica, from)) {
+                    let runs = || self.group(group).filter(|running| running.replica_id() == replica);
+                    let patience = Duration::from_millis(self.config.election_ms_min);
+                    if let Ok(running) = tokio::time::timeout(patience, clock::wait_for(&self.started, runs)).await {
+                        return Ok(running);
+                    }
                 }
             }
         }
@@ -299,7 +314,7 @@ impl GroupHost {
 
     async fn serve_raft(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request = RaftRequest::decode(body).map_err(|error| error.to_string())?;
-        let group = self.find(request.group, request.to_replica, from)?;
+        let group = self.find(request.group, request.to_replica, from).await?;
         let call = request.call.ok_or("the request is empty")?;
         let outcome = group.serve(call).await?;
         Ok(Bytes::from(RaftAnswer { outcome: Some(outcome) }.encode_to_vec()))
@@ -307,7 +322,7 @@ impl GroupHost {
 
     async fn serve_bulk(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request = SnapshotRequest::decode(body).map_err(|error| error.to_string())?;
-        let group = self.find(request.group, request.to_replica, from)?;
+        let group = self.find(request.group, request.to_replica, from).await?;
         let step = request.step.ok_or("the request is empty")?;
         let sender = (from, ReplicaId(request.from_replica));
         let answer = group.serve_snapshot(sender, request.transfer_id, step).await?;

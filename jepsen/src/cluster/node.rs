@@ -245,6 +245,14 @@ impl Node {
         super::tail(&self.log_path(), 30)
     }
 
+    /// The processor time that its process has used, while it runs.
+    pub fn processor_time(&self) -> Option<Duration> {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.id()?)).ok()?;
+        // In user mode and in the kernel, in hundredths of a second.
+        let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2).map(|ticks| ticks.parse::<u64>().ok());
+        Some(Duration::from_millis(10 * ticks.sum::<Option<u64>>()?))
+    }
+
     /// Resident memory in bytes, while it runs as a process of ours.
     pub fn resident_bytes(&self) -> Option<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()?)).ok()?;

@@ -245,12 +245,9 @@ impl LockTable {
         }
     }
 
-    /// The unreplicated locks at or above a key, for the range that takes them over.
-    pub fn unreplicated_from(&self, start: &[u8]) -> Vec<(Bytes, LockHolder)> {
-        let inner = self.inner.lock();
-        let from = (Bound::Included(start), Bound::Unbounded);
-        let held = inner.locks.range::<[u8], _>(from).filter_map(|(key, state)| Some((key, state.holder.as_ref()?)));
-        held.filter(|(_, holder)| holder.unreplicated).map(|(key, holder)| (key.clone(), holder.clone())).collect()
+    /// Whether no lock is held or waited for.
+    pub fn is_empty(&self) -> bool {
+        self.inner.lock().locks.is_empty()
     }
 
     /// The table as text, one line a key: for scripts and for people.

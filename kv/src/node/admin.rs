@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::StreamExt;
 use prost::Message;
 use raft_groups::{Class, NodeId};
 
@@ -24,6 +25,9 @@ use crate::zone::Zone;
 
 /// How long to wait for one node's word on how large its replica is.
 const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Of how many ranges that is asked at a time.
+const MEASURED_AT_ONCE: usize = 256;
 
 /// How often, and how far apart, the directory is asked until it knows of every range.
 const DIRECTORY_TRIES: u32 = 20;
@@ -68,6 +72,8 @@ pub struct StatusInfo {
     pub node_id: u64,
     /// How many replicas it holds.
     pub replicas: usize,
+    /// How many of them hibernate.
+    pub hibernating: usize,
     /// How many leases it holds.
     pub leases: usize,
     /// Requests a second that it serves under them.
@@ -272,7 +278,7 @@ impl Shared {
         loop {
             let descriptors = self.descriptors(&span).await?;
             let measured = descriptors.into_iter().map(|descriptor| self.measure_range(descriptor));
-            let ranges = futures::future::join_all(measured).await;
+            let ranges: Vec<RangeInfo> = futures::stream::iter(measured).buffered(MEASURED_AT_ONCE).collect().await;
             tries += 1;
             if tries == DIRECTORY_TRIES || covers(&ranges, &span) {
                 return Ok(ranges);
@@ -366,13 +372,14 @@ impl Admin for Shared {
     fn status(&self) -> StatusInfo {
         let held = self.store.all();
         let is_short = |held: &crate::store::Held| {
-            let live = held.live_voters(self.answers_within());
+            let live = self.live_voters(held);
             live.is_some_and(|voters| voters.len() < self.voters_wanted(&held.replica.descriptor()))
         };
         StatusInfo {
             cluster_id: self.identity.cluster_id(),
             node_id: self.identity.node_id,
             replicas: held.len(),
+            hibernating: held.iter().filter(|(_, held)| held.log.is_hibernating()).count(),
             leases: self.leases(),
             requests: held.iter().map(|(_, held)| held.replica.served().requests()).sum::<f64>().round() as u64,
             actions: self.keeper.actions(),

@@ -32,6 +32,7 @@ use crate::api::{KvError, Span, error_detail};
 use crate::consistency::{Answer, CheckStatus, Piece, Verdict, judge, now};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::replica::CheckAnswer;
+use crate::replica::Proposer;
 use crate::store::Held;
 
 /// How often it is looked which range is due, at most and at least.
@@ -139,7 +140,11 @@ pub(super) async fn run(shared: std::sync::Arc<Shared>) {
         if interval.is_zero() {
             continue;
         }
-        let led = shared.store.all().into_iter().filter(|(_, held)| held.group.leader_term().is_some());
+        let led = shared
+            .store
+            .all()
+            .into_iter()
+            .filter(|(_, held)| held.log.leader_term().is_some() || shared.stands_in_for_leader(held));
         let led = led.map(|(range_id, _)| range_id).collect();
         if let Some(range_id) = shared.checker.take_due(&led, shared.wall_now(), interval) {
             match shared.compare(range_id).await {
@@ -164,7 +169,11 @@ impl Shared {
 
     async fn compare(&self, range_id: u64) -> Result<RangeChecked, KvError> {
         let held = self.store.held(range_id).filter(Held::is_initialized);
-        let leads = held.as_ref().is_some_and(|held| held.group.leader_term().is_some());
+        if let Some(held) = held.as_ref().filter(|held| held.log.is_hibernating()) {
+            // Whether it has come to lead shows below.
+            let _ = tokio::time::timeout(self.settings.request_timeout(), held.replica.keep_lease()).await;
+        }
+        let leads = held.as_ref().is_some_and(|held| held.log.leader_term().is_some());
         let Some(held) = held.filter(|_| leads) else { return Err(self.led_elsewhere(range_id)) };
         let begun = self.compare_led(&held).await;
         self.checker.count(begun.as_ref().map_or(CheckStatus::Indeterminate, |verdict| verdict.status));
@@ -172,7 +181,8 @@ impl Shared {
     }
 
     fn led_elsewhere(&self, range_id: u64) -> KvError {
-        let holder = self.store.held(range_id).and_then(|held| held.group.leader()).map_or(0, |(_, node)| node.0);
+        let holder =
+            self.store.held(range_id).and_then(|held| held.log.group()?.leader()).map_or(0, |(_, node)| node.0);
         let node = self.identity.node_id;
         KvError::NotLeaseholder(error_detail::NotLeaseholder { range_id, node, holder, descriptor: None })
     }
@@ -243,7 +253,12 @@ impl Shared {
         }
     }
 
-    async fn ask_node(&self, node: u64, kind: NodeRequestKind, timeout: Duration) -> Result<NodeAnswerKind, String> {
+    pub(super) async fn ask_node(
+        &self,
+        node: u64,
+        kind: NodeRequestKind,
+        timeout: Duration,
+    ) -> Result<NodeAnswerKind, String> {
         let body = NodeRequest::encode_kind(kind);
         let answer =
             self.transport.call(NodeId(node), Class::Kv, body, timeout).await.map_err(|error| error.to_string())?;

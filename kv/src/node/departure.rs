@@ -115,7 +115,7 @@ impl Shared {
 
     /// How many leases this node holds.
     pub(super) fn leases(&self) -> usize {
-        self.store.all().iter().filter(|(_, held)| held.replica.is_leaseholder()).count()
+        self.store.awake().iter().filter(|(_, held)| held.replica.is_leaseholder()).count()
     }
 
     /// A node that is gone must not go on.

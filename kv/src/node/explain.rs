@@ -63,8 +63,9 @@ impl Shared {
     /// What this node decided about a range.
     pub(super) fn explain(&self, range_id: u64) -> Explained {
         let past = self.keeper.past(range_id).into_iter().map(|past| (Some(past.at), past.decision));
-        let held = self.store.held(range_id).filter(|held| held.group.leader_term().is_some());
-        let now = held.and_then(|held| Some((None, tend::decision_about(self, &held)?)));
+        let cluster = self.registry.view();
+        let decide = |held| tend::decision_about(self, &held, &cluster, &self.openings(&cluster));
+        let now = self.store.held(range_id).and_then(decide).map(|decision| (None, decision));
         let explanation = |(at, decision): (Option<Timestamp>, crate::placement::Decision)| Explanation {
             at,
             action: decision.action.to_string(),

@@ -76,6 +76,12 @@ impl Handler for KvHandler {
                 node.store.prepare_merge(&right).await?;
                 NodeAnswerKind::Done(Pong {})
             }
+            NodeRequestKind::Hibernate(at) => {
+                // Not as a part of the call, which may be given up half-way.
+                let store = node.store.clone();
+                node.tasks.spawn("hibernate", async move { store.hibernate(at.range_id, at.index).await });
+                NodeAnswerKind::Done(Pong {})
+            }
             NodeRequestKind::Init(_) => return Err("the node is part of a cluster already".to_owned()),
         };
         Ok(NodeAnswer::encode_kind(answer))
@@ -139,7 +145,7 @@ impl Shared {
             keys: count(stats.live_count),
             descriptor: Some(held.replica.descriptor()),
             lease_expiration: lease.expiration,
-            live_voters: held.live_voters(self.answers_within()).unwrap_or_default(),
+            live_voters: self.live_voters(&held).unwrap_or_default(),
             requests: held.replica.served().requests(),
             gc_threshold: held.replica.gc_threshold(),
         }

@@ -2,11 +2,13 @@
 //!
 //! ```text
 //!   event or tick ─▶ each range led here, not yet being tended: anything to do? ─▶ a task that tends it until not
+//!                                                                nothing, and idle? ─▶ it hibernates
 //!                    each replica that does not lead, now and then ─▶ is it still a member?
 //!                    each replica ─▶ lets go of what was read long ago
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use super::{Shared, tend};
 use crate::directory;
 use crate::keys;
 use crate::placement::{Action, ClusterView, Decision, Openings, Shares};
+use crate::replica::Proposer;
 use crate::store::Held;
 
 /// At most so many times `replica_silent_after_ms` pass between a replica's questions whether it is a member.
@@ -26,6 +29,9 @@ const ASK_RARELY: u32 = 12;
 /// How long a period lasts in which each leader moves its share of copies and leases. Nodes count them by their clocks, which agree well
 /// enough.
 const PERIOD_NS: u64 = 5_000_000_000;
+
+/// How long the keeper rests after a look, for each range that it looked at.
+const REST_A_RANGE: Duration = Duration::from_micros(100);
 
 /// So many decisions are remembered of each range.
 const PAST_MAX: usize = 16;
@@ -52,6 +58,8 @@ struct State {
     asks: BTreeMap<u64, (Timestamp, Duration)>,
     /// Since when each range that could be merged is small and cold.
     cold: BTreeMap<u64, Timestamp>,
+    /// Where the log of each range that could hibernate ends, and since when.
+    still: BTreeMap<u64, (u64, Timestamp)>,
     /// How the learners of ranges led here do.
     learners: Learners,
     /// What is left of this node's share of moves, and of which period it is.
@@ -69,18 +77,28 @@ pub(super) struct PastDecision {
     pub decision: Decision,
 }
 
-impl State {
-    /// Forgets ranges of which there is no replica here any more.
-    fn keep_only(&mut self, is_held: impl Fn(u64) -> bool) {
-        self.entered.retain(|range, _| is_held(*range));
-        self.collected.retain(|range, _| is_held(*range));
-        self.cold.retain(|range, _| is_held(*range));
-        self.asks.retain(|range, _| is_held(*range));
-        self.past.retain(|range, _| is_held(*range));
-    }
-}
-
 impl Keeper {
+    /// Forgets ranges of which there is no replica here any more.
+    pub(super) fn keep_only(&self, is_held: impl Fn(u64) -> bool) {
+        let mut state = self.state.lock();
+        state.entered.retain(|range, _| is_held(*range));
+        state.collected.retain(|range, _| is_held(*range));
+        state.cold.retain(|range, _| is_held(*range));
+        state.still.retain(|range, _| is_held(*range));
+        state.asks.retain(|range, _| is_held(*range));
+        state.past.retain(|range, _| is_held(*range));
+    }
+
+    /// A range's log ends at this index now: since when it does.
+    pub(super) fn still_since(&self, range_id: u64, index: u64, now: Timestamp) -> Timestamp {
+        let mut state = self.state.lock();
+        let still = state.still.entry(range_id).or_insert((index, now));
+        if still.0 != index {
+            *still = (index, now);
+        }
+        still.1
+    }
+
     /// Whether the directory is known to have this generation, as of lately.
     pub(super) fn is_entered(&self, range_id: u64, generation: u64, not_before: Timestamp) -> bool {
         let state = self.state.lock();
@@ -139,24 +157,15 @@ impl Keeper {
         look(&mut self.state.lock().learners)
     }
 
-    fn begin(&self, range_id: u64) -> bool {
-        self.state.lock().tended.insert(range_id)
-    }
-
-    /// A task is done with a range.
-    pub(super) fn end(&self, range_id: u64) {
-        self.state.lock().tended.remove(&range_id);
-    }
-
     /// Whether it is time for a replica that no quorum follows to ask after its membership: soon after its start, then
     /// ever more rarely. A replica cannot tell a leader that fell silent from one that has nothing to say to it.
-    fn take_asking(&self, range_id: u64, now: Timestamp, patience: Duration, longest: Duration) -> bool {
+    fn take_asking(&self, range_id: u64, now: Timestamp, patience: Duration, waits: RangeInclusive<Duration>) -> bool {
         let mut state = self.state.lock();
         let (at, wait) = state.asks.entry(range_id).or_insert((now.plus(patience), patience));
-        *at = (*at).min(now.plus(longest));
+        *at = (*at).min(now.plus(*waits.end()));
         let is_due = *at <= now;
         if is_due {
-            *wait = (*wait * 2).min(longest);
+            *wait = (*wait * 2).clamp(*waits.start(), *waits.end());
             *at = now.plus(*wait);
         }
         is_due
@@ -202,40 +211,61 @@ impl Shared {
     fn look_at_all(self: &Arc<Self>) {
         let cluster = self.registry.view();
         let openings = self.openings(&cluster);
-        let now = self.wall_now();
-        let forgotten = Timestamp::new(now.wall_ns.saturating_sub(READS_KEPT_NS), 0);
-        let split_requests = self.registry.cluster().get().load_split_requests;
-        let held = self.store.all();
-        let is_held = |range: u64| held.binary_search_by_key(&range, |(id, _)| *id).is_ok();
-        self.keeper.state.lock().keep_only(is_held);
-        for (range_id, held) in held {
-            held.replica.forget_reads_before(forgotten);
-            held.replica.measure_load(now, split_requests);
-            if held.group.leader_term().is_none() {
+        for (range_id, held) in self.store.awake() {
+            self.age_replica(&held);
+            if held.log.leader_term().is_none() {
                 self.keeper.with_learners(|learners| learners.forget(range_id));
-                self.keeper.forget_cold(range_id);
-            } else if tend::has_something_to_do(self, &held, &cluster, &openings) && self.keeper.begin(range_id) {
-                let shared = self.clone();
-                self.tasks.spawn("tend", async move {
-                    tend::tend(&shared, range_id, &held).await;
-                    shared.keeper.end(range_id);
-                });
+                if held.replica.lease().expiration > self.wall_now() {
+                    // What another replica serves is not known here.
+                    self.keeper.forget_cold(range_id);
+                }
+            } else if tend::has_something_to_do(self, &held, &cluster, &openings) {
+                self.spawn_for(&held, |shared, held| async move { tend::tend(&shared, &held).await });
+            } else if let Some(index) = self.hibernation_due(&held) {
+                self.spawn_for(&held, |shared, held| async move { shared.hibernate(&held, index).await });
             }
-            self.look_after_membership(range_id, now);
+            self.look_after_membership(&held, Duration::ZERO);
         }
     }
 
-    fn look_after_membership(self: &Arc<Self>, range_id: u64, now: Timestamp) {
-        let Some(held) = self.store.held(range_id) else { return };
+    /// Lets a replica forget old reads, and take in the load since the last look.
+    pub(super) fn age_replica(&self, held: &Held) {
+        let now = self.wall_now();
+        held.replica.forget_reads_before(Timestamp::new(now.wall_ns.saturating_sub(READS_KEPT_NS), 0));
+        held.replica.measure_load(now, self.registry.cluster().get().load_split_requests);
+    }
+
+    /// Starts a task for a range, unless one is at it.
+    pub(super) fn spawn_for<F>(self: &Arc<Self>, held: &Held, work: impl FnOnce(Arc<Shared>, Held) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let range_id = held.replica.range_id();
+        if self.keeper.state.lock().tended.insert(range_id) {
+            let (shared, work) = (self.clone(), Box::pin(work(self.clone(), held.clone())));
+            self.tasks.spawn("tend", async move {
+                work.await;
+                shared.keeper.state.lock().tended.remove(&range_id);
+            });
+        }
+    }
+
+    /// Has a replica ask whether it is a member, if that is due; then not again for `rest` at least. Answers whether it asks.
+    pub(super) fn look_after_membership(self: &Arc<Self>, held: &Held, rest: Duration) -> bool {
         let patience = Duration::from_millis(self.settings.replica_silent_after_ms);
         // One that leads in its own eyes only was perhaps removed by what it could not see committed.
-        let leads = held.group.leader_term().is_some() && held.group.heard_quorum_within(patience);
+        if held.log.heard_quorum_within(patience) {
+            return false;
+        }
         // A frozen one that was left behind is in the way of whoever has its keys now.
         let longest = if held.replica.descriptor().freeze.is_some() { patience } else { patience * ASK_RARELY };
-        if !leads && self.keeper.take_asking(range_id, now, patience, longest) {
-            let shared = self.clone();
+        let is_due =
+            self.keeper.take_asking(held.replica.range_id(), self.wall_now(), patience, rest..=longest.max(rest));
+        if is_due {
+            let (shared, held) = (self.clone(), held.clone());
             self.tasks.spawn("membership", async move { shared.ask_membership(&held).await });
         }
+        is_due
     }
 
     /// A replica that hears nobody, or leads nobody, may have been removed or merged away without being told: the directory knows, and of the
@@ -272,6 +302,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let tick = Duration::from_millis(shared.settings.placement_interval_ms);
     loop {
         shared.look_at_all();
+        // Events come in bursts, and a look takes as long as there are ranges.
+        tokio::time::sleep(REST_A_RANGE * u32::try_from(shared.store.count_awake()).unwrap_or(u32::MAX)).await;
         // A tick is as good as an event.
         let _ = tokio::time::timeout(tick, shared.store.changed.notified()).await;
     }

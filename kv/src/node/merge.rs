@@ -9,10 +9,9 @@
 use std::time::Duration;
 
 use clock::mutation::{self, Mutant};
-use raft_groups::{Class, NodeId};
 
 use super::Shared;
-use super::message::{NodeRequest, NodeRequestKind};
+use super::message::NodeRequestKind;
 use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
 use crate::placement::{self, Neighbour};
@@ -104,9 +103,7 @@ impl Shared {
         let prepared = if node == self.identity.node_id {
             self.store.prepare_merge(right).await
         } else {
-            let body = NodeRequest::encode_kind(NodeRequestKind::PrepareMerge(right.clone()));
-            let answer = self.transport.call(NodeId(node), Class::Kv, body, CATCH_UP_TIMEOUT).await;
-            answer.map(drop).map_err(|error| error.to_string())
+            self.ask_node(node, NodeRequestKind::PrepareMerge(right.clone()), CATCH_UP_TIMEOUT).await.map(drop)
         };
         prepared.inspect_err(|reason| tracing::info!(range = right.range_id, node, reason, "not ready for a merge"))
     }

@@ -25,7 +25,7 @@ use crate::settings::SettingRow;
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
-    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
     pub kind: Option<NodeRequestKind>,
 }
 
@@ -83,6 +83,9 @@ pub enum NodeRequestKind {
     /// Answer once your replicas of this frozen range and of its left neighbour are ready to be merged.
     #[prost(message, tag = "17")]
     PrepareMerge(RangeDescriptor),
+    /// The leader of a range has stopped its group: stop yours.
+    #[prost(message, tag = "18")]
+    Hibernate(Hibernate),
 }
 
 /// An answer from node to node.
@@ -225,6 +228,17 @@ pub struct Removed {
     /// The range, as its leaseholder knows it.
     #[prost(message, required, tag = "1")]
     pub descriptor: RangeDescriptor,
+}
+
+/// See [`NodeRequestKind::Hibernate`].
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Hibernate {
+    /// Which range.
+    #[prost(uint64, tag = "1")]
+    pub range_id: u64,
+    /// The last entry of its log. A replica that is elsewhere goes on running.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
 }
 
 /// See [`NodeRequestKind::Measure`].

@@ -15,6 +15,7 @@ use raft_groups::ReplicaId;
 use super::Shared;
 use crate::api::{RequestKind, TransferLease};
 use crate::placement::NodeHealth;
+use crate::replica::Proposer;
 use crate::store::Held;
 
 /// How long handing over one range may take before the next look.
@@ -32,7 +33,7 @@ impl Shared {
         };
         let roomy: BTreeSet<u64> =
             self.registry.view().nodes().iter().filter(|node| has_room(node)).map(|node| node.node_id).collect();
-        let led = self.store.all().into_iter().filter(|(_, held)| held.group.leader_term().is_some());
+        let led = self.store.awake().into_iter().filter(|(_, held)| held.log.leader_term().is_some());
         let heirs = led.filter_map(|(_, held)| heir(&held, &roomy).map(|heir| (held, heir)));
         let leaving = heirs.map(|(held, (replica, node))| async move {
             let handed_over = tokio::time::timeout(HAND_OVER_TIMEOUT, self.hand_over(&held, replica, node)).await;
@@ -45,7 +46,7 @@ impl Shared {
 
     async fn hand_over(&self, held: &Held, replica: ReplicaId, node: u64) -> Result<(), String> {
         if !self.store.disk().has_room() {
-            return held.group.transfer_leadership(replica).await.map_err(|error| error.to_string());
+            return held.log.transfer_leadership(replica).await.map_err(|error| error.to_string());
         }
         let transfer = TransferLease { key: held.replica.descriptor().start, target_node: node };
         self.send_one(RequestKind::TransferLease(transfer)).await.map(drop).map_err(|error| error.to_string())
@@ -54,7 +55,7 @@ impl Shared {
 
 /// Of the voters on these nodes the one whose log goes furthest.
 fn heir(held: &Held, nodes: &BTreeSet<u64>) -> Option<(ReplicaId, u64)> {
-    let status = held.group.status();
+    let status = held.log.status();
     let candidates = status.voters.iter().filter(|(_, node)| nodes.contains(&node.0)).filter_map(|(replica, node)| {
         let peer = status.peers.get(replica)?;
         peer.heard_ago.filter(|ago| *ago <= HEARD_WITHIN)?;

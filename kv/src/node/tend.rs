@@ -23,6 +23,7 @@ use crate::api::{BatchHeader, BatchRequest, KvError, RequestKind, Sender, SplitR
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::directory;
 use crate::placement::{self, Action, ClusterView, Decision, NodeHealth, Openings, RangeView};
+use crate::replica::Proposer;
 use crate::store::Held;
 
 /// Steps that one task takes at most before the next look by the keeper.
@@ -51,22 +52,23 @@ pub(super) fn has_something_to_do(
     if shared.is_merge_due(&held.replica) || needs_entry(shared, held) || held.replica.descriptor().freeze.is_some() {
         return true;
     }
-    let Some(view) = view_of(shared, held, &held.group.status(), openings.clone()) else { return false };
-    if placement::decide(&view, cluster).action != Action::Nothing {
-        return true;
-    }
-    is_collection_due(shared, held)
+    let decision = decision_about(shared, held, cluster, openings);
+    decision.is_some_and(|decision| decision.action != Action::Nothing) || is_collection_due(shared, held)
 }
 
-/// What is to be done next about a range led here, once its zone is known.
-pub(super) fn decision_about(shared: &Shared, held: &Held) -> Option<Decision> {
-    let cluster = shared.registry.view();
-    let view = view_of(shared, held, &held.group.status(), shared.openings(&cluster))?;
-    Some(placement::decide(&view, &cluster))
+/// What is to be done next about a range, if it is looked after here and its zone is known.
+pub(super) fn decision_about(
+    shared: &Shared,
+    held: &Held,
+    cluster: &ClusterView,
+    openings: &Arc<Openings>,
+) -> Option<Decision> {
+    let view = view_of(shared, held, &shared.leader_status(held)?, openings.clone())?;
+    Some(placement::decide(&view, cluster))
 }
 
 /// Whether it is time to collect garbage, and worth it; if so, it is taken for done.
-fn is_collection_due(shared: &Shared, held: &Held) -> bool {
+pub(super) fn is_collection_due(shared: &Shared, held: &Held) -> bool {
     let interval = Duration::from_millis(shared.settings.gc_interval_ms);
     gc_ttl(shared, held).is_some_and(|ttl| held.replica.is_upkeep_due(ttl))
         && shared.keeper.take_collection(held.replica.range_id(), shared.wall_now(), interval)
@@ -79,14 +81,15 @@ fn gc_ttl(shared: &Shared, held: &Held) -> Option<Duration> {
 }
 
 /// Does what the range needs until there is nothing left, or this node no longer leads it.
-pub(super) async fn tend(shared: &Shared, range_id: u64, held: &Held) {
+pub(super) async fn tend(shared: &Shared, held: &Held) {
+    let range_id = held.replica.range_id();
     let mut pause = PAUSE_MIN;
     let neighbour = shared.cold_neighbour(&held.replica).await;
     for _ in 0..STEPS_MAX {
-        if held.group.leader_term().is_none() || shared.store.held(range_id).is_none() {
+        if held.log.leader_term().is_none() || shared.store.held(range_id).is_none() {
             return;
         }
-        let (status, cluster) = (held.group.status(), shared.registry.view());
+        let (status, cluster) = (held.log.status(), shared.registry.view());
         let Some(view) = view_of(shared, held, &status, shared.openings(&cluster)) else {
             // Reading the zones may wait for a transaction whose record is in this very range. What fails is tried at the next look.
             let _ = shared.finish_merge(&held.replica).await;
@@ -155,7 +158,7 @@ async fn act(
     view: RangeView,
     action: Action,
 ) -> Result<Next, String> {
-    let (group, descriptor) = (&held.group, view.descriptor);
+    let (group, descriptor) = (held.log.group().ok_or("its group has stopped")?, view.descriptor);
     let is_voter = |replica: &u64| descriptor.voters().any(|voter| voter.replica_id == *replica);
     let words = |error: raft_groups::GroupError| error.to_string();
     match action {
@@ -252,7 +255,7 @@ async fn settle(
     descriptor: RangeDescriptor,
     dropped: impl Fn(u64) -> bool,
 ) -> Result<(), String> {
-    let status = held.group.status();
+    let status = held.log.status();
     let mut next = descriptor.clone();
     next.replicas.clear();
     for replica in &descriptor.replicas {
@@ -305,7 +308,7 @@ async fn split_at(shared: &Shared, key: Bytes) -> Result<(), String> {
         .map_err(|error| error.to_string())
 }
 
-async fn collect_garbage(shared: &Shared, held: &Held) {
+pub(super) async fn collect_garbage(shared: &Shared, held: &Held) {
     if let Some(ttl) = gc_ttl(shared, held)
         && let Err(error) = held.replica.keep_up(ttl).await
     {
@@ -321,8 +324,8 @@ impl Shared {
 
     /// Hands every lease, and with it leadership, to another voter, one that stays.
     pub(super) async fn give_leases_away(&self) {
-        for (_, held) in self.store.all() {
-            if held.group.leader_term().is_none() {
+        for (_, held) in self.store.awake() {
+            if held.log.leader_term().is_none() {
                 continue;
             }
             if let Err(reason) = hand_over(self, &held.replica.descriptor(), |_| true).await {

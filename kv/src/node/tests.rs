@@ -6,6 +6,7 @@ mod departure;
 mod directory;
 mod founding;
 mod garbage;
+mod hibernation;
 mod leases;
 mod merges;
 mod settings;

@@ -1,7 +1,7 @@
 //! Everything a range replicates, as spans of the engine: what a snapshot copies, and a check compares.
 //!
 //! ```text
-//!   \x01 i <range> …      by ID, less what is the replica's own (record, tombstone, leftover, staging)
+//!   \x01 i <range> …      by ID, less what is the replica's own (record, tombstone, leftover, staging, hibernation)
 //!   \x01 k start … end    by key: descriptor, transaction records
 //!   start … end           versions and intents
 //! ```
@@ -31,7 +31,8 @@ pub(crate) fn key_spans(descriptor: &RangeDescriptor) -> Vec<EngineSpan> {
 
 /// Whether a key under the range's ID belongs to the replica, not to the range.
 pub(crate) fn is_own(key: &[u8]) -> bool {
-    let own = [RangeLocal::Replica, RangeLocal::Removed, RangeLocal::Leftover, RangeLocal::Staging];
+    let own =
+        [RangeLocal::Replica, RangeLocal::Removed, RangeLocal::Leftover, RangeLocal::Staging, RangeLocal::Hibernated];
     let own = own.map(|what| what as u8);
     keys::decode_range_local(key).is_some_and(|(_, rest)| rest.first().is_some_and(|what| own.contains(what)))
 }

@@ -235,7 +235,10 @@ impl Replica {
 
     fn lease_step(&self) -> Result<Step, KvError> {
         let Some(proposer) = self.proposer.get() else { return Ok(Step::AwaitLeader(None)) };
-        let Some(term) = proposer.leader_term() else { return Ok(self.step_of_follower(&**proposer)) };
+        let Some(term) = proposer.leader_term() else {
+            proposer.wake();
+            return Ok(self.step_of_follower(&**proposer));
+        };
         let (lease, held, transferred_to, changing) = {
             let state = self.lease.lock();
             (state.applied, state.held(), state.transferred_to, state.changing)

@@ -31,6 +31,9 @@ pub trait Proposer: Send + Sync + 'static {
     /// Whether, as leader, this replica has heard from a quorum within `window`.
     fn heard_quorum_within(&self, window: Duration) -> bool;
 
+    /// The log is needed: if it hibernates, it starts again and looks for a leader. Does not wait for that.
+    fn wake(&self) {}
+
     /// Hands leadership to another voter.
     ///
     /// # Errors

@@ -36,6 +36,8 @@ pub struct ClusterValues {
     pub load_split_requests: u64,
     /// For how long a small range is cold before it is merged, at least, in milliseconds; 0 for never.
     pub merge_after_ms: u64,
+    /// For how long a range is not used before it hibernates, in milliseconds; 0 for never.
+    pub hibernate_after_ms: u64,
     /// Whether leases move only because they are better elsewhere.
     pub lease_rebalancing: bool,
 }
@@ -117,6 +119,13 @@ const DEFINITIONS: &[Definition] = &[
         set: |values, text| parse_milliseconds(text).map(|after_ms| values.merge_after_ms = after_ms),
     },
     Definition {
+        name: "kv.range_hibernation.idle_after",
+        description: "for how long a range is not used before its Raft group stops, at most: a duration, 0 for never",
+        expected: DURATION_EXPECTED,
+        show: |values| words_of_milliseconds(values.hibernate_after_ms),
+        set: |values, text| parse_milliseconds(text).map(|after_ms| values.hibernate_after_ms = after_ms),
+    },
+    Definition {
         name: "kv.allocator.lease_rebalancing.enabled",
         description: "whether leases move to where requests come from, and so that nodes serve alike",
         expected: "expected true or false",
@@ -143,6 +152,7 @@ impl ClusterValues {
             check_bytes_a_second: settings.check_bytes_a_second,
             load_split_requests: settings.load_split_requests,
             merge_after_ms: settings.merge_after_ms,
+            hibernate_after_ms: settings.hibernate_after_ms,
             lease_rebalancing: settings.lease_rebalancing,
         }
     }

@@ -15,7 +15,7 @@ use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
 use crate::lease::Lease;
-use crate::replica::{Replica, ReplicaEvents};
+use crate::replica::{Proposer, Replica, ReplicaEvents};
 
 #[async_trait]
 impl ReplicaEvents for Store {
@@ -178,7 +178,14 @@ impl InstallHost for Install {
             // not reach, since no further merge is made without this replica.
             claimed.end = right.start;
         }
-        self.store.claims.begin_install(replica_id, !former.replicas.is_empty(), self.install_id, &claimed)
+        self.store.claims.begin_install(replica_id, !former.replicas.is_empty(), self.install_id, &claimed).inspect_err(
+            |_| {
+                // What is in the way may have been removed while it hibernated: awake, it finds out soon.
+                let others =
+                    self.store.all().into_iter().filter(|(_, held)| held.replica.descriptor().overlaps(&claimed));
+                others.for_each(|(_, held)| held.log.wake());
+            },
+        )
     }
 
     fn begin_switch(&self, descriptor: &RangeDescriptor) -> Result<Replaced, String> {

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use clock::mutation::{self, Mutant};
 use parking_lot::RwLock;
-use raft_groups::{GroupEnd, GroupId, ReplicaId, initial_state};
+use raft_groups::{Group, GroupEnd, GroupId, ReplicaId, initial_state};
 use tokio::sync::{Notify, mpsc};
 
 use super::chores::Chore;
@@ -13,7 +14,7 @@ use super::claims::Claims;
 use super::data::Steps;
 use super::failure::{Failure, WatchedEngine};
 use super::local::{self, Condemned, Leftover, Tombstone};
-use super::log::Log;
+use super::log::{Log, LogState};
 use super::{Held, Lifecycle, Store, StoreParts};
 use super::{merge, snapshot};
 use crate::descriptor::RangeDescriptor;
@@ -44,6 +45,8 @@ pub enum StoreError {
 pub(super) enum Work {
     /// A message came for a replica that does not run here.
     Wanted { range_id: u64, replica_id: u64 },
+    /// A request needs a group that hibernates.
+    Wake { range_id: u64 },
     /// A split has applied.
     StartRight { range_id: u64, campaign: bool },
     /// A replica is no member any more.
@@ -66,6 +69,7 @@ impl Store {
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
             parts,
             held: RwLock::new(BTreeMap::new()),
+            awake: RwLock::default(),
             claims: Claims::default(),
             failure: failure.clone(),
             work,
@@ -100,9 +104,9 @@ impl Store {
     fn listen(&self) {
         let this = self.this.clone();
         self.parts.host.on_absent_group(Arc::new(move |group, replica, _from| {
-            if let Some(store) = this.upgrade() {
-                store.ask(Work::Wanted { range_id: group.0, replica_id: replica.0 });
-            }
+            let Some(store) = this.upgrade() else { return false };
+            store.ask(Work::Wanted { range_id: group.0, replica_id: replica.0 });
+            store.holds(group.0, replica.0)
         }));
         let this = self.this.clone();
         self.parts.host.on_end(Arc::new(move |group, replica, end| {
@@ -178,11 +182,11 @@ impl Store {
             events: store,
             limits: parts.limits.clone(),
         })?;
-        let replica_id = replica.replica_id();
-        let group = parts.host.start_group(GroupId(range_id), ReplicaId(replica_id), replica.clone()).await?;
-        let log = Arc::new(Log::of(group.clone()));
-        replica.set_proposer(log.clone());
-        let held = Held { replica, group, log };
+        let held = Held { replica, log: Arc::new(Log::new(range_id, self.work.clone())) };
+        if !self.was_hibernating(&held.replica)? {
+            self.start_group(&held).await?;
+        }
+        held.replica.set_proposer(held.log.clone());
         if held.is_initialized() {
             parts.router.learn(&held.replica.descriptor());
         }
@@ -192,16 +196,30 @@ impl Store {
         Ok(held)
     }
 
+    /// Starts the group of a replica. REQUIRES: as [`Store::start_replica`].
+    async fn start_group(&self, Held { replica, log }: &Held) -> Result<Group, StoreError> {
+        let (range_id, replica_id) = (replica.range_id(), replica.replica_id());
+        let group = self.parts.host.start_group(GroupId(range_id), ReplicaId(replica_id), replica.clone()).await?;
+        log.set(LogState::Running(group.clone()));
+        self.awake.write().insert(range_id);
+        Ok(group)
+    }
+
+    /// Stops the group of a range, if it runs. REQUIRES: `lifecycle` is held.
+    pub(super) async fn stop_group(&self, range_id: u64) {
+        self.awake.write().remove(&range_id);
+        let _ = self.parts.host.stop_group(GroupId(range_id)).await;
+    }
+
     /// Stops a replica, but keeps what it holds. REQUIRES: `lifecycle` is held.
     async fn stop_replica(&self, range_id: u64) {
         let former = self.held.write().remove(&range_id);
         if let Some(former) = &former {
             former.replica.shut_down();
         }
-        // It may not run: then there is nothing to stop.
-        let _ = self.parts.host.stop_group(GroupId(range_id)).await;
+        self.stop_group(range_id).await;
         if let Some(former) = former {
-            former.log.detach();
+            former.log.set(LogState::Detached);
             former.replica.log_ended();
         }
     }
@@ -213,6 +231,13 @@ impl Store {
         }
         match work {
             Work::Wanted { range_id, replica_id } => self.start_wanted(range_id, replica_id).await,
+            Work::Wake { range_id } => {
+                if let Some(held) = self.held(range_id).filter(|held| held.log.is_hibernating()) {
+                    // Should it have ended at once, its supervisor hears of it.
+                    let _ = self.start_group(&held).await?.pre_campaign().await;
+                }
+                Ok(())
+            }
             Work::StartRight { range_id, campaign } => self.start_right(range_id, campaign).await,
             Work::Destroy { range_id, replica_id, next_replica_id } if self.holds(range_id, replica_id) => {
                 self.destroy(range_id, next_replica_id).await
@@ -236,6 +261,8 @@ impl Store {
                 // A node has one replica of a range at a time: ours was removed, and this one is its successor. The next message
                 // finds its place cleared.
                 self.destroy(range_id, replica_id).await?;
+            } else if held.log.is_hibernating() && !mutation::is(Mutant::SleepsThroughMessages) {
+                self.start_group(&held).await?;
             }
             return Ok(());
         }
@@ -267,7 +294,10 @@ impl Store {
                 self.start_replica(range_id).await?
             }
         };
-        if campaign && let Err(error) = held.group.campaign().await {
+        if campaign
+            && let Some(group) = held.log.group()
+            && let Err(error) = group.campaign().await
+        {
             // It ended at once. What becomes of it is its supervisor's; the others stand for election without it.
             tracing::warn!(range = range_id, %error, "the right side of a split does not stand for election");
         }
@@ -294,6 +324,7 @@ impl Store {
         let mut batch = WriteBatch::new();
         tombstone.save(range_id, &mut batch);
         batch.delete(keys::range_local(range_id, RangeLocal::Replica));
+        batch.delete(keys::range_local(range_id, RangeLocal::Hibernated));
         self.writer.write(batch).await?;
         self.begin_chore(Chore::Removal { range_id });
         Ok(())

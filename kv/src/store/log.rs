@@ -7,27 +7,54 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use raft_groups::{Group, GroupError, GroupStatus, ProposeError, ReplicaId};
+use tokio::sync::mpsc;
 
+use super::lifecycle::Work;
 use crate::replica::Proposer;
 
-/// The log of a replica, while its group runs.
-pub(super) struct Log {
-    group: RwLock<Option<Group>>,
+/// The log of a replica: its Raft group, which may hibernate.
+pub struct Log {
+    range_id: u64,
+    state: RwLock<LogState>,
+    /// Who starts the group again.
+    worker: mpsc::UnboundedSender<Work>,
+}
+
+/// Where a replica's group is in its life.
+pub(super) enum LogState {
+    Running(Group),
+    Hibernating,
+    /// It hibernates, and the store's worker was asked to start it.
+    Waking,
+    /// The replica is gone.
+    Detached,
 }
 
 impl Log {
-    /// The log of a running group.
-    pub fn of(group: Group) -> Self {
-        Log { group: RwLock::new(Some(group)) }
+    /// The log of a group that does not run yet.
+    pub(super) fn new(range_id: u64, worker: mpsc::UnboundedSender<Work>) -> Self {
+        Log { range_id, state: RwLock::new(LogState::Hibernating), worker }
     }
 
-    /// Lets go of the group.
-    pub fn detach(&self) {
-        *self.group.write() = None;
+    /// The group, while it runs.
+    pub fn group(&self) -> Option<Group> {
+        self.with(Group::clone)
     }
 
-    fn group(&self) -> Option<Group> {
-        self.group.read().clone()
+    /// Whether the group is stopped until somebody needs it.
+    pub fn is_hibernating(&self) -> bool {
+        matches!(*self.state.read(), LogState::Hibernating | LogState::Waking)
+    }
+
+    pub(super) fn set(&self, state: LogState) {
+        *self.state.write() = state;
+    }
+
+    fn with<T>(&self, look: impl FnOnce(&Group) -> T) -> Option<T> {
+        match &*self.state.read() {
+            LogState::Running(group) => Some(look(group)),
+            _ => None,
+        }
     }
 }
 
@@ -41,21 +68,30 @@ impl Proposer for Log {
     }
 
     fn status(&self) -> GroupStatus {
-        self.group.read().as_ref().map(Group::status).unwrap_or_default()
+        self.with(Group::status).unwrap_or_default()
     }
 
     fn leader_term(&self) -> Option<u64> {
-        self.group.read().as_ref().and_then(Group::leader_term)
+        self.with(Group::leader_term)?
     }
 
     fn heard_quorum_within(&self, window: Duration) -> bool {
-        self.group.read().as_ref().is_some_and(|group| group.heard_quorum_within(window))
+        self.with(|group| group.heard_quorum_within(window)).unwrap_or(false)
+    }
+
+    fn wake(&self) {
+        let mut state = self.state.write();
+        if matches!(*state, LogState::Hibernating) {
+            *state = LogState::Waking;
+            // Without a worker the store is shutting down.
+            let _ = self.worker.send(Work::Wake { range_id: self.range_id });
+        }
     }
 
     async fn transfer_leadership(&self, to: ReplicaId) -> Result<(), GroupError> {
         match self.group() {
             Some(group) => group.transfer_leadership(to).await,
-            None => Err(GroupError::Stopped("the replica is gone".to_owned())),
+            None => Err(GroupError::Stopped("the replica is gone, or hibernates".to_owned())),
         }
     }
 }

@@ -33,8 +33,12 @@ impl Arguments {
     pub fn log_directives(&self) -> &str {
         match (&self.log, &self.command) {
             (Some(directives), _) => directives,
-            (None, Command::Demo(_)) => "warn,openraft=error,openraft::raft::raft_inner=off",
-            (None, _) => "info,openraft=error,openraft::raft::raft_inner=off,fjall=warn,lsm_tree=warn",
+            (None, Command::Demo(_)) => {
+                "warn,openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off"
+            }
+            (None, _) => {
+                "info,openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off,fjall=warn,lsm_tree=warn"
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Starting a group: its log, its state machine and its network, put together.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use clock::{Random, Tasks};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -83,6 +84,7 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
         Ok(started) => started.map_err(|fatal| GroupError::Stopped(fatal.to_string()))?,
         Err(error) => return Err(GroupError::Stopped(error.to_string())),
     };
+    let started = tokio::time::Instant::now();
     let metrics = raft.metrics();
     let inner = Inner {
         group,
@@ -110,6 +112,10 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
         }
     });
     *group.inner.watcher.lock() = Some(watcher);
+    // openraft takes its former leader for alive, and refuses all votes, until the clock has moved past its start.
+    while started.elapsed().is_zero() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
     Ok(group)
 }
 

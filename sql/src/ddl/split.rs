@@ -1,5 +1,6 @@
 //! SPLIT AT and UNSPLIT, of tables and indexes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -50,13 +51,16 @@ impl Session {
             let (start, end) = table.index_span(index);
             changed = cluster.unsplit(start, end).await?;
         }
-        for key in keys {
-            if is_undone {
+        if is_undone {
+            for key in keys {
                 changed.extend(cluster.unsplit(key.clone(), txn::keys::next(&key)).await?);
-            } else {
-                cluster.split_at(key.clone()).await?;
-                changed.push(key);
             }
+        } else {
+            // From the right: the left side keeps its leader, while a right one has first to elect one, and its rows are counted.
+            for key in keys.iter().collect::<BTreeSet<_>>().into_iter().rev() {
+                cluster.split_at(key.clone()).await?;
+            }
+            changed = keys;
         }
         Ok(changed.iter().map(|key| vec![Datum::Text(readable_key(&running.catalog, key))]).collect())
     }

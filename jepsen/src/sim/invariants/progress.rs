@@ -4,7 +4,8 @@
 //! ```text
 //!   newest descriptor   as many voters as there should be, on nodes that run, no learner; what votes on a node that is gone has
 //!                       been replaced, if there was another node for it
-//!   its leader          Raft's membership is the descriptor's, and every voter was heard of lately and has caught up
+//!   its leader          Raft's membership is the descriptor's, and every voter was heard of lately and has caught up;
+//!                       or all voters hibernate at the same entry
 //!   each node           holds the copies that descriptors say, and no others
 //!   each range          answers a read
 //! ```
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use kv::api::{BatchHeader, BatchRequest, Get, RequestKind};
 use kv::descriptor::{RangeDescriptor, ReplicaRole};
+use kv::replica::Proposer;
 use kv::store::Held;
 use raft_groups::{GroupStatus, ReplicaId};
 
@@ -78,6 +80,7 @@ fn check_range(cluster: &SimCluster, range: &RangeDescriptor, usable: &[u64]) ->
     let settings = cluster.kv_settings();
     let wanted = voters_wanted(settings.voters_of(id, settings.replication_target), usable.len());
     let (mut leader, mut sound): (Option<(u64, GroupStatus)>, Vec<u64>) = (None, Vec::new());
+    let mut hibernating = Vec::new();
     for copy in &range.replicas {
         if copy.role() != ReplicaRole::Voter {
             return Err(format!("range {id} has a learner on node {} that becomes no voter", copy.node_id));
@@ -93,13 +96,17 @@ fn check_range(cluster: &SimCluster, range: &RangeDescriptor, usable: &[u64]) ->
             return Err(format!("node {} holds replica {other} of range {id}, not {}", copy.node_id, copy.replica_id));
         }
         sound.push(copy.replica_id);
-        let status = held.group.status();
+        hibernating.extend(held.log.is_hibernating().then(|| held.replica.applied_position()));
+        let status = held.log.status();
         if status.is_leader && leader.as_ref().is_none_or(|(_, known)| known.term < status.term) {
             leader = Some((copy.replica_id, status));
         }
     }
     if sound.len() < wanted {
         return Err(format!("range {id} has {} voters of {wanted}: {:?}", sound.len(), range.replicas));
+    }
+    if hibernating.len() == sound.len() && hibernating.windows(2).all(|pair| pair[0] == pair[1]) {
+        return Ok(());
     }
     let Some((own, status)) = leader else { return Err(format!("nobody leads range {id}")) };
     check_membership(range, &status)?;

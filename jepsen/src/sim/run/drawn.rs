@@ -157,6 +157,9 @@ fn make_smaller(options: &RunOptions, settings: &mut SimSettings) {
     if has_merges(options.seed) {
         settings.kv.merge_after_ms = bounds.range(10, 1_500);
     }
+    if bounds.chance(0.5) {
+        settings.kv.hibernate_after_ms = bounds.range(1, 500);
+    }
     if bounds.chance(0.15) {
         settings.kv.load_split_requests = bounds.range(5, 40);
     }

@@ -42,6 +42,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::ListNodes(_) => "which nodes are there?".to_owned(),
         NodeRequestKind::SetMembership(set) => format!("node {} is {}", set.node_id, set.membership().word()),
         NodeRequestKind::PrepareMerge(right) => format!("get ready to merge range {}", right.range_id),
+        NodeRequestKind::Hibernate(at) => format!("range {} hibernates at {}", at.range_id, at.index),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
         NodeRequestKind::Explain(explain) => format!("why is range {} where it is?", explain.range_id),
         NodeRequestKind::ReadChecked(read) => {

@@ -17,6 +17,7 @@ use crate::api::{
 use crate::consistency::Digest;
 use crate::engine::{Engine, MemoryEngine, Reader, WriteBatch};
 use crate::node::Waiting;
+use crate::replica::Proposer;
 use crate::zone::{SpanConfig, SpanConfigs};
 use crate::{Begin, Node, NodeConfig, RangeInfo, Settings};
 
@@ -312,7 +313,7 @@ impl Cluster {
                 let descriptor = held.replica.descriptor();
                 let settled = descriptor.replicas.len() == voters
                     && descriptor.replicas.iter().all(|replica| replica.role == 0)
-                    && held.group.status().voters.len() == voters;
+                    && (held.log.is_hibernating() || held.log.status().voters.len() == voters);
                 *ranges.entry(range).or_insert(0) += usize::from(settled);
             }
         }
@@ -337,7 +338,7 @@ impl Cluster {
         let mut lines = Vec::new();
         for id in self.running() {
             for (range, held) in self.node(id).store().all() {
-                let status = held.group.status();
+                let status = held.log.status();
                 lines.push(format!(
                     "n{id} r{range}: {:?} term {} leader {:?} applied {:?} last {:?} voters {:?} learners {:?} lease {:?}",
                     held.replica.descriptor(),

@@ -104,6 +104,7 @@ fn a_range_is_found_by_its_id_in_one_read() {
         for split in 0..40 {
             rights.push(admin.split_at(row(&format!("k{split:02}"))).await.expect("split"));
         }
+        super::cluster::pass(1).await;
         let counted =
             Counted { sender: cluster.node(1).sender(), batches: AtomicUsize::new(0), rows: AtomicUsize::new(0) };
         // The first and the last of the directory, and one between that was split since it was entered first.

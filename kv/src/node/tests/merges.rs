@@ -118,7 +118,7 @@ fn a_node_that_misses_a_merge_catches_up_by_the_log_or_by_a_snapshot() {
             assert_eq!(cluster.send(2, request).await.expect("answered"), ResponseKind::Merged(is_merged));
             if seed % 2 == 0 {
                 for (_, held) in [1, 2].into_iter().flat_map(|node| cluster.node(node).store().all()) {
-                    held.group.compact().await.expect("compacted");
+                    held.log.group().expect("awake").compact().await.expect("compacted");
                 }
             }
             cluster.start(3).await;

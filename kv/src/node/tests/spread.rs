@@ -57,7 +57,7 @@ fn copies_move_to_nodes_that_join() {
         let settled = copies(&cluster);
         let (least, most) = (settled.iter().min().expect("five nodes"), settled.iter().max().expect("five nodes"));
         assert!(most - least <= 2, "{settled:?}: {}", cluster.describe());
-        let leads = |id: u64| cluster.node(id).store().all().iter().any(|(_, held)| held.group.leader_term().is_some());
+        let leads = |id: u64| cluster.node(id).store().all().iter().any(|(_, held)| held.replica.lease().node == id);
         assert!(cluster.running().into_iter().filter(|id| leads(*id)).count() >= 2, "{}", cluster.describe());
         tokio::time::sleep(Duration::from_secs(50)).await;
         assert_eq!(copies(&cluster), settled, "and there they stay");

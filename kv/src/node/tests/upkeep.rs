@@ -6,15 +6,15 @@ use raft_groups::NodeId;
 
 use super::cluster::{Cluster, row, simulate};
 use crate::api::Span;
+use crate::replica::Proposer;
 
 /// Rows are led from the second node, the directory from another: the one may be cut off from a node, and the other not.
 async fn lead_from_second(cluster: &Cluster) {
     cluster.node(1).admin().transfer_lease(row("a"), 2).await.expect("moved");
     cluster.put(1, "a", "2").await.expect("written");
     assert_eq!(cluster.leaseholder("a"), Some(2));
-    let leads = |id: u64, range: u64| {
-        cluster.node(id).store().held(range).is_some_and(|held| held.group.leader_term().is_some())
-    };
+    let leads =
+        |id: u64, range: u64| cluster.node(id).store().held(range).is_some_and(|held| held.log.leader_term().is_some());
     assert!(leads(2, 2) && !leads(2, 1), "{}", cluster.describe());
 }
 

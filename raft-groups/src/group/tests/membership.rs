@@ -93,6 +93,7 @@ fn a_successor_is_announced_where_its_predecessor_still_runs() {
         let heard = wanted.clone();
         cluster.host(NodeId(2)).on_absent_group(Arc::new(move |group, replica, from| {
             heard.lock().insert((group, replica, from));
+            false
         }));
         let leader = cluster.group(cluster.leader(GROUP).await, GROUP);
         // An older one than it is not: such a message is only late.
