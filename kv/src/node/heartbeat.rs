@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use prost::Message;
 use raft_groups::{Class, NodeId};
 
@@ -108,7 +109,7 @@ impl Shared {
         }
         let mut batch = WriteBatch::new();
         hints.save(&mut batch);
-        match self.store.write(batch).await {
+        match self.store.write(batch).and_then(|()| self.store.sync_engine()).await {
             Ok(()) => *kept = hints,
             Err(error) => tracing::warn!(error = &error as &dyn std::error::Error, "hints were not kept"),
         }
