@@ -48,7 +48,7 @@ pub use describe::describe_message;
 pub use end::GroupEnd;
 pub(crate) use start::{GroupParts, raft_config, start};
 pub use status::{GroupStatus, PeerProgress};
-pub(crate) use wire::{RaftAnswer, RaftRequest, SnapshotRequest};
+pub(crate) use wire::{RaftAnswer, RaftCall, RaftRequest, SnapshotRequest};
 
 use self::durability::InUse;
 use self::end::EndCause;

@@ -20,7 +20,7 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use crate::group::{
-    Group, GroupEnd, GroupError, GroupParts, RaftAnswer, RaftRequest, SnapshotRequest, raft_config, start,
+    Group, GroupEnd, GroupError, GroupParts, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest, raft_config, start,
 };
 use crate::network::{Class, Handler, Transport};
 use crate::state_machine::StateMachine;
@@ -286,6 +286,12 @@ impl GroupHost {
         let _ = futures::future::join_all(stopping).await;
     }
 
+    /// A replica, if it runs within so many milliseconds.
+    async fn once_started(&self, group: GroupId, replica: ReplicaId, within_ms: u64) -> Option<Group> {
+        let runs = || self.group(group).filter(|running| running.replica_id() == replica);
+        tokio::time::timeout(Duration::from_millis(within_ms), clock::wait_for(&self.started, runs)).await.ok()
+    }
+
     async fn find(&self, group: u64, replica: u64, from: NodeId) -> Result<Group, String> {
         let (group, replica) = (GroupId(group), ReplicaId(replica));
         let running = self.group(group);
@@ -297,12 +303,10 @@ impl GroupHost {
             // The one here was removed without hearing of it when its successor is spoken to.
             _ => {
                 let callback = self.on_absent.read().clone();
-                if callback.is_some_and(|callback| callback(group, replica, from)) {
-                    let runs = || self.group(group).filter(|running| running.replica_id() == replica);
-                    let patience = Duration::from_millis(self.config.election_ms_min);
-                    if let Ok(running) = tokio::time::timeout(patience, clock::wait_for(&self.started, runs)).await {
-                        return Ok(running);
-                    }
+                if callback.is_some_and(|callback| callback(group, replica, from))
+                    && let Some(running) = self.once_started(group, replica, self.config.election_ms_min).await
+                {
+                    return Ok(running);
                 }
             }
         }
@@ -314,8 +318,13 @@ impl GroupHost {
 
     async fn serve_raft(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request = RaftRequest::decode(body).map_err(|error| error.to_string())?;
-        let group = self.find(request.group, request.to_replica, from).await?;
         let call = request.call.ok_or("the request is empty")?;
+        if matches!(call, RaftCall::Vote(_)) {
+            // The first replica of a new group asks before the others have learnt that they are to start. Refused, it would ask again only
+            // after an election timeout.
+            self.once_started(GroupId(request.group), ReplicaId(request.to_replica), self.config.heartbeat_ms).await;
+        }
+        let group = self.find(request.group, request.to_replica, from).await?;
         let outcome = group.serve(call).await?;
         Ok(Bytes::from(RaftAnswer { outcome: Some(outcome) }.encode_to_vec()))
     }

@@ -146,3 +146,15 @@ fn a_hot_range_is_split_and_merged_again_once_it_is_cold() {
         check_whole(&cluster, 1, 0).await;
     });
 }
+
+#[test]
+fn the_right_side_of_a_split_serves_without_waiting_for_an_election_timeout() {
+    simulate(404, async {
+        let cluster = split(404, 3, &[]).await;
+        for key in ('a'..='t').map(String::from) {
+            cluster.node(1).admin().split_at(row(&key)).await.expect("split");
+            let written = tokio::time::timeout(Duration::from_millis(300), cluster.put(1, &key, "1")).await;
+            written.expect("in time").expect("written");
+        }
+    });
+}
