@@ -218,9 +218,10 @@ impl Sender for Router {
                 result => result,
             }
         };
-        match tokio::time::timeout(timeout + GRACE, routed).await {
-            Ok(result) => result,
-            Err(_elapsed) => Err(trip.give_up(&self.registry)),
+        tokio::select! {
+            biased;
+            result = routed => result,
+            () = trip.overdue(GRACE) => Err(trip.give_up(&self.registry)),
         }
     }
 }

@@ -27,7 +27,7 @@ pub struct BatchHeader {
     /// For a batch without transaction: read at this timestamp. `MIN`: the leaseholder chooses now.
     #[prost(message, required, tag = "2")]
     pub read_timestamp: Timestamp,
-    /// How long the client waits, in milliseconds, for locks and quorums alike. 0: the default of 10 s.
+    /// How long the client waits for a range, in milliseconds, for locks and quorums alike. 0: the default of 10 s.
     #[prost(uint64, tag = "3")]
     pub timeout_ms: u64,
     /// The range the router means, set by the router. As of when it knows the range does not matter: keys that lie in it are

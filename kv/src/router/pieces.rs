@@ -1,7 +1,7 @@
 //! A batch over several ranges: cut into pieces, sent, and put together again.
 //!
 //! ```text
-//!   without limits   every range gets its pieces as one batch, all ranges at once
+//!   without limits   every range gets its pieces as one batch, many ranges at once
 //!   with limits      one piece after the other, in the order of the requests and of each scan's direction,
 //!                    until the rows or bytes are used up; what is left is named in `resume`
 //! ```
@@ -17,6 +17,9 @@ use crate::api::{
     BatchRequest, BatchResponse, KvError, NotBegun, Request, RequestKind, Response, ResponseKind, Rows, Scan, Span,
 };
 use crate::descriptor::RangeDescriptor;
+
+/// How many ranges are asked at a time.
+const RANGES_AT_ONCE: usize = 64;
 
 /// Sends a batch whose requests lie in several ranges.
 pub(super) async fn send(
@@ -73,11 +76,13 @@ async fn send_unlimited(
         }
     }
     may_be_split(batch, &shares)?;
-    let calls = shares.values().map(|share| route_again(router, share.batch.clone(), trip));
-    let answers = futures::future::join_all(calls).await;
-    let mut whole = Merge::new(batch);
-    for (share, answer) in shares.values().zip(answers) {
-        whole.add(&share.origins, answer?)?;
+    let (mut whole, shares) = (Merge::new(batch), shares.into_values().collect::<Vec<_>>());
+    for some in shares.chunks(RANGES_AT_ONCE) {
+        let calls = some.iter().map(|share| route_again(router, share.batch.clone(), trip));
+        for (share, answer) in some.iter().zip(futures::future::join_all(calls).await) {
+            whole.add(&share.origins, answer?)?;
+        }
+        trip.renew();
     }
     whole.finish()
 }
@@ -298,6 +303,7 @@ async fn send_one(
     header.max_rows = budget.rows.unwrap_or(0);
     header.max_bytes = budget.bytes.unwrap_or(0);
     let answer = route_again(router, BatchRequest { header, requests: vec![request] }, trip).await?;
+    trip.renew();
     note(whole, &answer);
     let response: Option<Response> = answer.responses.into_iter().next();
     response.and_then(|response| response.kind).ok_or_else(|| KvError::invalid("a range gave no answer"))

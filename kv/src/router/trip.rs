@@ -13,7 +13,8 @@ use crate::liveness::Registry;
 
 /// One batch under way.
 pub(super) struct Trip {
-    started: Instant,
+    /// When it was sent, or last got on.
+    started: Mutex<Instant>,
     timeout: Duration,
     state: Mutex<State>,
 }
@@ -34,13 +35,27 @@ impl Trip {
     /// Starts the clock.
     #[allow(clippy::disallowed_methods, reason = "measures how long a client waits; virtual under simulation")]
     pub fn new(timeout: Duration) -> Self {
-        Trip { started: Instant::now(), timeout, state: Mutex::default() }
+        Trip { started: Mutex::new(Instant::now()), timeout, state: Mutex::default() }
     }
 
     /// How long the batch may still take.
     #[allow(clippy::disallowed_methods, reason = "measures how long a client waits; virtual under simulation")]
     pub fn remaining(&self) -> Duration {
-        self.timeout.saturating_sub(Instant::now().duration_since(self.started))
+        self.timeout.saturating_sub(Instant::now().duration_since(*self.started.lock()))
+    }
+
+    /// A part of the batch was answered: the rest has its whole time. That time is for a range to answer, and a batch may be about
+    /// thousands, each of which has first to wake.
+    pub fn renew(&self) {
+        *self.started.lock() = Instant::now();
+    }
+
+    /// Returns once its time has been over for so long.
+    pub async fn overdue(&self, grace: Duration) {
+        let end = || *self.started.lock() + self.timeout + grace;
+        while Instant::now() < end() {
+            tokio::time::sleep_until(end()).await;
+        }
     }
 
     /// The same in milliseconds, never 0, since that means "the default".

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
+use crate::api::{BatchHeader, BatchRequest, RequestKind, Scan};
 use crate::consistency::CheckStatus;
 
 const KEYS: [&str; 3] = ["b", "m", "t"];
@@ -92,5 +93,20 @@ fn garbage_is_collected_and_ranges_are_merged_without_a_request() {
         cluster.node(1).admin().unsplit(all_rows()).await.expect("unsplit");
         pass(60).await;
         assert_eq!(cluster.ranges().await.len(), 1);
+    });
+}
+
+#[test]
+fn a_scan_has_its_time_for_each_range_that_it_wakes() {
+    simulate(504, async {
+        let cluster = hibernating(504).await;
+        for at in 0..100 {
+            cluster.node(1).admin().split_at(row(&format!("c{at:02}"))).await.expect("split");
+        }
+        check_hibernation(&cluster).await;
+        let scan = Scan { start: row(""), end: row("z"), ..Scan::default() };
+        let header = BatchHeader { timeout_ms: 200, max_rows: 10, ..BatchHeader::default() };
+        let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
+        assert_eq!(cluster.send_batch(2, batch).await.expect("scanned").ranges.len(), 104);
     });
 }
