@@ -40,6 +40,9 @@ impl Default for Scan {
 /// Rows are wide enough for a scan to be answered in pieces.
 const PAD: usize = 60;
 
+/// Into how many ranges the table is split at most. Splits are much quicker than scans: without a bound, few scans would end.
+const RANGES_MAX: u64 = 47;
+
 /// Inserted rows lie between those of the beginning, so that splits go through them.
 const STRIDE: u64 = 1_000_000;
 
@@ -92,7 +95,7 @@ impl Clients for Scanners {
     fn next(&self, number: usize, random: &Random) -> Step {
         let Scan { base, group, .. } = self.shape;
         if number == 0 && self.can_split {
-            return Step { f: "split", value: json!(random.range(0, base) * STRIDE + random.range(0, STRIDE)) };
+            return Step { f: "split", value: json!(random.range(1, RANGES_MAX) * base * STRIDE / RANGES_MAX) };
         }
         match random.range(0, 8) {
             0 => Step { f: "upward-read", value: Value::Null },
