@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_groups::NodeId;
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
-use crate::api::{DecideMerge, FrozenRange, RequestKind, ResponseKind};
+use crate::api::{BatchHeader, BatchRequest, DecideMerge, FrozenRange, KvError, Put, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
 use crate::directory;
 
@@ -156,5 +156,22 @@ fn the_right_side_of_a_split_serves_without_waiting_for_an_election_timeout() {
             let written = tokio::time::timeout(Duration::from_millis(300), cluster.put(1, &key, "1")).await;
             written.expect("in time").expect("written");
         }
+    });
+}
+
+#[test]
+fn nothing_is_written_below_what_the_right_range_has_served() {
+    simulate(405, async {
+        let cluster = split(405, 3, &["m"]).await;
+        cluster.put(1, "a", "a").await.expect("the left range has a lease");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        let header = BatchHeader { read_timestamp: cluster.now(1), ..BatchHeader::default() };
+        cluster.get(1, "n").await.expect("read");
+        freeze(&cluster).await;
+        pass(1).await;
+        assert_eq!(cluster.ranges().await.len(), 1);
+        let requests = vec![RequestKind::Put(Put { key: row("n"), ..Put::default() }).into()];
+        let written = cluster.send_batch(1, BatchRequest { header, requests }).await;
+        assert!(matches!(written, Err(KvError::CommitPushed(_))), "{written:?}");
     });
 }
