@@ -49,7 +49,8 @@ pub struct Served {
 impl Served {
     /// Requests a second, of all nodes.
     pub fn requests(&self) -> f64 {
-        self.by_node.values().sum()
+        // The sum of no floats is -0, and would be shown so.
+        self.by_node.values().fold(0.0, |sum, requests| sum + requests)
     }
 }
 
