@@ -58,10 +58,11 @@ fn a_seed_does_the_same_in_every_process() {
 
 #[test]
 fn external_consistency_needs_commit_wait() {
-    // No faults but skewed clocks.
+    // No faults but skewed clocks. Clients are quick: one must begin before its node has heard of the last commit.
     let runs = |mutant| {
         let quiet = |seed| RunOptions {
-            duration: Duration::from_secs(4),
+            duration: Duration::from_secs(2),
+            rate: 200,
             faults: Some(Vec::new()),
             plain: true,
             ..RunOptions::new(seed, "bank")
