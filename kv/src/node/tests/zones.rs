@@ -18,8 +18,11 @@ async fn three_regions(seed: u64) -> Cluster {
 /// Configures the rows from "k" to "p", and answers the nodes that have them a while later.
 async fn placed(cluster: &Cluster, options: &[(&str, &str)]) -> Vec<u64> {
     cluster.configure("k", "p", options).await;
-    pass(30).await;
-    assert_eq!(cluster.get(1, "m").await.expect("read").as_deref(), Some("1"));
+    // In use all the while: a range that wakes is led at first by whichever replica was asked.
+    for _ in 0..30 {
+        pass(1).await;
+        assert_eq!(cluster.get(1, "m").await.expect("read").as_deref(), Some("1"));
+    }
     let range = cluster.ranges().await.remove(1).descriptor;
     assert_eq!((&range.start, &range.end), (&row("k"), &row("p")));
     let mut nodes: Vec<u64> = range.replicas.iter().map(|replica| replica.node_id).collect();
