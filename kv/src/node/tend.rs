@@ -174,8 +174,14 @@ async fn act(
                 group.add_learner(ReplicaId(id), NodeId(replica.node_id)).await.map_err(words)?;
             }
         }
-        Action::ChangeVoters { voters } if !voters.contains(&view.leader) && voters.iter().any(is_voter) => {
-            // It would have to end what it leads to carry that out: whoever stays does, if any voter stays.
+        Action::ChangeVoters { voters } if !voters.iter().any(is_voter) => {
+            // The old voters leave only once the descriptor names the new: a split in between would give its right side to voters of
+            // which none ever applies it.
+            let both: Vec<_> = voters.into_iter().map(ReplicaId).chain(status.voters.keys().copied()).collect();
+            group.change_voters(&both).await.map_err(words)?;
+        }
+        Action::ChangeVoters { voters } if !voters.contains(&view.leader) => {
+            // It would have to end what it leads to carry that out: whoever stays does.
             hand_over(shared, &descriptor, |replica| {
                 voters.contains(&replica) && status.voters.contains_key(&ReplicaId(replica))
             })

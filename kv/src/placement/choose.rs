@@ -78,6 +78,12 @@ pub(super) fn best(look: &Look<'_>, candidates: Vec<&NodeView>, count: usize) ->
 /// The voters that stay when there are to be only `count`, in order: the leader, unless its node is to go, and the others that would be
 /// chosen anew.
 pub(super) fn stayers(look: &Look<'_>, count: usize) -> Vec<u64> {
+    if count == 1 {
+        // An only copy moves by way of two voters: were the leader to stay, it never would.
+        let fitness = |id: &u64| look.view_of(*id).map(|node| (!takes_copies(node), misfit(look, node, &[])));
+        let score = |id: &u64| (look.is_dead(*id), look.is_lost(*id), fitness(id));
+        return look.voters.iter().rev().copied().min_by_key(score).into_iter().collect();
+    }
     let stays = |id: &u64| *id == look.range.leader && !look.is_lost(*id);
     let mut stay: Vec<u64> = look.voters.iter().copied().filter(stays).collect();
     let mut left: Vec<u64> = look.voters.iter().copied().filter(|id| !stays(id)).collect();
