@@ -268,8 +268,8 @@ fn batches<'a>(writes: impl Iterator<Item = (&'a Bytes, &'a Write)>, batch_bytes
 fn to_request(key: &Bytes, write: &Write) -> Request {
     let (key, sequence) = (key.clone(), write.sequence);
     match &write.value {
-        Some(value) => RequestKind::Put(Put { key, value: value.clone(), sequence, invisible: false }).into(),
-        None => RequestKind::Delete(Delete { key, sequence }).into(),
+        Some(value) => RequestKind::Put(Put { key, value: value.clone(), sequence, ..Put::default() }).into(),
+        None => RequestKind::Delete(Delete { key, sequence, ..Delete::default() }).into(),
     }
 }
 

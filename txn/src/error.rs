@@ -147,6 +147,7 @@ impl Conflict {
             RetryReason::CommitPushed => "its commit was pushed to a later time",
             RetryReason::Aborted => "it was aborted",
             RetryReason::Deadlock => "it waited in a circle",
+            RetryReason::LockLost => "another took a lock that it had held until the range's lease or bounds changed",
             RetryReason::Outdated => "its snapshot is older than what is kept of the past",
         };
         if self.message.is_empty() { what.to_owned() } else { format!("{what} ({})", self.message) }
@@ -204,6 +205,7 @@ impl From<KvError> for Error {
         let retry = |reason, detail| Error::Retry(Box::new(Conflict::new(reason, detail)));
         match error {
             KvError::WriteTooOld(detail) => retry(RetryReason::WriteTooOld, detail),
+            KvError::LockLost(detail) => retry(RetryReason::LockLost, detail),
             KvError::Uncertain(detail) => retry(RetryReason::Uncertain, detail),
             KvError::RefreshFailed(detail) | KvError::CommitPushed(detail) => retry(RetryReason::CommitPushed, detail),
             KvError::TxnAborted(detail) | KvError::Forgotten(detail) => {

@@ -9,7 +9,10 @@
 //!
 //! What was released stays known until the end: a request that was under way, or its copy, may have locked there since.
 
-use kv::api::Span;
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use kv::api::{Request, RequestKind, Span};
 
 use crate::spans::{SpanSet, subtract};
 
@@ -64,5 +67,37 @@ impl LockSpans {
     /// Forgets everything.
     pub fn clear(&mut self) {
         *self = LockSpans::default();
+    }
+}
+
+/// Of how many locks it is remembered that they were granted. Should one of the others be lost, its write waits like any.
+const GRANTED_MAX: usize = 256;
+
+/// Keys whose locks were granted for certain, where [`LockSpans`] has all that may have been.
+#[derive(Debug, Default)]
+pub(crate) struct GrantedLocks(BTreeSet<Bytes>);
+
+impl GrantedLocks {
+    /// Locking reads of these keys were answered.
+    pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>) {
+        // Copied: a key of an answer would keep all of the answer.
+        let room = GRANTED_MAX - self.0.len();
+        self.0.extend(keys.into_iter().take(room).map(|key| Bytes::copy_from_slice(key)));
+    }
+
+    /// Says of each write whether it is to find its key locked by its own transaction.
+    pub fn mark(&self, requests: &mut [Request]) {
+        for request in requests {
+            match &mut request.kind {
+                Some(RequestKind::Put(put)) => put.expects_lock = self.0.contains(&put.key),
+                Some(RequestKind::Delete(delete)) => delete.expects_lock = self.0.contains(&delete.key),
+                _ => {}
+            }
+        }
+    }
+
+    /// Some are being released.
+    pub fn clear(&mut self) {
+        self.0.clear();
     }
 }

@@ -44,7 +44,7 @@ pub use savepoint::{Savepoint, StillHeld};
 
 use crate::buffer::WriteBuffer;
 use crate::database::{Core, TxnOptions};
-use crate::locks::LockSpans;
+use crate::locks::{GrantedLocks, LockSpans};
 use crate::spans::SpanSet;
 use crate::{Conflict, Error};
 use bulk::Bulk;
@@ -90,6 +90,7 @@ struct State {
     /// The statement in hand has loaded rows in bulk, which a rewind cannot undo.
     statement_loaded: bool,
     locks: LockSpans,
+    granted: GrantedLocks,
     /// The ranges that answered locking reads, in order.
     lock_ranges: Vec<u64>,
     /// Locking reads that were sent and not answered: their locks may be anywhere in `locks`.
@@ -157,6 +158,7 @@ impl Transaction {
             statement_spilled: false,
             statement_loaded: false,
             locks: LockSpans::default(),
+            granted: GrantedLocks::default(),
             lock_ranges: Vec::new(),
             lock_requests_open: 0,
             intents: LockSpans::default(),

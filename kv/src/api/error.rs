@@ -9,7 +9,7 @@ use super::TxnId;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WireError {
     /// Which one.
-    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
+    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
     pub kind: Option<KvError>,
 }
 
@@ -89,6 +89,10 @@ pub enum KvError {
     #[error("a batch of {} bytes exceeds the limit of {} bytes", .0.bytes, .0.limit)]
     #[prost(message, tag = "18")]
     TooLarge(error_detail::TooLarge),
+    /// A write expected its transaction to hold the lock, which another has now: unreplicated locks do not outlive a lease or a split.
+    #[error("the lock was lost to another transaction")]
+    #[prost(message, tag = "19")]
+    LockLost(error_detail::Conflict),
 }
 
 impl KvError {
@@ -138,6 +142,8 @@ pub enum RetryReason {
     Deadlock,
     /// What its snapshot needs has been collected.
     Outdated,
+    /// Another transaction has a lock that this one was granted.
+    LockLost,
 }
 
 /// The contents of the variants of [`KvError`].

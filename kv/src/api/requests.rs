@@ -178,6 +178,9 @@ pub struct Put {
     /// versions at the batch's write timestamp without intents.
     #[prost(bool, tag = "4")]
     pub invisible: bool,
+    /// The transaction was granted the lock on the key: `KvError` `LockLost` if it would have to wait for it.
+    #[prost(bool, tag = "5")]
+    pub expects_lock: bool,
 }
 
 /// See [`RequestKind::Delete`].
@@ -189,6 +192,9 @@ pub struct Delete {
     /// The sequence number of the write within its transaction.
     #[prost(uint32, tag = "2")]
     pub sequence: u32,
+    /// As [`Put::expects_lock`].
+    #[prost(bool, tag = "3")]
+    pub expects_lock: bool,
 }
 
 /// See [`RequestKind::EndTxn`]. The last request of its batch.

@@ -27,7 +27,7 @@ use clock::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::api::{TxnId, TxnMeta};
+use crate::api::{TxnId, TxnMeta, error_detail};
 
 /// What a request wants of the keys of a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +80,14 @@ pub struct Blocked {
     pub pushes: bool,
     /// Rings when something changed at the key.
     pub changed: Arc<Notify>,
+}
+
+impl Blocked {
+    /// What a request is told that does not wait on.
+    pub fn conflict(&self) -> error_detail::Conflict {
+        let other = self.holder.as_ref().map(|holder| holder.txn.id);
+        error_detail::Conflict { key: self.key.clone(), actual: Timestamp::MIN, other }
+    }
 }
 
 /// A request as the lock table knows it; its places in queues are given up by [`LockTable::leave`].

@@ -210,8 +210,7 @@ impl Replica {
         if let Some(blocked) = self.locks.check(&mut arrival.request) {
             self.check_outcome(batch)?;
             drop(guard);
-            let (key, other) = (blocked.key.clone(), blocked.holder.as_ref().map(|holder| holder.txn.id));
-            *phase.lock() = Phase::Locked(error_detail::Conflict { key, actual: Timestamp::MIN, other });
+            *phase.lock() = Phase::Locked(blocked.conflict());
             Box::pin(self.wait_for_lock(&arrival.request, blocked, batch)).await?;
             return Ok(Round::Again);
         }

@@ -8,6 +8,12 @@
 //!                                     transactions that hold something: note whom they wait for, walk the edges
 //!                                       └ a cycle, twice the same, and we are its victim ─▶ Deadlock
 //! ```
+//!
+//! Nobody waits for a lock that it was granted before. A lease that moves takes the locks along that are not in the log; whoever queued for
+//! one then gets it, and goes on to wait for the former holder's next. Clients that all lock in one order would meet in one deadlock after
+//! the other. The former holder yields at once instead: the row is about to change, so it could hardly commit anyway.
+//!
+//! Source: CockroachDB's exclusion check of buffered writes.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -21,8 +27,7 @@ use crate::api::*;
 use crate::concurrency::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
 use crate::concurrency::waits::{self, Walk};
 
-/// The longest silence between two rounds. A leaseholder that died takes the locks along that are not in the log: clients that queued in
-/// one order then meet in any, and one deadlock comes after the other, each of which is found after such a silence.
+/// The longest silence between two rounds, and so how long a deadlock may go unnoticed.
 const LONGEST_SILENCE: Duration = Duration::from_millis(250);
 /// How long those behind the head of a queue wait before they look for a deadlock: the head does that sooner.
 const FOLLOWERS_SILENCE: Duration = Duration::from_millis(200);
@@ -44,23 +49,26 @@ impl Replica {
     /// Returns once the request should try again.
     ///
     /// # Errors
-    /// `LockUnavailable` for a request that does not wait, or not for so long, `Deadlock` for a victim, `TxnAborted`.
+    /// `LockUnavailable` for a request that does not wait, or not for so long, `Deadlock` for a victim, `TxnAborted`, `LockLost`.
     pub(super) async fn wait_for_lock(
         &self,
         request: &LockRequest,
         blocked: Blocked,
         batch: &BatchRequest,
     ) -> Result<(), KvError> {
+        if expects_lock(batch, &blocked.key) {
+            return Err(KvError::LockLost(blocked.conflict()));
+        }
         let mut edge = EdgeGuard { replica: self, txn: None, wait: self.random.next_u64() };
         let limit_ms = batch.header.lock_timeout_ms;
         if limit_ms == 0 {
             return self.wait_in_rounds(request, blocked, batch, &mut edge).await;
         }
-        let (key, other) = (blocked.key.clone(), blocked.holder.as_ref().map(|holder| holder.txn.id));
+        let conflict = blocked.conflict();
         let waiting = self.wait_in_rounds(request, blocked, batch, &mut edge);
-        tokio::time::timeout(Duration::from_millis(limit_ms), waiting).await.unwrap_or_else(|_| {
-            Err(KvError::LockUnavailable(error_detail::Conflict { key, actual: Timestamp::MIN, other }))
-        })
+        tokio::time::timeout(Duration::from_millis(limit_ms), waiting)
+            .await
+            .unwrap_or(Err(KvError::LockUnavailable(conflict)))
     }
 
     async fn wait_in_rounds(
@@ -92,9 +100,7 @@ impl Replica {
             let next = self.look_for_deadlock(request, &blocked, edge).await?;
             if let Some(waits) = next {
                 if seen_cycle.as_ref() == Some(&waits) {
-                    let other = blocked.holder.as_ref().map(|holder| holder.txn.id);
-                    let conflict = error_detail::Conflict { key: blocked.key, actual: Timestamp::MIN, other };
-                    return Err(KvError::Deadlock(conflict));
+                    return Err(KvError::Deadlock(blocked.conflict()));
                 }
                 seen_cycle = Some(waits);
                 silence = Duration::from_millis(self.settings.push_delay_ms);
@@ -110,9 +116,7 @@ impl Replica {
         if blocked.holder.is_some() && self.push_holder(request, blocked).await == Pushed::Cleared {
             return Ok(());
         }
-        let other = blocked.holder.as_ref().map(|holder| holder.txn.id);
-        let conflict = error_detail::Conflict { key: blocked.key.clone(), actual: Timestamp::MIN, other };
-        Err(KvError::LockUnavailable(conflict))
+        Err(KvError::LockUnavailable(blocked.conflict()))
     }
 
     async fn push_holder(&self, request: &LockRequest, blocked: &Blocked) -> Pushed {
@@ -247,6 +251,15 @@ impl Replica {
             }
         }
     }
+}
+
+/// Whether the batch writes the key as one that its transaction has locked.
+fn expects_lock(batch: &BatchRequest, key: &[u8]) -> bool {
+    batch.requests.iter().any(|request| match &request.kind {
+        Some(RequestKind::Put(put)) => put.expects_lock && put.key == key,
+        Some(RequestKind::Delete(delete)) => delete.expects_lock && delete.key == key,
+        _ => false,
+    })
 }
 
 /// Where a reader wants the holder to be: above its snapshot. `MIN`, its end, for everyone else.

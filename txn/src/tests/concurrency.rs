@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
-use kv::api::{BatchRequest, BatchResponse, KvError, RequestKind, Sender, error_detail};
+use kv::api::{BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, RetryReason, Sender, error_detail};
 
 use crate::{Database, Error, LockStrength, OwnWrites, ScanRequest, Settings, Transaction, TxnOptions};
 
@@ -360,5 +360,52 @@ fn no_statement_is_executed_again_while_an_earlier_one_reads_on() {
             drop(earlier);
             reader.rollback().await;
         }
+    });
+}
+
+/// Both lock a teller and then the branch. The first one's lock on the teller goes, as it does with a lease.
+#[test]
+fn a_lost_lock_makes_no_deadlock_of_transactions_that_lock_in_one_order() {
+    for spills in [false, true] {
+        run(async {
+            let database = database(15);
+            let (teller, branch) = (account(0), account(1));
+            let [first, second] = [(); 2].map(|()| database.begin(TxnOptions::default()).expect("the clock answers"));
+            for key in [&teller, &branch] {
+                first.get(key.clone(), LockStrength::Exclusive).await.expect("locked");
+                first.put(key.clone(), stored(1)).await.expect("buffered");
+            }
+            let lost = ReleaseLocks { txn: first.id(), span: crate::spans::point(teller.clone()) };
+            let core = &database.core;
+            core.send(core.header(None), vec![RequestKind::ReleaseLocks(lost).into()]).await.expect("released");
+            second.get(teller, LockStrength::Exclusive).await.expect("locked");
+            let ends = async {
+                if spills {
+                    first.spill().await.expect_err("the teller is another's");
+                }
+                first.commit().await
+            };
+            let (ended, locked) = tokio::join!(ends, second.get(branch, LockStrength::Exclusive));
+            locked.expect("the first has yielded");
+            assert!(matches!(&ended, Err(Error::Retry(why)) if why.reason == RetryReason::LockLost), "{ended:?}");
+        });
+    }
+}
+
+#[test]
+fn a_lock_that_a_savepoint_gave_back_is_waited_for() {
+    run(async {
+        let database = database(17);
+        let [first, second] = [(); 2].map(|()| database.begin(TxnOptions::default()).expect("the clock answers"));
+        let savepoint = first.savepoint().expect("it is active");
+        first.get(account(0), LockStrength::Exclusive).await.expect("locked");
+        first.release_held(first.roll_back_to(savepoint).expect("it is active")).await;
+        second.get(account(0), LockStrength::Exclusive).await.expect("locked");
+        first.put(account(0), stored(1)).await.expect("buffered");
+        let leaves = async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            second.rollback().await;
+        };
+        tokio::join!(first.commit(), leaves).0.expect("it has waited");
     });
 }

@@ -49,7 +49,7 @@ impl Transaction {
         self.bulk.busy.store(true, Ordering::Release);
         load.bytes += key.len() + value.len();
         load.widen(&key);
-        load.batch.push(RequestKind::Put(Put { key, value, sequence: 0, invisible: true }).into());
+        load.batch.push(RequestKind::Put(Put { key, value, invisible: true, ..Put::default() }).into());
         if load.bytes < self.core.settings.write_batch_bytes {
             return Ok(());
         }

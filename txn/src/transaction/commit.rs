@@ -164,6 +164,7 @@ impl Transaction {
                 let mut state = self.state.lock();
                 state.settle_anchor();
                 let mut requests = state.buffer.to_requests();
+                state.granted.mark(&mut requests);
                 let end = EndTxn {
                     commit: true,
                     intents: Vec::new(),

@@ -80,6 +80,7 @@ impl Transaction {
         let span = || vec![point(key.clone())];
         let build = || vec![RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()];
         let response = self.read(lock, span, build, |_| (), |_| [point(key.clone())]).await?;
+        self.note_granted(lock, [&key]);
         response.responses.into_iter().next().map_or_else(|| Err(missing()), into_value)
     }
 
@@ -147,6 +148,7 @@ impl Transaction {
             if response.responses.len() != batch.len() {
                 return Err(missing());
             }
+            self.note_granted(lock, batch.iter().map(|index| &keys[*index]));
             for (index, answer) in batch.iter().zip(response.responses) {
                 values[*index] = into_value(answer)?;
                 bytes += values[*index].as_ref().map_or(0, Bytes::len);
@@ -190,6 +192,7 @@ impl Transaction {
             else {
                 return Err(missing());
             };
+            self.note_granted(request.lock, rows.rows.iter().map(|row| &row.key));
             let state = self.state.lock();
             if state.spills != spills {
                 // What was buffered when it was asked for is not any more, and may not have been an intent yet when it was answered.
@@ -198,6 +201,12 @@ impl Transaction {
             let own_span = (&read.start[..], &read.end[..]);
             let merged = state.buffer.overlay(rows.rows, own_span, request.reverse, before_statement);
             return Ok(cut(merged, rows.resume, request));
+        }
+    }
+
+    fn note_granted<'a>(&self, lock: LockStrength, keys: impl IntoIterator<Item = &'a Bytes>) {
+        if lock != LockStrength::None {
+            self.state.lock().granted.extend(keys);
         }
     }
 

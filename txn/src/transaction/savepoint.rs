@@ -96,6 +96,7 @@ impl Transaction {
         let cap_bytes = self.core.settings.intent_span_bytes;
         let locked = state.locks.roll_back_to(savepoint.depth, cap_bytes);
         let written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
+        state.granted.clear();
         state.all_written &= written.is_empty();
         let meta = &state.meta;
         let release = |span: Span| RequestKind::ReleaseLocks(ReleaseLocks { txn: meta.id, span }).into();

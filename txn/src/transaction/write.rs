@@ -88,7 +88,8 @@ impl Transaction {
         Ok(())
     }
 
-    async fn send_writes(&self, requests: Vec<Request>) -> Result<(), Error> {
+    async fn send_writes(&self, mut requests: Vec<Request>) -> Result<(), Error> {
+        self.state.lock().granted.mark(&mut requests);
         let mut attempts = Attempts::default();
         loop {
             let (header, moves) = {

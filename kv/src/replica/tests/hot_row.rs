@@ -107,7 +107,7 @@ impl Range {
                 Err(error) => panic!("{error}"),
             };
             let value = Bytes::copy_from_slice(&(before + 1).to_be_bytes());
-            let put = Put { key: row.clone(), value, sequence: 1, invisible: false };
+            let put = Put { key: row.clone(), value, sequence: 1, ..Put::default() };
             let end = EndTxn { commit: true, one_phase: true, ..EndTxn::default() };
             loop {
                 let requests = vec![RequestKind::Put(put.clone()), RequestKind::EndTxn(end.clone())];

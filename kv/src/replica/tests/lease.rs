@@ -150,7 +150,7 @@ fn pair() -> Pair {
 }
 
 fn put(value: &str) -> BatchRequest {
-    let put = Put { key: Bytes::from("\x04k"), value: value.to_owned().into(), sequence: 0, invisible: false };
+    let put = Put { key: Bytes::from("\x04k"), value: value.to_owned().into(), sequence: 0, ..Put::default() };
     BatchRequest { requests: vec![RequestKind::Put(put).into()], ..BatchRequest::default() }
 }
 

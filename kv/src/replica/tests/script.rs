@@ -85,7 +85,9 @@ impl Runner {
                 let (start, end) = (key(&words[0]), key(&words[1]));
                 kinds.push(RequestKind::Scan(Scan { start, end, reverse: false, lock: lock(locked) }));
             }
-            "del" => kinds.extend(words.iter().map(|k| RequestKind::Delete(Delete { key: key(k), sequence }))),
+            "del" => kinds.extend(
+                words.iter().map(|k| RequestKind::Delete(Delete { key: key(k), sequence, ..Delete::default() })),
+            ),
             "add" => kinds.push(RequestKind::Increment(Increment { key: key(&words[0]), by: words[1].parse()? })),
             "refresh" => {
                 let meta = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?;
@@ -111,7 +113,7 @@ impl Runner {
             other => return Err(format!("no command {other}").into()),
         }
         for (k, value) in puts {
-            kinds.push(RequestKind::Put(Put { key: key(&k), value: value.into(), sequence, invisible: false }));
+            kinds.push(RequestKind::Put(Put { key: key(&k), value: value.into(), sequence, ..Put::default() }));
         }
         if matches!(command.name.as_str(), "commit" | "rollback") {
             let spans =

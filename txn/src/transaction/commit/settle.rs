@@ -118,6 +118,7 @@ pub(super) fn is_unread(error: &KvError) -> bool {
         KvError::DiskFull(_)
             | KvError::Deadlock(_)
             | KvError::LockUnavailable(_)
+            | KvError::LockLost(_)
             | KvError::BelowGcThreshold(_)
             | KvError::Invalid(_)
     )
