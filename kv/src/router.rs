@@ -11,7 +11,7 @@
 //! Invariants: a batch that may have taken effect is sent again only if doing so twice is doing so once
 //! (`repeat_only_idempotent`): a transaction's writes carry its sequence, and its end finds its outcome record. If the
 //! fate of a commit stays unknown, even after a look at that record, the answer is `Ambiguous`, never a failure
-//! (`ambiguous_not_failed`). Pieces of a limited batch run in order, so that no row is skipped.
+//! (`ambiguous_not_failed`). Pieces of a limited batch are taken in order, so that no row is skipped.
 //!
 //! It knows nothing of leases but who seems to hold them, and nothing of what the requests mean beyond their keys.
 

@@ -9,6 +9,7 @@ mod garbage;
 mod hibernation;
 mod leases;
 mod merges;
+mod scans;
 mod settings;
 mod spread;
 mod upkeep;

@@ -5,21 +5,31 @@
 //!   with limits      one piece after the other, in the order of the requests and of each scan's direction,
 //!                    until the rows or bytes are used up; what is left is named in `resume`
 //! ```
+//!
+//! A scan that passes range after range with little in each reads ahead: ever more ranges at once, each with its part of the limits, so that
+//! round trips and the waking of hibernating ranges overlap. Answers are taken in order. What was read ahead and fails, or meets a lock,
+//! is asked for again in its turn: nothing that the scan would not have reached can fail it or hold it up.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesOrdered;
 
 use super::trip::Trip;
 use super::{Router, spans};
 use crate::api::{
-    BatchRequest, BatchResponse, KvError, NotBegun, Request, RequestKind, Response, ResponseKind, Rows, Scan, Span,
+    BatchRequest, BatchResponse, KvError, LockStrength, NotBegun, Request, RequestKind, Response, ResponseKind, Rows,
+    Scan, Sender, Span,
 };
 use crate::descriptor::RangeDescriptor;
 
 /// How many ranges are asked at a time.
 const RANGES_AT_ONCE: usize = 64;
+
+/// How many a scan with limits reads at a time.
+const READ_AHEAD_MAX: u64 = 16;
 
 /// Sends a batch whose requests lie in several ranges.
 pub(super) async fn send(
@@ -195,6 +205,7 @@ fn join(parts: Vec<ResponseKind>) -> Result<ResponseKind, KvError> {
 }
 
 /// What rows and bytes are left of the batch's limits.
+#[derive(Clone, Copy)]
 struct Budget {
     rows: Option<u64>,
     bytes: Option<u64>,
@@ -208,6 +219,24 @@ impl Budget {
 
     fn is_used_up(&self) -> bool {
         self.rows == Some(0) || self.bytes == Some(0)
+    }
+
+    /// One of so many equal parts. REQUIRES: no more than [`Budget::lasts_for`].
+    fn part(self, parts: u64) -> Self {
+        Budget { rows: self.rows.map(|rows| rows / parts), bytes: self.bytes.map(|bytes| bytes / parts) }
+    }
+
+    /// For how many ranges it lasts that hold twice as much as was spent since `before`.
+    fn lasts_for(self, before: Budget) -> u64 {
+        let limits = [self.rows.zip(before.rows), self.bytes.zip(before.bytes)].into_iter().flatten();
+        limits.map(|(left, before)| left / (2 * (before - left)).max(1)).min().unwrap_or(u64::MAX)
+    }
+
+    /// A request by itself, within it.
+    fn batch(self, whole: &BatchRequest, request: Request) -> BatchRequest {
+        let mut header = whole.header.clone();
+        (header.max_rows, header.max_bytes) = (self.rows.unwrap_or(0), self.bytes.unwrap_or(0));
+        BatchRequest { header, requests: vec![request] }
     }
 
     fn spend(&mut self, response: &ResponseKind) {
@@ -237,7 +266,7 @@ async fn send_limited(router: &Router, batch: &BatchRequest, trip: &Trip) -> Res
         } else if let Some(scan) = spans::scan_of(request) {
             ResponseKind::Rows(scan_limited(router, batch, scan, &mut budget, &mut whole, trip).await?)
         } else {
-            send_one(router, batch, request.clone(), &budget, &mut whole, trip).await?
+            take(route_again(router, budget.batch(batch, request.clone()), trip).await?, &mut whole, trip)?
         };
         if !matches!(kind, ResponseKind::Rows(_)) {
             budget.spend(&kind);
@@ -256,53 +285,91 @@ async fn scan_limited(
     whole: &mut BatchResponse,
     trip: &Trip,
 ) -> Result<Rows, KvError> {
-    let mut left = scan.clone();
-    let mut rows = Vec::new();
-    while left.start < left.end {
-        if budget.is_used_up() {
-            return Ok(Rows { rows, resume: Some(Span { start: left.start, end: left.end }) });
-        }
-        let range = if left.reverse {
-            router.range_before(&left.end, trip).await?
-        } else {
-            router.range_of(&left.start, trip).await?
+    let (mut left, mut rows) = (scan.clone(), Vec::new());
+    let (mut passed, mut at_once) = (0, 1);
+    'ranges: while left.start < left.end && !budget.is_used_up() {
+        let pieces = next_pieces(router, &left, at_once, trip).await?;
+        let part = budget.part(pieces.len() as u64);
+        let ask = |(at, piece): (usize, &Scan)| {
+            let batch = part.batch(batch, RequestKind::Scan(piece.clone()).into());
+            if at == 0 { route_again(router, batch, trip) } else { read_ahead(router, batch, trip) }
         };
-        let piece = spans::within(&RequestKind::Scan(left.clone()).into(), &range.descriptor);
-        let clipped = spans::scan_of(&piece).expect("a clipped scan is a scan").clone();
-        let answer = send_one(router, batch, piece, budget, whole, trip).await?;
-        budget.spend(&answer);
-        let ResponseKind::Rows(page) = answer else {
-            return Err(KvError::invalid("a range answered a scan with something else"));
-        };
-        rows.extend(page.rows);
-        if let Some(resume) = page.resume {
-            let rest = match left.reverse {
-                true => Span { start: left.start, end: resume.end },
-                false => Span { start: resume.start, end: left.end },
+        let mut answers: FuturesOrdered<_> = pieces.iter().enumerate().map(ask).collect();
+        for (at, piece) in pieces.iter().enumerate() {
+            let answer = match answers.next().await {
+                Some(Ok(answer)) => take(answer, whole, trip)?,
+                Some(Err(error)) if at == 0 => return Err(error),
+                _ => break,
             };
-            return Ok(Rows { rows, resume: Some(rest) });
-        }
-        match left.reverse {
-            true => left.end = clipped.start,
-            false => left.start = clipped.end,
+            let before = *budget;
+            budget.spend(&answer);
+            let ResponseKind::Rows(page) = answer else {
+                return Err(KvError::invalid("a range answered a scan with something else"));
+            };
+            rows.extend(page.rows);
+            if let Some(resume) = page.resume {
+                // The range goes on by itself, should only its part of the budget be used up.
+                (passed, at_once) = (0, 1);
+                match left.reverse {
+                    true => left.end = resume.end,
+                    false => left.start = resume.start,
+                }
+                if pieces.len() == 1 {
+                    break 'ranges;
+                }
+                break;
+            }
+            pass(&mut left, piece);
+            passed += 1;
+            if budget.is_used_up() {
+                break;
+            } else if scan.lock() == LockStrength::None {
+                at_once = budget.lasts_for(before).min(passed).clamp(1, READ_AHEAD_MAX);
+            }
         }
     }
-    Ok(Rows { rows, resume: None })
+    Ok(Rows { rows, resume: (left.start < left.end).then_some(Span { start: left.start, end: left.end }) })
 }
 
-/// One request by itself, within what is left of the budget.
-async fn send_one(
-    router: &Router,
-    batch: &BatchRequest,
-    request: Request,
-    budget: &Budget,
-    whole: &mut BatchResponse,
+/// The first pieces of a scan, a range each: one, and up to so many of the ranges that are known without a lookup.
+async fn next_pieces(router: &Router, scan: &Scan, most: u64, trip: &Trip) -> Result<Vec<Scan>, KvError> {
+    let first = match scan.reverse {
+        true => router.range_before(&scan.end, trip).await?,
+        false => router.range_of(&scan.start, trip).await?,
+    };
+    let (mut left, mut next, mut pieces) = (scan.clone(), Some(first), Vec::new());
+    while let Some(range) = next.filter(|_| left.start < left.end && (pieces.len() as u64) < most) {
+        let mut piece = left.clone();
+        spans::clip(&mut piece.start, &mut piece.end, &range.descriptor);
+        pass(&mut left, &piece);
+        pieces.push(piece);
+        let cache = router.cache.lock();
+        next = if left.reverse { cache.get_before(&left.end) } else { cache.get(&left.start) };
+    }
+    Ok(pieces)
+}
+
+/// Takes a scan's first piece off it.
+fn pass(scan: &mut Scan, piece: &Scan) {
+    match scan.reverse {
+        true => scan.end = piece.start.clone(),
+        false => scan.start = piece.end.clone(),
+    }
+}
+
+/// Sends a read that may not be needed: it pushes nobody, and whom it meets is not told to the client.
+fn read_ahead<'r>(
+    router: &'r Router,
+    mut batch: BatchRequest,
     trip: &Trip,
-) -> Result<ResponseKind, KvError> {
-    let mut header = batch.header.clone();
-    header.max_rows = budget.rows.unwrap_or(0);
-    header.max_bytes = budget.bytes.unwrap_or(0);
-    let answer = route_again(router, BatchRequest { header, requests: vec![request] }, trip).await?;
+) -> BoxFuture<'r, Result<BatchResponse, KvError>> {
+    batch.header.lock_timeout_ms = 1;
+    batch.header.timeout_ms = trip.remaining_ms().div_ceil(2);
+    router.send(batch)
+}
+
+/// The answer to one request by itself.
+fn take(answer: BatchResponse, whole: &mut BatchResponse, trip: &Trip) -> Result<ResponseKind, KvError> {
     trip.renew();
     note(whole, &answer);
     let response: Option<Response> = answer.responses.into_iter().next();

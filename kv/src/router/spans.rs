@@ -65,7 +65,7 @@ fn clip_span(span: &mut Span, descriptor: &RangeDescriptor) {
 }
 
 /// REQUIRES: an empty `end` is a single key. After clipping to its own key's range such a span stays as it is.
-fn clip(start: &mut Bytes, end: &mut Bytes, descriptor: &RangeDescriptor) {
+pub(super) fn clip(start: &mut Bytes, end: &mut Bytes, descriptor: &RangeDescriptor) {
     if end.is_empty() {
         return;
     }

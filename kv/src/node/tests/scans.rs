@@ -1,0 +1,78 @@
+//! Scans with limits over many ranges, which read ahead.
+
+use std::time::Duration;
+
+use super::cluster::{Cluster, pass, row, simulate};
+use crate::api::{BatchHeader, BatchRequest, Put, RequestKind, TxnMeta};
+
+/// Forty ranges: most are empty or hold a row, a few hold many. Answers the rows' keys, too.
+async fn uneven(seed: u64) -> (Cluster, Vec<String>) {
+    let mut cluster = Cluster::new(seed);
+    cluster.settings.hibernate_after_ms = 1_000;
+    for _ in 0..3 {
+        cluster.add("").await;
+    }
+    cluster.replicated(3).await;
+    let mut keys = Vec::new();
+    for range in 0..40 {
+        cluster.node(1).admin().split_at(row(&format!("{range:02}"))).await.expect("split");
+        keys.extend((0..if range % 13 == 12 { 20 } else { range % 2 }).map(|at| format!("{range:02}-{at:02}")));
+    }
+    for key in &keys {
+        cluster.put(1, key, key).await.expect("written");
+    }
+    (cluster, keys)
+}
+
+#[test]
+fn a_scan_gives_exactly_its_first_rows_and_names_the_rest() {
+    simulate(600, async {
+        let (cluster, mut keys) = uneven(600).await;
+        for reverse in [false, true] {
+            for limit in 1..keys.len() + 2 {
+                let page = cluster.scan(2, "", "z", reverse, limit as u64).await.expect("scanned");
+                let (first, rest) = keys.split_at(limit.min(keys.len()));
+                assert!(page.rows.iter().map(|found| &found.value).eq(first), "{limit} rows: {page:?}");
+                let is_left = |key: &&String| {
+                    page.resume.as_ref().is_some_and(|left| (&left.start..&left.end).contains(&&row(key)))
+                };
+                assert!(keys.iter().filter(is_left).eq(rest), "{limit} rows: {page:?}");
+            }
+            keys.reverse();
+        }
+    });
+}
+
+#[test]
+fn a_scan_wakes_ranges_side_by_side() {
+    simulate(601, async {
+        let (cluster, _) = uneven(601).await;
+        let took = async |end| {
+            pass(10).await;
+            let begun = cluster.now(1).wall_ns;
+            cluster.scan(1, "00", end, false, 10_000).await.expect("scanned");
+            cluster.now(1).wall_ns - begun
+        };
+        let (one, forty) = (took("01").await, took("40").await);
+        assert!(forty < 20 * one, "one range takes {one} ns, forty take {forty} ns");
+    });
+}
+
+#[test]
+fn an_intent_beyond_a_scans_last_row_does_not_hold_it_up() {
+    simulate(602, async {
+        let (cluster, _) = uneven(602).await;
+        let (now, anchor) = (cluster.now(1), row("13-x"));
+        let put = Put { key: anchor.clone(), sequence: 1, ..Put::default() };
+        let txn =
+            TxnMeta { anchor, begin_timestamp: now, read_timestamp: now, write_timestamp: now, ..TxnMeta::default() };
+        let header = BatchHeader { txn: Some(txn), ..BatchHeader::default() };
+        let batch = BatchRequest { header, requests: vec![RequestKind::Put(put).into()] };
+        cluster.send_batch(1, batch).await.expect("written");
+        let patience = Duration::from_millis(cluster.settings.push_delay_ms);
+        cluster.scan(1, "00", "13", false, 0).await.expect("woken");
+        let scanned = tokio::time::timeout(patience, cluster.scan(1, "00", "z", false, 26)).await;
+        assert_eq!(scanned.expect("at once").expect("scanned").rows.len(), 26);
+        assert_eq!(cluster.scan(1, "00", "20", false, 1_000).await.expect("it pushes in its turn").rows.len(), 30);
+    });
+}
