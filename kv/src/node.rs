@@ -344,12 +344,8 @@ impl Node {
         &self.shared.store
     }
 
-    /// Stops in order: says so, hands its leases to others, and makes everything durable. On return nothing of the node
-    /// runs any more; once those who hold it, its sender or its admin let go of them, engine and log can be opened anew.
-    ///
-    /// # Errors
-    /// When the engine cannot be synced; the log has everything all the same.
-    pub async fn shutdown(&self) -> Result<(), NodeError> {
+    /// Says that it is about to stop, and hands its leases to others, as far as that is done within a second and a half.
+    pub async fn drain(&self) {
         let shared = &self.shared;
         shared.draining.store(true, Ordering::SeqCst);
         // Without a quorum it does not get through, and then there is nothing to hand over either.
@@ -357,6 +353,16 @@ impl Node {
         if matches!(said, Ok(Ok(()))) {
             let _ = tokio::time::timeout(2 * GOODBYE_TIMEOUT, shared.give_leases_away()).await;
         }
+    }
+
+    /// Stops in order: [drains](Node::drain), and makes everything durable. On return nothing of the node
+    /// runs any more; once those who hold it, its sender or its admin let go of them, engine and log can be opened anew.
+    ///
+    /// # Errors
+    /// When the engine cannot be synced; the log has everything all the same.
+    pub async fn shutdown(&self) -> Result<(), NodeError> {
+        let shared = &self.shared;
+        self.drain().await;
         shared.store.shutdown().await;
         let synced = shared.store.sync_engine().await;
         shared.wal.close().await;

@@ -335,13 +335,14 @@ impl RunningNode {
         }
     }
 
-    /// Stops in order: no more clients, leases handed over, everything durable. On return nothing of the node runs any more,
+    /// Stops in order: leases handed over, no more clients, everything durable. On return nothing of the node runs any more,
     /// and its data directory may be opened anew.
     ///
     /// # Errors
     /// When the store cannot be synced.
     pub async fn shutdown(self) -> Result<()> {
-        // Clients first: what their transactions hold can still be let go while the rest says goodbye.
+        // Leases first: clients that go elsewhere find them there. What their transactions hold can still be let go.
+        self.kv.drain().await;
         self.clients.stop().await;
         self.connections.stop().await;
         // Nobody waits for them any more, which has told them to end.
