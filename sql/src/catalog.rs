@@ -28,6 +28,7 @@
 //! Sources: Rae et al., "Online, Asynchronous Schema Change in F1", VLDB 2013, for leases and the two-versions rule.
 
 mod descriptor;
+mod index_keys;
 mod keys;
 mod lease;
 mod manager;
@@ -41,6 +42,8 @@ pub use descriptor::{
     CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
     SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
 };
+pub(crate) use index_keys::IndexKeys;
+pub use keys::id_counter_key;
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, RelationRef};
 pub use table::{Table, index_span};

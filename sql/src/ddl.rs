@@ -17,6 +17,7 @@ mod create;
 mod describe;
 mod drop;
 mod index;
+mod index_definition;
 mod schema;
 mod sequence;
 mod split;
@@ -32,7 +33,7 @@ pub(crate) use zone::{ZoneChange, ZoneTarget};
 
 use crate::bind::{name_parts, normalize};
 use crate::catalog::{
-    Catalog, CatalogPart, CatalogWriter, Descriptor, IndexDescriptor, RelationRef, Table, TableDescriptor,
+    Catalog, CatalogPart, CatalogWriter, Descriptor, IndexDescriptor, IndexKeys, RelationRef, Table, TableDescriptor,
 };
 use crate::error::{SqlError, code};
 use crate::pg_catalog;
@@ -141,10 +142,23 @@ impl Session {
     }
 
     /// Marks an index as one that nobody sees before the commit.
-    fn mark_fresh(&mut self, table_id: u32, index_id: u32) {
+    /// Each of its buckets gets a range.
+    async fn begin_index(&mut self, table_id: u32, index: &IndexDescriptor) -> Result<(), SqlError> {
         if let Some(ddl) = &mut self.open_handle().ddl {
-            ddl.fresh.insert((table_id, index_id));
+            ddl.fresh.insert((table_id, index.index_id));
         }
+        for prefix in IndexKeys::of(table_id, index).bucket_prefixes().into_iter().skip(1).rev() {
+            self.shared.cluster.split_at(prefix.into()).await?;
+        }
+        Ok(())
+    }
+
+    /// The same of all of a table's.
+    async fn begin_indexes(&mut self, table: &Table) -> Result<(), SqlError> {
+        for index in table.all_indexes() {
+            self.begin_index(table.id, index).await?;
+        }
+        Ok(())
     }
 
     /// Marks an index as one that nobody uses after the commit.

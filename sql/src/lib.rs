@@ -12,6 +12,7 @@ pub mod error;
 mod explain;
 mod fastpath;
 pub mod functions;
+mod index_scan;
 mod interrupt;
 mod memory;
 pub mod node;

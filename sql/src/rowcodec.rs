@@ -17,7 +17,7 @@
 mod key;
 mod value;
 
-pub use key::{KeyColumn, decode_key, encode_key, index_entry_key, is_key_type, key_keeps_value};
+pub use key::{KeyColumn, decode_key, encode_key, is_key_type, key_keeps_value};
 pub use value::{RowCodec, StoredColumn};
 
 #[cfg(test)]

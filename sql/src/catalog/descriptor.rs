@@ -154,6 +154,9 @@ pub struct IndexDescriptor {
     pub unique: bool,
     /// Whether it belongs to a PRIMARY KEY or UNIQUE constraint of the same name.
     pub constraint: bool,
+    /// Over how many buckets it is hash-sharded, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket_count: Option<u32>,
     /// What its zone sets.
     #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
@@ -225,6 +228,13 @@ impl Descriptor {
             Descriptor::Table(table) => table.id,
             Descriptor::Sequence(sequence) => sequence.id,
         }
+    }
+}
+
+impl IndexDescriptor {
+    /// What follows its columns where it is defined, with a space before it; nothing unless it is hash-sharded.
+    pub fn sharding_clause(&self) -> String {
+        self.bucket_count.map(|count| format!(" USING HASH WITH (bucket_count = {count})")).unwrap_or_default()
     }
 }
 

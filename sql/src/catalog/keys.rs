@@ -32,7 +32,7 @@ pub(crate) fn guard_key(part: CatalogPart) -> Bytes {
 }
 
 /// The counter of IDs, counted from [`super::FIRST_USER_ID`].
-pub(crate) fn id_counter_key() -> Bytes {
+pub fn id_counter_key() -> Bytes {
     key(b'w', &[])
 }
 

@@ -46,6 +46,7 @@ pub(crate) fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<Str
         Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == index)?, rest))
     });
     let Some((table, index, mut rest)) = found else { return (format!("key {}", readable_key(catalog, key)), None) };
+    take_bucket(index, &mut rest);
     let of_primary = index.index_id == table.primary.index_id;
     let (mut names, mut values) = (Vec::new(), Vec::new());
     for (part, (column, value)) in index.columns.iter().zip(key_columns(table, index, &mut rest)) {
@@ -117,6 +118,9 @@ fn readable_entry(catalog: &Catalog, table_id: u64, index_id: u64, mut rest: &[u
         return out;
     };
     out += &format!("/{}", index.name);
+    if let Some(bucket) = take_bucket(index, &mut rest) {
+        out += &format!("/#{bucket}");
+    }
     for (column, value) in key_columns(table, index, &mut rest) {
         out += &match value {
             Datum::Null => "/NULL".to_owned(),
@@ -128,6 +132,11 @@ fn readable_entry(catalog: &Catalog, table_id: u64, index_id: u64, mut rest: &[u
         out += &format!("/{}", rest.escape_ascii());
     }
     out
+}
+
+/// Takes the bucket off what follows the prefix of a hash-sharded index.
+fn take_bucket(index: &IndexDescriptor, rest: &mut &[u8]) -> Option<u64> {
+    index.bucket_count.and_then(|_| txn::encoding::take_u64(rest).ok())
 }
 
 /// As many columns as the key holds whole; of an index that is not unique also those of the primary key.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{IndexDescriptor, TableDescriptor};
+use super::{IndexDescriptor, IndexKeys, TableDescriptor};
 use crate::rowcodec::{RowCodec, StoredColumn};
 use crate::types::{Datum, TypeSettings, parse_text};
 
@@ -78,6 +78,11 @@ impl Table {
     /// Positions (in `columns`) of an index's columns, in its order.
     pub fn index_positions(&self, index: &IndexDescriptor) -> Vec<usize> {
         positions(&self.descriptor, index)
+    }
+
+    /// Where an index keeps its keys.
+    pub(crate) fn keys(&self, index: &IndexDescriptor) -> IndexKeys {
+        IndexKeys::of(self.descriptor.id, index)
     }
 
     /// The span of an index's entries, `[start, end)`.

@@ -8,8 +8,9 @@ use datafusion::sql::sqlparser::ast::{
 use txn::ScanRequest;
 
 use super::backfill::{Fill, null_in};
-use super::build::{TableBuilder, index_columns, refuse_deferral};
+use super::build::TableBuilder;
 use super::create::storage_parameters;
+use super::index_definition::IndexDefinition;
 use super::{exists_already, place, role_named};
 use crate::bind::{name_parts, normalize};
 use crate::catalog::{Descriptor, Table, TableDescriptor};
@@ -182,8 +183,7 @@ impl Session {
         let old: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
         self.move_indexes(&mut descriptor).await?;
         let new = self.put_table(descriptor).await?;
-        let fresh: Vec<u32> = new.all_indexes().map(|index| index.index_id).collect();
-        fresh.into_iter().for_each(|index| self.mark_fresh(table.id, index));
+        self.begin_indexes(&new).await?;
         old.into_iter().for_each(|index| self.mark_stale(table.id, index));
         if default.is_some() && self.has_rows(table).await? {
             return Err(SqlError::unsupported(
@@ -239,26 +239,13 @@ impl Session {
         let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, &statement.text);
         match constraint {
             TableConstraint::PrimaryKey(primary) => {
-                refuse_deferral(primary.characteristics.as_ref())?;
-                let columns = index_columns(&primary.columns)?;
-                builder.set_primary(primary.name.as_ref().map(normalize), columns, &manager).await?;
+                builder.set_primary(IndexDefinition::of_primary_key(primary)?, &manager).await?;
                 let mut descriptor = builder.table;
                 // The hidden row ID has served its purpose.
                 descriptor.columns.retain(|column| !column.hidden);
                 self.rewrite(table, descriptor, None).await
             }
-            TableConstraint::Unique(unique) => {
-                refuse_deferral(unique.characteristics.as_ref())?;
-                let columns = index_columns(&unique.columns)?;
-                let name = unique.name.as_ref().map(normalize);
-                let index_id = builder.add_index(name, columns, true, true, &manager).await?;
-                self.mark_fresh(table.id, index_id);
-                let new = self.put_table(builder.table).await?;
-                let index = new.indexes.iter().find(|index| index.index_id == index_id).cloned();
-                let index = index.ok_or_else(|| SqlError::internal("a new index vanished"))?;
-                self.backfill(table, &new, &Fill::Index(&index)).await?;
-                Ok(new)
-            }
+            TableConstraint::Unique(unique) => self.add_index(table, IndexDefinition::of_unique(unique)?).await,
             other => Err(SqlError::unsupported(format!("ADD {other}"))),
         }
     }

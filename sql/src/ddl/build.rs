@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use datafusion::sql::sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
 
 use super::free_name;
+use super::index_definition::{IndexDefinition, refuse_unenforced};
 use super::sequence::sequence_of_column;
 use crate::bind::{Binder, ParamTypes, Scope, check_collation, normalize};
 use crate::catalog::{
@@ -32,22 +33,6 @@ pub(super) struct TableBuilder<'a> {
     taken: Vec<String>,
 }
 
-/// Constraints are checked as each statement writes.
-pub(super) fn refuse_deferral(asked: Option<&ast::ConstraintCharacteristics>) -> Result<(), SqlError> {
-    let Some(asked) = asked else { return Ok(()) };
-    if asked.deferrable == Some(true) || asked.initially == Some(ast::DeferrableInitial::Deferred) {
-        return Err(SqlError::unsupported("a DEFERRABLE constraint"));
-    }
-    refuse_unenforced(asked.enforced)
-}
-
-fn refuse_unenforced(enforced: Option<bool>) -> Result<(), SqlError> {
-    match enforced {
-        Some(false) => Err(SqlError::unsupported("a NOT ENFORCED constraint")),
-        _ => Ok(()),
-    }
-}
-
 impl<'a> TableBuilder<'a> {
     pub fn new(
         id: u32,
@@ -64,6 +49,7 @@ impl<'a> TableBuilder<'a> {
             columns: vec![],
             unique: true,
             constraint: true,
+            bucket_count: None,
             zone: Default::default(),
         };
         let table = TableDescriptor {
@@ -138,7 +124,6 @@ impl<'a> TableBuilder<'a> {
         manager: &CatalogManager,
     ) -> Result<(), SqlError> {
         let constraint_name = option.name.as_ref().map(normalize);
-        let columns = || vec![(column.to_owned(), false, false)];
         match &option.option {
             ColumnOption::Null => {}
             ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
@@ -148,12 +133,11 @@ impl<'a> TableBuilder<'a> {
                 self.column_mut(column)?.default = Some(expr.to_string());
             }
             ColumnOption::PrimaryKey(primary) => {
-                refuse_deferral(primary.characteristics.as_ref())?;
-                self.set_primary(constraint_name, columns(), manager).await?;
+                self.set_primary(IndexDefinition::of_primary_key(primary)?.on_column(constraint_name, column), manager)
+                    .await?;
             }
             ColumnOption::Unique(unique) => {
-                refuse_deferral(unique.characteristics.as_ref())?;
-                self.add_unique(constraint_name, columns(), manager).await?;
+                self.add_index(IndexDefinition::of_unique(unique)?.on_column(constraint_name, column), manager).await?;
             }
             ColumnOption::Check(check) => {
                 refuse_unenforced(check.enforced)?;
@@ -187,14 +171,10 @@ impl<'a> TableBuilder<'a> {
     ) -> Result<(), SqlError> {
         match constraint {
             TableConstraint::PrimaryKey(primary) => {
-                refuse_deferral(primary.characteristics.as_ref())?;
-                let columns = index_columns(&primary.columns)?;
-                self.set_primary(primary.name.as_ref().map(normalize), columns, manager).await
+                self.set_primary(IndexDefinition::of_primary_key(primary)?, manager).await
             }
             TableConstraint::Unique(unique) => {
-                refuse_deferral(unique.characteristics.as_ref())?;
-                let columns = index_columns(&unique.columns)?;
-                self.add_unique(unique.name.as_ref().map(normalize), columns, manager).await
+                self.add_index(IndexDefinition::of_unique(unique)?, manager).await.map(drop)
             }
             TableConstraint::Check(check) => {
                 refuse_unenforced(check.enforced)?;
@@ -206,12 +186,8 @@ impl<'a> TableBuilder<'a> {
     }
 
     /// Makes the columns the primary key.
-    pub async fn set_primary(
-        &mut self,
-        name: Option<String>,
-        columns: Vec<(String, bool, bool)>,
-        manager: &CatalogManager,
-    ) -> Result<(), SqlError> {
+    pub async fn set_primary(&mut self, definition: IndexDefinition, manager: &CatalogManager) -> Result<(), SqlError> {
+        let IndexDefinition { name, columns, bucket_count, .. } = definition;
         if self.has_primary {
             return Err(SqlError::new(
                 code::INVALID_TABLE_DEFINITION,
@@ -233,6 +209,7 @@ impl<'a> TableBuilder<'a> {
             columns: parts,
             unique: true,
             constraint: true,
+            bucket_count,
             zone: Default::default(),
         };
         self.table.has_primary_key = true;
@@ -240,39 +217,30 @@ impl<'a> TableBuilder<'a> {
         Ok(())
     }
 
-    async fn add_unique(
-        &mut self,
-        name: Option<String>,
-        columns: Vec<(String, bool, bool)>,
-        manager: &CatalogManager,
-    ) -> Result<(), SqlError> {
-        self.add_index(name, columns, true, true, manager).await.map(|_| ())
-    }
-
-    /// Adds a secondary index. Returns its place in the table's keyspace.
+    /// Adds a secondary index, and answers it.
     pub async fn add_index(
         &mut self,
-        name: Option<String>,
-        columns: Vec<(String, bool, bool)>,
-        unique: bool,
-        constraint: bool,
+        definition: IndexDefinition,
         manager: &CatalogManager,
-    ) -> Result<u32, SqlError> {
+    ) -> Result<IndexDescriptor, SqlError> {
+        let IndexDefinition { name, columns, unique, constraint, bucket_count } = definition;
         let parts = self.index_parts(&columns, constraint)?;
         let names: Vec<&str> = columns.iter().map(|(name, _, _)| name.as_str()).collect();
         let suffix = if constraint { "key" } else { "idx" };
         let name = self.index_name(name, &format!("{}_{}_{suffix}", self.table.name, names.join("_")))?;
         let id = manager.allocate_id().await?;
-        self.table.indexes.push(IndexDescriptor {
+        let index = IndexDescriptor {
             id,
             index_id: id,
             name,
             columns: parts,
             unique,
             constraint,
+            bucket_count,
             zone: Default::default(),
-        });
-        Ok(id)
+        };
+        self.table.indexes.push(index.clone());
+        Ok(index)
     }
 
     async fn add_check(&mut self, name: Option<String>, expr: &Expr, manager: &CatalogManager) -> Result<(), SqlError> {
@@ -428,22 +396,6 @@ fn columns_named(expr: &Expr) -> BTreeSet<String> {
 fn missing_column(name: &str, constraint: bool) -> SqlError {
     let place = if constraint { " named in key" } else { "" };
     SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{name}\"{place} does not exist"))
-}
-
-/// The columns of an index: name, descending, NULLs first.
-pub(super) fn index_columns(columns: &[ast::IndexColumn]) -> Result<Vec<(String, bool, bool)>, SqlError> {
-    columns
-        .iter()
-        .map(|column| match &column.column.expr {
-            Expr::Identifier(ident) => {
-                let descending = column.column.options.asc == Some(false);
-                // NULLs are larger than everything else.
-                let nulls_first = column.column.options.nulls_first.unwrap_or(descending);
-                Ok((normalize(ident), descending, nulls_first))
-            }
-            other => Err(SqlError::unsupported(format!("an index on the expression {other}"))),
-        })
-        .collect()
 }
 
 fn serial_type(data_type: &DataType) -> Option<PgType> {

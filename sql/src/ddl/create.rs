@@ -51,12 +51,9 @@ impl Session {
         for sequence in sequences {
             self.put_descriptor(Descriptor::Sequence(sequence)).await?;
         }
-        let indexes: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
         self.mark_created(id);
-        self.put_table(table).await?;
-        for index in indexes {
-            self.mark_fresh(id, index);
-        }
+        let table = self.put_table(table).await?;
+        self.begin_indexes(&table).await?;
         done("CREATE TABLE")
     }
 }

@@ -20,10 +20,10 @@ pub(crate) fn create_statement(table: &Table) -> String {
         lines.push(line);
     }
     if let Some(primary) = table.primary_key() {
-        lines.push(format!("CONSTRAINT {} PRIMARY KEY ({})", quoted(&primary.name), columns(table, primary)));
+        lines.push(format!("CONSTRAINT {} PRIMARY KEY {}", quoted(&primary.name), columns(table, primary)));
     }
     for index in table.indexes.iter().filter(|index| index.constraint) {
-        lines.push(format!("CONSTRAINT {} UNIQUE ({})", quoted(&index.name), columns(table, index)));
+        lines.push(format!("CONSTRAINT {} UNIQUE {}", quoted(&index.name), columns(table, index)));
     }
     for check in &table.checks {
         let not_valid = if check.not_valid { " NOT VALID" } else { "" };
@@ -37,7 +37,7 @@ pub(crate) fn create_statement(table: &Table) -> String {
     for index in table.indexes.iter().filter(|index| !index.constraint) {
         let unique = if index.unique { "UNIQUE " } else { "" };
         out.push_str(&format!(
-            ";\nCREATE {unique}INDEX {} ON {} ({})",
+            ";\nCREATE {unique}INDEX {} ON {} {}",
             quoted(&index.name),
             quoted(&table.name),
             columns(table, index)
@@ -51,5 +51,5 @@ fn columns(table: &Table, index: &IndexDescriptor) -> String {
         let name = quoted(&table.column_by_id(part.column_id)?.name);
         Some(if part.descending { format!("{name} DESC") } else { name })
     });
-    parts.collect::<Vec<_>>().join(", ")
+    format!("({}){}", parts.collect::<Vec<_>>().join(", "), index.sharding_clause())
 }

@@ -1,12 +1,15 @@
 //! CREATE INDEX, ALTER INDEX.
 
+use std::sync::Arc;
+
 use datafusion::sql::sqlparser::ast::{self, AlterIndexOperation};
 
 use super::backfill::Fill;
-use super::build::{TableBuilder, index_columns};
+use super::build::TableBuilder;
+use super::index_definition::IndexDefinition;
 use super::{exists_already, resolve};
 use crate::bind::name_parts;
-use crate::catalog::RelationRef;
+use crate::catalog::{RelationRef, Table};
 use crate::error::{SqlError, code};
 use crate::session::{Outcome, Session, done};
 
@@ -22,7 +25,7 @@ impl Session {
             return Err(SqlError::unsupported(what));
         }
         let table = self.table_to_change(&name_parts(&create.table_name)?).await?;
-        let (_, catalog, view) = self.ddl();
+        let (_, catalog, _) = self.ddl();
         let name = match &create.name {
             Some(name) => name_parts(name)?.pop(),
             None => None,
@@ -36,19 +39,23 @@ impl Session {
             }
             return Err(exists_already(name));
         }
-        let manager = self.shared.manager.clone();
-        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, "");
-        let columns = index_columns(&create.columns)?;
-        let index_id = builder.add_index(name, columns, create.unique, false, &manager).await?;
-        self.mark_fresh(table.id, index_id);
-        let new = self.put_table(builder.table).await?;
-        let index = new
-            .indexes
-            .iter()
-            .find(|index| index.index_id == index_id)
-            .ok_or_else(|| SqlError::internal("a new index vanished"))?;
-        self.backfill(&table, &new, &Fill::Index(index)).await?;
+        self.add_index(&table, IndexDefinition::of_statement(name, create)?).await?;
         done("CREATE INDEX")
+    }
+
+    /// Gives a table a secondary index, and fills it. Answers the table as it is then.
+    pub(super) async fn add_index(
+        &mut self,
+        table: &Table,
+        definition: IndexDefinition,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (_, catalog, view) = self.ddl();
+        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, "");
+        let index = builder.add_index(definition, &self.shared.manager).await?;
+        self.begin_index(table.id, &index).await?;
+        let new = self.put_table(builder.table).await?;
+        self.backfill(table, &new, &Fill::Index(&index)).await?;
+        Ok(new)
     }
 
     pub(super) async fn alter_index(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {

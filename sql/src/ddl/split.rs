@@ -16,6 +16,7 @@ use crate::types::Datum;
 
 impl Session {
     /// Splits at each of the rows, or takes that back; without rows, wherever the table or index was split. Answers the keys.
+    /// A hash-sharded index is split there in each of its buckets.
     pub(crate) async fn split_at(
         &mut self,
         is_undone: bool,
@@ -35,16 +36,19 @@ impl Session {
                     index.columns.len()
                 )));
             }
-            let mut key = txn::keys::index_prefix(u64::from(table.id), u64::from(index.index_id));
+            let mut columns = Vec::new();
             for ((expr, position), part) in row.iter().zip(&table.index_positions(index)).zip(&index.columns) {
                 let column = &table.columns[*position];
                 let (mut types, scope) = (ParamTypes::default(), Scope::default());
                 let mut binder = Binder::new(&running.catalog, &running.view, &scope, &statement.text, &mut types);
                 let value = binder.bind_assigned(expr, &column.name, column.ty, column.typmod)?;
-                put_key(&mut key, &value.eval(&running.eval_context())?, column.ty, part)?;
+                put_key(&mut columns, &value.eval(&running.eval_context())?, column.ty, part)?;
             }
-            check_size(&key, &table, index)?;
-            keys.push(Bytes::from(key));
+            for mut key in table.keys(index).bucket_prefixes() {
+                key.extend_from_slice(&columns);
+                check_size(&key, &table, index)?;
+                keys.push(Bytes::from(key));
+            }
         }
         let (cluster, mut changed) = (&self.shared.cluster, Vec::new());
         if rows.is_empty() {

@@ -16,7 +16,6 @@ impl Session {
             let mut descriptor = table.descriptor().clone();
             let old: Vec<u32> = descriptor.all_indexes().map(|index| index.index_id).collect();
             self.move_indexes(&mut descriptor).await?;
-            let new: Vec<u32> = descriptor.all_indexes().map(|index| index.index_id).collect();
             if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
                 for column in &mut descriptor.columns {
                     if let Some(old) = column.sequence_id {
@@ -26,7 +25,7 @@ impl Session {
             }
             let table = self.put_table(descriptor).await?;
             old.into_iter().for_each(|index| self.mark_stale(table.id, index));
-            new.into_iter().for_each(|index| self.mark_fresh(table.id, index));
+            self.begin_indexes(&table).await?;
         }
         done("TRUNCATE TABLE")
     }

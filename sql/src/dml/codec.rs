@@ -7,7 +7,7 @@
 //!
 //! A row's value holds every column, those of the key included, so that nothing has to be read back from a key. An entry of a
 //! unique index lacks the key columns unless one of its own columns is NULL. An entry's value is the tail of the row's key, so that
-//! the row is found without decoding anything.
+//! the row is found without decoding anything. A hash-sharded index has a bucket before its columns: see [`crate::catalog::IndexKeys`].
 
 use bytes::Bytes;
 
@@ -25,10 +25,10 @@ const KEY_BYTES_MAX: usize = 65_000;
 /// # Errors
 /// 54000 when it is larger than the engine's keys.
 pub(crate) fn row_key(table: &Table, row: &[Datum]) -> Result<Bytes, SqlError> {
-    let mut key = txn::keys::index_prefix(u64::from(table.id), u64::from(table.primary.index_id));
+    let mut key = table.keys(&table.primary).prefix();
     put_key_columns(&mut key, table, &table.primary, row)?;
     check_size(&key, table, &table.primary)?;
-    Ok(Bytes::from(key))
+    Ok(table.keys(&table.primary).stored(key).into())
 }
 
 /// Whether there can be a row or entry of this key.
@@ -76,9 +76,9 @@ pub(crate) fn check_size(key: &[u8], table: &Table, index: &IndexDescriptor) -> 
 
 /// The key of the row that an index entry with this value belongs to.
 pub(crate) fn row_key_of_entry(table: &Table, entry_value: &[u8]) -> Bytes {
-    let mut key = txn::keys::index_prefix(u64::from(table.id), u64::from(table.primary.index_id));
+    let mut key = table.keys(&table.primary).prefix();
     key.extend_from_slice(entry_value);
-    Bytes::from(key)
+    table.keys(&table.primary).stored(key).into()
 }
 
 /// The key and value of a row's entry in a secondary index, and whether another entry with this key is a violation.
@@ -90,8 +90,9 @@ pub(crate) fn index_entry(
     index: &IndexDescriptor,
     row: &[Datum],
 ) -> Result<(Bytes, Bytes, bool), SqlError> {
-    let mut key = txn::keys::index_prefix(u64::from(table.id), u64::from(index.index_id));
+    let mut key = table.keys(index).prefix();
     put_key_columns(&mut key, table, index, row)?;
+    let mut key = table.keys(index).stored(key);
     let mut value = Vec::with_capacity(16);
     put_key_columns(&mut value, table, &table.primary, row)?;
     let has_null = index

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::bind::ParamTypes;
-use crate::catalog::{IndexDescriptor, Table};
+use crate::catalog::{IndexDescriptor, IndexKeys, Table};
 use crate::dml::codec::{is_possible, possible_span, put_key};
 use crate::error::SqlError;
 use crate::scalar::{Comparison, EvalContext, Scalar};
@@ -275,9 +275,18 @@ pub(crate) enum Target {
     /// The rows with these keys, in order, each once.
     Rows(Vec<Bytes>),
     /// The rows in a span of the primary index.
-    Primary(Bytes, Bytes),
+    Primary(IndexSpan),
     /// The rows that the entries in a span of a secondary index point to.
-    Secondary(Bytes, Bytes),
+    Secondary(IndexSpan),
+}
+
+/// Part of an index, as [`crate::index_scan::IndexScan`] takes it.
+#[derive(Debug)]
+pub(crate) struct IndexSpan {
+    pub keys: IndexKeys,
+    pub start: Bytes,
+    pub end: Bytes,
+    pub is_one_value: bool,
 }
 
 impl Path {
@@ -285,9 +294,9 @@ impl Path {
     pub fn resolve(&self, table: &Table, context: &EvalContext<'_>) -> Result<Target, SqlError> {
         match self {
             Path::Key(values) => {
-                let mut key = txn::keys::index_prefix(u64::from(table.id), u64::from(table.primary.index_id));
+                let mut key = table.keys(&table.primary).prefix();
                 Ok(match put_values(&mut key, table, &table.primary, values, context)? {
-                    true if is_possible(&key) => Target::Rows(vec![Bytes::from(key)]),
+                    true if is_possible(&key) => Target::Rows(vec![table.keys(&table.primary).stored(key).into()]),
                     _ => Target::Nothing,
                 })
             }
@@ -301,14 +310,15 @@ impl Path {
                 };
                 let part = &table.primary.columns[0];
                 let ty = table.columns[table.primary_positions[0]].ty;
-                let prefix = txn::keys::index_prefix(u64::from(table.id), u64::from(table.primary.index_id));
+                let prefix = table.keys(&table.primary).prefix();
                 let mut keys = Vec::with_capacity(values.len());
                 for value in values.iter().filter(|value| !value.is_null()) {
                     let mut key = prefix.clone();
                     put_key(&mut key, value, ty, part)?;
-                    keys.push(Bytes::from(key));
+                    if is_possible(&key) {
+                        keys.push(Bytes::from(table.keys(&table.primary).stored(key)));
+                    }
                 }
-                keys.retain(|key| is_possible(key));
                 keys.sort_unstable();
                 keys.dedup();
                 Ok(if keys.is_empty() { Target::Nothing } else { Target::Rows(keys) })
@@ -328,7 +338,7 @@ impl SpanPath {
                 .find(|index| index.index_id == id)
                 .ok_or_else(|| SqlError::internal("a plan uses an index that is gone"))?,
         };
-        let mut prefix = txn::keys::index_prefix(u64::from(table.id), u64::from(index.index_id));
+        let mut prefix = table.keys(index).prefix();
         if !put_values(&mut prefix, table, index, &self.equal, context)? {
             return Ok(Target::Nothing);
         }
@@ -360,8 +370,9 @@ impl SpanPath {
             return Ok(Target::Nothing);
         }
         let (start, end) = possible_span(start, end);
-        let (start, end) = (Bytes::from(start), Bytes::from(end));
-        Ok(if self.index_id.is_none() { Target::Primary(start, end) } else { Target::Secondary(start, end) })
+        let span =
+            IndexSpan { keys: table.keys(index), start: start.into(), end: end.into(), is_one_value: next.is_none() };
+        Ok(if self.index_id.is_none() { Target::Primary(span) } else { Target::Secondary(span) })
     }
 }
 

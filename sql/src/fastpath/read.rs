@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use txn::{LockStrength, OwnWrites, ScanRequest, Span, Transaction};
+use txn::{LockStrength, OwnWrites, ScanRequest, Transaction};
 
-use super::access::{Access, Target};
+use super::access::{Access, IndexSpan, Target};
 use crate::catalog::Table;
 use crate::dml::codec::{decode_row, row_key_of_entry};
 use crate::error::SqlError;
+use crate::index_scan::IndexScan;
 use crate::memory::Hold;
 use crate::scalar::{EvalContext, Scalar};
 use crate::types::{Datum, row_bytes};
@@ -41,9 +42,9 @@ pub(crate) struct Reader {
 enum Todo {
     Nothing,
     Rows(VecDeque<Bytes>),
-    Primary(ScanRequest),
+    Primary(IndexScan),
     /// Entries that are followed already, then those of the span, if there are more.
-    Secondary(VecDeque<Bytes>, Option<ScanRequest>),
+    Secondary(VecDeque<Bytes>, IndexScan),
 }
 
 impl Reader {
@@ -56,17 +57,14 @@ impl Reader {
     ) -> Result<Reader, SqlError> {
         // The one row is read before anything is written.
         let own_writes = if access.is_point() { OwnWrites::All } else { OwnWrites::BeforeStatement };
-        let request = |start, end, lock| ScanRequest { lock, own_writes, ..ScanRequest::over(start, end) };
+        let scan = |IndexSpan { keys, start, end, is_one_value }, lock| {
+            IndexScan::new(keys, ScanRequest { lock, own_writes, ..ScanRequest::over(start, end) }, is_one_value)
+        };
         let todo = match access.path.resolve(&table, context)? {
             Target::Nothing => Todo::Nothing,
             Target::Rows(keys) => Todo::Rows(keys.into()),
-            Target::Primary(start, end) => {
-                Todo::Primary(ScanRequest { max_bytes: PAGE_BYTES, ..request(start, end, lock) })
-            }
-            Target::Secondary(start, end) => {
-                let entries = ScanRequest { max_rows: ENTRIES, ..request(start, end, LockStrength::None) };
-                Todo::Secondary(VecDeque::new(), Some(entries))
-            }
+            Target::Primary(span) => Todo::Primary(scan(span, lock)),
+            Target::Secondary(span) => Todo::Secondary(VecDeque::new(), scan(span, LockStrength::None)),
         };
         Ok(Reader { table, filter: access.filter.clone(), lock, own_writes, todo })
     }
@@ -87,22 +85,22 @@ impl Reader {
                     self.todo = Todo::Rows(keys);
                 }
             }
-            Todo::Primary(request) => {
-                let page = transaction.scan(&request).await?;
-                for row in page.rows {
+            Todo::Primary(mut scan) => {
+                for row in scan.next(transaction, 0, PAGE_BYTES).await? {
                     self.accept(row.key, &row.value, params, &mut found)?;
                 }
-                self.todo = rest(page.resume, request).map_or(Todo::Nothing, Todo::Primary);
+                if !scan.is_done() {
+                    self.todo = Todo::Primary(scan);
+                }
             }
-            Todo::Secondary(mut keys, mut request) => {
-                if let Some(entries) = request.take_if(|_| keys.is_empty()) {
-                    let page = transaction.scan(&entries).await?;
-                    keys = page.rows.iter().map(|entry| row_key_of_entry(&self.table, &entry.value)).collect();
-                    request = rest(page.resume, entries);
+            Todo::Secondary(mut keys, mut scan) => {
+                if keys.is_empty() {
+                    let entries = scan.next(transaction, ENTRIES, 0).await?;
+                    keys = entries.iter().map(|entry| row_key_of_entry(&self.table, &entry.value)).collect();
                 }
                 self.fetch(transaction, &mut keys, params, &mut found).await?;
-                if !keys.is_empty() || request.is_some() {
-                    self.todo = Todo::Secondary(keys, request);
+                if !keys.is_empty() || !scan.is_done() {
+                    self.todo = Todo::Secondary(keys, scan);
                 }
             }
         }
@@ -170,8 +168,4 @@ impl Reader {
         found.push(FoundRow { key, row });
         Ok(())
     }
-}
-
-fn rest(resume: Option<Span>, request: ScanRequest) -> Option<ScanRequest> {
-    resume.map(|rest| request.resumed(rest))
 }

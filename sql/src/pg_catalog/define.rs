@@ -7,11 +7,12 @@ use crate::catalog::{IndexDescriptor, Table};
 /// `CREATE INDEX …`, the table's name always qualified.
 pub(super) fn index_definition(context: &Context, table: &std::sync::Arc<Table>, index: &IndexDescriptor) -> String {
     format!(
-        "CREATE {}INDEX {} ON {} USING btree ({})",
+        "CREATE {}INDEX {} ON {} USING btree ({}){}",
         if index.unique { "UNIQUE " } else { "" },
         quote_identifier(&index.name),
         context.qualified_name(&Relation::Table(table.clone())),
-        index_parts(table, index).join(", ")
+        index_parts(table, index).join(", "),
+        index.sharding_clause()
     )
 }
 
@@ -49,6 +50,6 @@ pub(super) fn constraint_definition(context: &Context, id: u32, pretty: bool) ->
         let kind = if index.id == table.primary.id { "PRIMARY KEY" } else { "UNIQUE" };
         let columns = super::context::index_columns(table, index);
         let names: Vec<String> = columns.into_iter().map(|column| quote_identifier(&column.name)).collect();
-        Some(format!("{kind} ({})", names.join(", ")))
+        Some(format!("{kind} ({}){}", names.join(", "), index.sharding_clause()))
     })
 }

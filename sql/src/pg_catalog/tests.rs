@@ -40,6 +40,7 @@ fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor 
         columns: columns.collect(),
         unique: false,
         constraint: false,
+        bucket_count: None,
         zone: Default::default(),
     }
 }

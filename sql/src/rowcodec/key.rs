@@ -80,23 +80,6 @@ pub fn decode_key(input: &mut &[u8], column: &KeyColumn) -> Result<Datum, SqlErr
     taken.map_err(|error| SqlError::new("XX001", format!("a stored key does not decode: {error}")))
 }
 
-/// The key of an index entry: `prefix`, the index's columns, and behind them the primary key's unless the index is unique and
-/// no column is NULL. For a primary key pass no `primary`.
-pub fn index_entry_key(
-    prefix: &[u8],
-    columns: &[(KeyColumn, &Datum)],
-    unique: bool,
-    primary: &[(KeyColumn, &Datum)],
-) -> Vec<u8> {
-    let mut out = Vec::with_capacity(prefix.len() + 10 * (columns.len() + primary.len()));
-    out.extend_from_slice(prefix);
-    columns.iter().for_each(|(column, datum)| encode_key(&mut out, datum, column));
-    if !unique || columns.iter().any(|(_, datum)| datum.is_null()) {
-        primary.iter().for_each(|(column, datum)| encode_key(&mut out, datum, column));
-    }
-    out
-}
-
 fn put_value(out: &mut Vec<u8>, datum: &Datum) {
     match datum {
         Datum::Null => out.push(encoding::NULL_LAST),

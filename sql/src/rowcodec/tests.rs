@@ -135,15 +135,6 @@ fn columns_come_and_go() {
 }
 
 #[test]
-fn nulls_in_a_unique_index_never_collide() {
-    let text = KeyColumn::ascending(PgType::Text);
-    let id = KeyColumn::ascending(PgType::Int4);
-    let entry = |value: &Datum, key: i32| index_entry_key(b"p", &[(text, value)], true, &[(id, &Datum::Int4(key))]);
-    assert_eq!(entry(&Datum::from("a"), 1), entry(&Datum::from("a"), 2));
-    assert_ne!(entry(&Datum::Null, 1), entry(&Datum::Null, 2));
-}
-
-#[test]
 fn a_small_row_is_small() {
     let codec = RowCodec::new([column(1, PgType::Int4, Datum::Null), column(2, PgType::Int4, Datum::Null)]);
     assert_eq!(codec.encode(&[Datum::Int4(1), Datum::Int4(-500)]).len(), 5);

@@ -35,9 +35,10 @@ use txn::{LockStrength, OwnWrites, ScanRequest, Transaction};
 use super::errors::external;
 use super::span::Access;
 use crate::arrow::DatumBuilder;
-use crate::catalog::Table;
+use crate::catalog::{IndexKeys, Table};
 use crate::dml::codec::{decode_row, row_key_of_entry};
 use crate::error::SqlError;
+use crate::index_scan::IndexScan;
 use crate::interrupt::Work;
 use crate::query::QueryContext;
 use crate::types::PgType;
@@ -155,10 +156,10 @@ fn properties(
 
 impl DisplayAs for KeyScan {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let kind = match (self.access.points, self.access.secondary) {
-            (true, _) => "Point Read",
+        let kind = match (self.access.whole_keys, self.access.secondary) {
+            (true, false) => "Point Read",
             (false, false) => "Scan",
-            (false, true) => "Index Scan",
+            (_, true) => "Index Scan",
         };
         write!(f, "{kind} on {} using {} span={}", self.table.name, self.access.index_name, self.access.label)?;
         let names: Vec<&str> = self.positions.iter().map(|at| self.table.columns[*at].name.as_str()).collect();
@@ -249,6 +250,8 @@ struct Reader {
     schema: SchemaRef,
     positions: Vec<usize>,
     secondary: bool,
+    keys: IndexKeys,
+    whole_keys: bool,
     metrics: BaselineMetrics,
     todo: VecDeque<Todo>,
     /// Rows yet to come at most.
@@ -260,6 +263,7 @@ struct Reader {
 enum Todo {
     Rows(Vec<Bytes>),
     Span(ScanRequest),
+    Scan(IndexScan),
 }
 
 impl Reader {
@@ -268,8 +272,9 @@ impl Reader {
         if scan.reverse {
             spans.reverse();
         }
-        let todo = if scan.access.points {
-            let keys: Vec<Bytes> = spans.into_iter().map(|(key, _)| key).collect();
+        let todo = if scan.access.whole_keys && !scan.access.secondary {
+            let keys: Vec<Bytes> =
+                spans.into_iter().map(|(key, _)| scan.access.keys.stored(key.into()).into()).collect();
             keys.chunks(MOST_ENTRIES as usize).map(|keys| Todo::Rows(keys.to_vec())).collect()
         } else {
             let request = |(start, end)| ScanRequest {
@@ -285,6 +290,8 @@ impl Reader {
             schema,
             positions: scan.positions.clone(),
             secondary: scan.access.secondary,
+            keys: scan.access.keys,
+            whole_keys: scan.access.whole_keys,
             metrics,
             todo,
             left: scan.limit.map(|limit| limit as u64),
@@ -299,7 +306,8 @@ impl Reader {
             let Some(todo) = self.todo.pop_front() else { break };
             let values = match todo {
                 Todo::Rows(keys) => self.rows(keys).await?,
-                Todo::Span(request) => self.page(request).await?,
+                Todo::Span(request) => self.page(IndexScan::new(self.keys, request, self.whole_keys)).await?,
+                Todo::Scan(scan) => self.page(scan).await?,
             };
             if values.is_empty() {
                 continue;
@@ -313,23 +321,23 @@ impl Reader {
         Ok(None)
     }
 
-    async fn page(&mut self, mut request: ScanRequest) -> std::result::Result<Vec<Bytes>, SqlError> {
-        request.max_rows = self.left.unwrap_or(0);
+    async fn page(&mut self, mut scan: IndexScan) -> std::result::Result<Vec<Bytes>, SqlError> {
+        let (mut max_rows, mut max_bytes) = (self.left.unwrap_or(0), 0);
         if self.secondary {
-            request.max_rows = self.left.map_or(self.entries, |left| left.min(self.entries));
+            max_rows = self.left.map_or(self.entries, |left| left.min(self.entries));
             self.entries = (self.entries * 4).min(MOST_ENTRIES);
         } else {
-            request.max_bytes = self.page_bytes;
+            max_bytes = self.page_bytes;
             self.page_bytes = (self.page_bytes * 4).min(LARGEST_PAGE_BYTES);
         }
-        let page = self.transaction.scan(&request).await?;
-        if let Some(rest) = page.resume {
-            self.todo.push_front(Todo::Span(request.resumed(rest)));
+        let page = scan.next(&self.transaction, max_rows, max_bytes).await?;
+        if !scan.is_done() {
+            self.todo.push_front(Todo::Scan(scan));
         }
         if !self.secondary {
-            return Ok(page.rows.into_iter().map(|row| row.value).collect());
+            return Ok(page.into_iter().map(|row| row.value).collect());
         }
-        let keys = page.rows.iter().map(|entry| row_key_of_entry(&self.table, &entry.value)).collect();
+        let keys = page.iter().map(|entry| row_key_of_entry(&self.table, &entry.value)).collect();
         self.rows(keys).await
     }
 

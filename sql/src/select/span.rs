@@ -22,7 +22,7 @@ use datafusion::scalar::ScalarValue;
 use super::calls::{Call, Comparison, Kind};
 use super::errors::external;
 use crate::arrow::{datum_of, numeric_from_key};
-use crate::catalog::{IndexColumn, IndexDescriptor, Table};
+use crate::catalog::{IndexColumn, IndexDescriptor, IndexKeys, Table};
 use crate::dml::codec::{is_possible, possible_span, put_key};
 use crate::types::{Datum, PgType, compare};
 
@@ -111,10 +111,12 @@ pub(super) struct Access {
     pub index_name: String,
     /// Whether entries lead to rows, which are fetched by key.
     pub secondary: bool,
-    /// The spans, in order and apart from each other.
+    /// Where the index keeps its keys.
+    pub keys: IndexKeys,
+    /// The spans as if it had no buckets, in order and apart from each other.
     pub spans: Vec<(Bytes, Bytes)>,
-    /// Whether each span is the key of at most one row.
-    pub points: bool,
+    /// Whether each span fixes all of the index's columns.
+    pub whole_keys: bool,
     /// The index's columns: position in the table, and how it is sorted.
     pub order: Vec<(usize, IndexColumn)>,
     /// Positions of columns that are the same in all rows.
@@ -239,7 +241,7 @@ struct Candidate {
 
 impl Candidate {
     fn new(table: &Table, index: &IndexDescriptor, demands: &[Demands], secondary: bool) -> Result<Candidate> {
-        let prefix = txn::keys::index_prefix(u64::from(table.id), u64::from(index.index_id));
+        let prefix = table.keys(index).prefix();
         let mut prefixes = vec![(prefix, String::new())];
         let (mut equal, mut bounds, mut fixed) = (0, 0, Vec::new());
         let mut spans: Option<Vec<(Vec<u8>, Vec<u8>)>> = None;
@@ -283,7 +285,8 @@ impl Candidate {
             index_name: if index.name.is_empty() { format!("{}@rowid", table.name) } else { index.name.clone() },
             secondary,
             spans: spans.into_iter().map(|(start, end)| (Bytes::from(start), Bytes::from(end))).collect(),
-            points: !secondary && whole_key,
+            keys: table.keys(index),
+            whole_keys: whole_key,
             order,
             fixed,
             label,

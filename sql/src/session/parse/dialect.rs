@@ -7,7 +7,7 @@
 use std::any::TypeId;
 use std::cell::Cell;
 
-use datafusion::sql::sqlparser::ast::{Expr, UnaryOperator};
+use datafusion::sql::sqlparser::ast::{ColumnOption, Expr, PrimaryKeyConstraint, UnaryOperator};
 use datafusion::sql::sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
@@ -63,6 +63,24 @@ impl Dialect for Postgres {
         parser.advance_token();
         let operand = parser.parse_subexpr(self.prec_value(Precedence::PgOther));
         Some(operand.map(|operand| Expr::UnaryOp { op, expr: Box::new(operand) }))
+    }
+
+    /// `PRIMARY KEY USING HASH`, which the library knows as a constraint of the table only.
+    fn parse_column_option(
+        &self,
+        parser: &mut Parser<'_>,
+    ) -> Result<Option<Result<Option<ColumnOption>, ParserError>>, ParserError> {
+        if !parser.parse_keywords(&[Keyword::PRIMARY, Keyword::KEY]) {
+            return Ok(None);
+        }
+        Ok(Some(Ok(Some(ColumnOption::PrimaryKey(PrimaryKeyConstraint {
+            name: None,
+            index_name: None,
+            index_type: None,
+            columns: Vec::new(),
+            index_options: parser.parse_index_options()?,
+            characteristics: parser.parse_constraint_characteristics()?,
+        })))))
     }
 
     fn supports_named_fn_args_with_expr_name(&self) -> bool {

@@ -80,8 +80,22 @@ pub(super) fn mend(tokens: &mut Vec<TokenWithSpan>) -> Option<Mended> {
         remove(tokens, &["deferrable"], 0);
     }
     mended.overrides_generated = remove(tokens, &["overriding", "system", "value"], 0);
-    changed |= spell_abort(tokens) | enclose_query(tokens) | order_identity_options(tokens);
+    changed |=
+        spell_abort(tokens) | enclose_query(tokens) | order_identity_options(tokens) | spell_bucket_counts(tokens);
     changed.then_some(mended)
+}
+
+/// `USING HASH WITH (bucket_count = 8)` as `USING HASH USING "8"`, for which an index's options have a place.
+fn spell_bucket_counts(tokens: &mut Vec<TokenWithSpan>) -> bool {
+    let (words, before) = (words(tokens), tokens.len());
+    for window in words.windows(8).rev() {
+        if find(window, &["using", "hash", "with", "(", "bucket_count", "="]) == Some(0) && window[7].1 == ")" {
+            let count = tokens[window[6].0].token.to_string();
+            let spelled = [Token::make_keyword("USING"), Token::make_word(count.trim_matches('\''), Some('"'))];
+            tokens.splice(window[2].0..=window[7].0, spelled.map(TokenWithSpan::wrap));
+        }
+    }
+    tokens.len() != before
 }
 
 /// ABORT is ROLLBACK.
