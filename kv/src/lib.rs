@@ -16,6 +16,7 @@ pub mod locality;
 pub mod mvcc;
 pub mod node;
 pub mod placement;
+pub mod recovery;
 pub mod replica;
 pub mod router;
 pub mod settings;

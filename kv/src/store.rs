@@ -44,6 +44,7 @@ use tokio::sync::{Notify, mpsc};
 
 pub use disk::DiskGuard;
 pub use lifecycle::StoreError;
+pub(crate) use local::{Condemned, range_ids};
 pub use local::{FORMAT_VERSION, Fencings, Hints, StoreIdentity};
 pub use log::Log;
 pub(crate) use merge::CATCH_UP_TIMEOUT;

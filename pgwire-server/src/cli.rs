@@ -6,6 +6,7 @@
 //!   meridian start --join …        one node of a cluster, a process each
 //!   meridian init                  makes nodes that were started with --join into a cluster
 //!   meridian node …                status, drain, decommission, recommission
+//!   meridian debug recover …       goes on after most replicas of a range were lost for good
 //! ```
 //!
 //! A command parses its arguments, assembles what it runs from [`crate::node`], and waits for a signal.
@@ -15,6 +16,7 @@ mod demo;
 mod files;
 mod init;
 mod node;
+mod recover;
 mod remote;
 mod start;
 
@@ -25,7 +27,7 @@ use clap::Parser;
 pub use args::{LogFormat, parse_duration};
 pub use files::raise_file_limit;
 
-use args::{Arguments, Command};
+use args::{Arguments, Command, DebugCommand};
 
 /// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
@@ -39,6 +41,7 @@ pub fn main() -> ExitCode {
         Command::Start(start) => start::run(start),
         Command::Init(init) => init::run(&init),
         Command::Node(command) => node::run(command),
+        Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

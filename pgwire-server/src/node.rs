@@ -41,7 +41,7 @@ use crate::faults::{FaultyDir, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
 pub use runtimes::Runtimes;
-use storage::Storage;
+pub(crate) use storage::Storage;
 
 /// How long a node that cannot go on may take to end: an engine that failed may never let go of a thread.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(3);

@@ -19,6 +19,7 @@ mod end;
 mod log_store;
 mod machine;
 mod peer;
+pub mod recovery;
 mod runtime;
 mod serve;
 mod snapshot;

@@ -9,6 +9,7 @@ mod garbage;
 mod hibernation;
 mod leases;
 mod merges;
+mod recovery;
 mod scans;
 mod settings;
 mod spread;

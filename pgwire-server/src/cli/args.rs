@@ -33,7 +33,7 @@ impl Arguments {
     pub fn log_directives(&self) -> &str {
         match (&self.log, &self.command) {
             (Some(directives), _) => directives,
-            (None, Command::Demo(_)) => {
+            (None, Command::Demo(_) | Command::Debug(_)) => {
                 "warn,openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off"
             }
             (None, _) => {
@@ -67,6 +67,53 @@ pub(super) enum Command {
     /// See the nodes of a running cluster, and take one out.
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Repair what a cluster cannot repair by itself.
+    #[command(subcommand)]
+    Debug(DebugCommand),
+}
+
+/// `meridian debug …`
+#[derive(Debug, Subcommand)]
+pub(super) enum DebugCommand {
+    /// Go on after most replicas of a range were lost for good. Acknowledged writes may be lost.
+    ///
+    /// Stop every node that is left, run collect-info on each, make-plan once, apply-plan on each, and start them again.
+    #[command(subcommand)]
+    Recover(RecoverCommand),
+}
+
+/// `meridian debug recover …`
+#[derive(Debug, Subcommand)]
+pub(super) enum RecoverCommand {
+    /// Write down which replicas a stopped node has.
+    CollectInfo {
+        /// The node's data directory.
+        #[arg(long)]
+        data: PathBuf,
+        /// The file to write.
+        #[arg(long, short)]
+        output: PathBuf,
+    },
+    /// Decide which replicas go on alone, and say what may be lost. Changes no node.
+    MakePlan {
+        /// What collect-info wrote, of every node that is left.
+        #[arg(required = true)]
+        surveys: Vec<PathBuf>,
+        /// The file to write.
+        #[arg(long, short)]
+        output: PathBuf,
+    },
+    /// Carry a plan out on a stopped node. This cannot be undone.
+    ApplyPlan {
+        /// The node's data directory.
+        #[arg(long)]
+        data: PathBuf,
+        /// What make-plan wrote.
+        plan: PathBuf,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// `meridian node …`

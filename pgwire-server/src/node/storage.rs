@@ -31,6 +31,11 @@ pub struct Storage {
 }
 
 impl Storage {
+    /// Whether a node has ever used the directory.
+    pub fn exists(path: &Path) -> bool {
+        path.join("engine").is_dir()
+    }
+
     /// Opens a data directory, making it if needed.
     ///
     /// # Errors

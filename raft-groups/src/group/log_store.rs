@@ -282,7 +282,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 }
 
-fn encode_entry(entry: Entry) -> LogEntry {
+pub(super) fn encode_entry(entry: Entry) -> LogEntry {
     let parts = EntryParts::from(entry);
     let mut payload = BytesMut::with_capacity(parts.data.len() + 1);
     payload.put_u8(parts.kind);
@@ -290,7 +290,7 @@ fn encode_entry(entry: Entry) -> LogEntry {
     LogEntry { position: parts.position, payload: payload.freeze() }
 }
 
-fn decode_entry(entry: LogEntry) -> Result<Entry, io::Error> {
+pub(super) fn decode_entry(entry: LogEntry) -> Result<Entry, io::Error> {
     let mut data = entry.payload;
     if data.is_empty() {
         let what = format!("the entry at {} is empty", entry.position);

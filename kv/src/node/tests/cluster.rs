@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::{Gate, Hlc, Random, SimulatedTime, Tasks, TimeSource, Timestamp, VolatileCeiling};
 use raft_groups::disk::{Dir, SimDir, SimFaults};
-use raft_groups::{GroupConfig, NodeId, SimNetwork, WalOptions};
+use raft_groups::{GroupConfig, NodeId, SimNetwork, Wal, WalOptions};
 
 use crate::api::{
     BatchHeader, BatchRequest, BatchResponse, Delete, Get, KvError, Put, RequestKind, ResponseKind, Rows, Scan, Span,
@@ -265,6 +265,17 @@ impl Cluster {
         let machine = self.machine(id);
         machine.log = machine.log.kill();
         assert_eq!(machine.engine.unsynced_batches(), 0, "a node that stops in order leaves nothing unsynced");
+    }
+
+    /// Opens the store of a machine whose node does not run; the power fails right afterwards.
+    pub async fn offline<T>(&mut self, id: u64, work: impl AsyncFnOnce(&dyn Engine, &Wal) -> T) -> T {
+        let tasks = self.tasks.clone();
+        let machine = self.machine(id);
+        let wal = Wal::open(Arc::new(machine.log.clone()), WalOptions::small(), tasks).expect("the log opens");
+        machine.engine.sync().expect("memory takes it");
+        let done = work(&*machine.engine, &wal).await;
+        (machine.log, machine.engine) = (machine.log.crash(), Arc::new(machine.engine.crash(0)));
+        done
     }
 
     /// Changes a machine's engine beneath its node.
