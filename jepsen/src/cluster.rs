@@ -161,13 +161,23 @@ impl Cluster {
         }
         cluster.init().await?;
         cluster.wait_until_ready().await?;
-        for node in &cluster.nodes {
-            cluster.node_ids.push(node.node_id().await?);
-        }
-        for index in 0..cluster.len() {
-            cluster.set_hooks(index).await?;
-        }
+        cluster.learn_node_ids().await?;
         Ok(cluster)
+    }
+
+    /// Asks all nodes who they are, and tells them what is wrong with their links.
+    ///
+    /// # Errors
+    /// When one does not answer.
+    pub async fn learn_node_ids(&mut self) -> Result<()> {
+        self.node_ids.clear();
+        for node in &self.nodes {
+            self.node_ids.push(node.node_id().await?);
+        }
+        for index in 0..self.len() {
+            self.set_hooks(index).await?;
+        }
+        Ok(())
     }
 
     async fn init(&self) -> Result<()> {

@@ -14,7 +14,9 @@ mod limits;
 mod load;
 mod losses;
 mod memory;
+mod recovery;
 mod rust_driver;
+mod sequential_keys;
 mod splits;
 mod storm;
 mod tools;
@@ -22,13 +24,14 @@ mod zones;
 
 use std::future::Future;
 use std::pin::Pin;
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use pgwire_server::cli::parse_duration;
 
-use crate::cluster::{Cluster, ClusterConfig};
+use crate::cluster::{Cluster, ClusterConfig, tied_command};
 use crate::pgbench::{self, Blow, Mode};
 
 /// `jepsen suite`
@@ -87,6 +90,8 @@ const CHECKS: &[(&str, Check)] = &[
     ("nodes leave", |_, _| Box::pin(departures::check())),
     ("zones", |_, _| Box::pin(zones::check())),
     ("ranges hibernate", |_, arguments| Box::pin(hibernation::check(arguments.ranges))),
+    ("sequential keys", |_, _| Box::pin(sequential_keys::check())),
+    ("a lost quorum is recovered", |_, _| Box::pin(recovery::check())),
     ("load", |_, arguments| Box::pin(load::check(arguments.load_mib))),
     ("disk taken by others", |_, _| Box::pin(disk::taken_by_others())),
 ];
@@ -154,6 +159,21 @@ async fn until(what: &str, is_so: impl AsyncFn() -> Result<bool>) -> Result<Dura
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Ok(begun.elapsed())
+}
+
+/// Runs `meridian` with nothing to read; returns what it prints.
+async fn meridian(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
+    let command = tied_command(&cluster.config().binary).args(arguments).stdin(Stdio::null()).output();
+    let output = tokio::time::timeout(PATIENCE, command).await.context("the command does not end")??;
+    let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success(), "meridian {arguments:?}: {said}{complained}");
+    Ok(said.into_owned())
+}
+
+/// `meridian node …`, asked of a node; returns what it prints.
+async fn node_command(cluster: &Cluster, asked: usize, arguments: &[&str]) -> Result<String> {
+    let host = format!("127.0.0.1:{}", cluster.node(asked).ports().rpc);
+    meridian(cluster, &[&["node"], arguments, &["--host", &host]].concat()).await
 }
 
 /// A short run on fresh tables.

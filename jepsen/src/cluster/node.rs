@@ -122,7 +122,7 @@ impl Node {
     }
 
     /// Where its data lies.
-    fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.volume.as_ref().map_or(self.spec.directory.as_path(), Volume::path).join("data")
     }
 

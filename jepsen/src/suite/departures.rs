@@ -7,12 +7,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use tokio_postgres::error::SqlState;
 
-use super::on_own_cluster;
-use crate::cluster::{Cluster, ClusterConfig, Signal, tied_command};
+use super::{node_command, on_own_cluster};
+use crate::cluster::{Cluster, ClusterConfig, Signal};
 
 const NODES: usize = 6;
-/// How long a command may take.
-const COMMAND_MAX: Duration = Duration::from_secs(90);
 /// How long the cluster may take for what a command began.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
@@ -61,16 +59,6 @@ async fn count(client: tokio_postgres::Client, stop: Arc<AtomicBool>) -> Result<
         last = Instant::now();
     }
     Ok((counted, gap))
-}
-
-/// `meridian node …`, asked of the first node; returns what it prints.
-async fn node_command(cluster: &Cluster, asked: usize, arguments: &[&str]) -> Result<String> {
-    let host = format!("127.0.0.1:{}", cluster.node(asked).ports().rpc);
-    let command = tied_command(&cluster.config().binary).arg("node").args(arguments).args(["--host", &host]).output();
-    let output = tokio::time::timeout(COMMAND_MAX, command).await.context("the command does not end")??;
-    let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "meridian node {arguments:?}: {said}{complained}");
-    Ok(said.into_owned())
 }
 
 /// Clients of a node that drains are told to leave, its leases go, and then its process may stop.
