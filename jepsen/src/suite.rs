@@ -2,6 +2,7 @@
 //!
 //! Each check is named, runs by itself, and says what went wrong. The suite ends with `N passed, N failed`.
 
+mod deadlock;
 mod definitions;
 mod departures;
 mod differential;
@@ -72,6 +73,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("half-open connections", |cluster, _| Box::pin(hostile::half_open(cluster))),
     ("idle connections", |cluster, arguments| Box::pin(hostile::idle(cluster, arguments))),
     ("a statement is cancelled", |cluster, _| Box::pin(tools::cancel(cluster))),
+    ("a deadlock names the other statement", |cluster, _| Box::pin(deadlock::check(cluster))),
     ("a storm of statements", |cluster, _| Box::pin(storm::check(cluster))),
     ("memory comes back", |cluster, _| Box::pin(memory::check(cluster))),
     ("pgbench, simple", |cluster, _| Box::pin(short_pgbench(cluster, Mode::Simple))),

@@ -28,14 +28,15 @@ mod merge;
 pub mod message;
 mod range_view;
 mod relief;
+mod sessions;
 mod tend;
 mod zones;
 
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clock::{ClockFault, Hlc, Random, Tasks};
@@ -48,6 +49,7 @@ use tokio::sync::{oneshot, watch};
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use explain::DecisionInfo;
+pub use sessions::SessionLookup;
 pub use zones::Conformance;
 
 use crate::Settings;
@@ -189,6 +191,8 @@ pub(crate) struct Shared {
     zones: zones::KnownZones,
     keeper: keeper::Keeper,
     checker: checker::Checker,
+    /// Set once the node has sessions.
+    sessions: OnceLock<SessionLookup>,
     /// Addresses that other nodes may be found at.
     join: Vec<String>,
     /// What is kept for the next life, as it is kept. Locked last.
@@ -257,6 +261,7 @@ impl Node {
             keeper: keeper::Keeper::default(),
             checker: checker::Checker::new(config.random.fork(&format!("checker {node_id}"))),
             join,
+            sessions: OnceLock::new(),
             hints: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
             drain_asked: watch::Sender::new(false),

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use txn::zone::Zone;
+use txn::{SessionLookup, TxnId};
 
 use crate::apart::Apart;
 use crate::catalog::{CatalogManager, TableLock};
@@ -16,7 +17,7 @@ use crate::error::SqlError;
 use crate::memory::ClientMemory;
 use crate::query::QueryPlanner;
 use crate::select::Planner;
-use crate::session::{RowIds, Session, SessionParams};
+use crate::session::{RowIds, Session, SessionParams, session_in_words};
 use sequences::NodeSequences;
 pub(crate) use sequences::SessionSequences;
 
@@ -37,6 +38,12 @@ pub trait ClusterView: Send + Sync + 'static {
 
     /// The nodes of the cluster.
     fn nodes(&self) -> Vec<NodeView>;
+
+    /// Says who answers other nodes about this node's sessions. Only the first call counts.
+    fn set_session_lookup(&self, lookup: SessionLookup);
+
+    /// The other node that runs a transaction, and its words for the session; `None` unless one says so within a moment.
+    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)>;
 
     /// Splits at the key.
     ///
@@ -266,6 +273,8 @@ impl SqlNode {
     pub async fn start(config: SqlNodeConfig) -> Result<SqlNode, SqlError> {
         let SqlNodeConfig { database, cluster, node_id, tasks, query_tasks, random, settings } = config;
         let manager = CatalogManager::start(database.clone(), node_id, &tasks, settings.clone()).await?;
+        let sessions = Arc::downgrade(&manager);
+        cluster.set_session_lookup(Box::new(move |txn| session_in_words(&*sessions.upgrade()?, txn)));
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
         let apart = Apart::new(query_tasks);
         let memory: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(settings.query_memory_bytes));

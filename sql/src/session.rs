@@ -36,6 +36,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use cancel::CancelToken;
+pub(crate) use conflict::session_in_words;
 pub use outcome::{Column, CopyChunk, CopyStream, Outcome, Row, RowStream, RowsTag};
 pub use prepared::Prepared;
 pub use statement::Statement;
@@ -235,7 +236,10 @@ impl Session {
             }
         }
         // Boxed: every connection has room for the future of a statement, and next to planning a box costs nothing.
-        let planned = Box::pin(self.plan(statement, param_types)).await.map_err(|error| self.in_words(error))?;
+        let planned = match Box::pin(self.plan(statement, param_types)).await {
+            Ok(planned) => planned,
+            Err(error) => return Err(self.in_words(error).await),
+        };
         Ok(Arc::new(Prepared::new(statement.clone(), planned)))
     }
 

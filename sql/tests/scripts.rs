@@ -55,6 +55,10 @@ impl ClusterView for OneRange {
             requests: Some(12),
         }]
     }
+    fn set_session_lookup(&self, _: txn::SessionLookup) {}
+    async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
+        None
+    }
     async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
         Ok(())
     }

@@ -36,5 +36,5 @@ pub use clock::Timestamp;
 pub use kv::api::{KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};
 pub use kv::descriptor::{RangeDescriptor, ReplicaDescriptor};
 pub use kv::liveness::{NodeDescriptor, NodeStatus};
-pub use kv::node::{Admin, NodeInfo, RangeInfo, StatusInfo};
+pub use kv::node::{Admin, NodeInfo, RangeInfo, SessionLookup, StatusInfo};
 pub use kv::{encoding, keys, zone};

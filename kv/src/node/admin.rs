@@ -14,8 +14,9 @@ use super::Shared;
 use super::checker::{CheckCounts, CheckInfo};
 use super::explain::DecisionInfo;
 use super::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
+use super::sessions::SessionLookup;
 use super::zones::Conformance;
-use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
+use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -139,6 +140,12 @@ pub trait Admin: Send + Sync + 'static {
     /// # Errors
     /// `Invalid` when there is no such range; as [`Admin::ranges`].
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionInfo>, KvError>;
+
+    /// Says who answers other nodes about this node's sessions. Only the first call counts.
+    fn set_session_lookup(&self, lookup: SessionLookup);
+
+    /// The other node that runs a transaction, and its words for the session; `None` unless one says so within a moment.
+    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)>;
 
     /// How the ranges that overlap a span stand with their zones, in key order.
     ///
@@ -297,6 +304,14 @@ impl Admin for Shared {
 
     async fn check_replicas(&self, span: Span) -> Result<Vec<CheckInfo>, KvError> {
         self.check_span(span).await
+    }
+
+    fn set_session_lookup(&self, lookup: SessionLookup) {
+        self.sessions.get_or_init(|| lookup);
+    }
+
+    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)> {
+        self.ask_for_session(txn).await
     }
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionInfo>, KvError> {

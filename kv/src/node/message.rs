@@ -14,7 +14,7 @@ pub use describe::describe;
 pub use explain::{Explain, Explained, Explanation};
 pub use nodes::{Drained, MembershipSet, NodeList, NodeRecord, SetMembership};
 
-use crate::api::{BatchRequest, BatchResponse, WireError};
+use crate::api::{BatchRequest, BatchResponse, TxnId, WireError};
 use crate::consistency::Piece;
 use crate::descriptor::RangeDescriptor;
 use crate::liveness::NodeDescriptor;
@@ -25,7 +25,7 @@ use crate::settings::SettingRow;
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
-    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
+    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
     pub kind: Option<NodeRequestKind>,
 }
 
@@ -86,13 +86,16 @@ pub enum NodeRequestKind {
     /// The leader of a range has stopped its group: stop yours.
     #[prost(message, tag = "18")]
     Hibernate(Hibernate),
+    /// Which of your sessions runs this transaction?
+    #[prost(message, tag = "19")]
+    FindSession(TxnId),
 }
 
 /// An answer from node to node.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeAnswer {
     /// Which one.
-    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub kind: Option<NodeAnswerKind>,
 }
 
@@ -141,6 +144,9 @@ pub enum NodeAnswerKind {
     /// To the question why.
     #[prost(message, tag = "14")]
     Explained(Explained),
+    /// A session in words; empty for none.
+    #[prost(string, tag = "15")]
+    Session(String),
 }
 
 /// See [`NodeRequestKind::Ping`].

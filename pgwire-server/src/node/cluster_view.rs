@@ -4,8 +4,8 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use kv::api::Span;
-use kv::node::{Admin, SettingError};
+use kv::api::{Span, TxnId};
+use kv::node::{Admin, SessionLookup, SettingError};
 use kv::settings::InvalidSetting;
 use kv::zone::Zone;
 use sql::{CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, SqlError};
@@ -45,6 +45,16 @@ impl ClusterView for View {
                 requests: range.requests,
             })
             .collect())
+    }
+
+    fn set_session_lookup(&self, lookup: SessionLookup) {
+        if let Ok(admin) = self.admin() {
+            admin.set_session_lookup(lookup);
+        }
+    }
+
+    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)> {
+        self.admin().ok()?.find_session(txn).await
     }
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionView>, SqlError> {

@@ -3,18 +3,22 @@
 use txn::{Conflict, TxnId};
 
 use super::Session;
-use crate::catalog::key_in_words;
+use crate::catalog::{CatalogManager, key_in_words};
 use crate::error::{SqlError, code};
 
 impl Session {
     /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those
     /// of streams of rows by whoever reads them.
-    pub fn in_words(&self, mut error: SqlError) -> SqlError {
+    pub async fn in_words(&self, mut error: SqlError) -> SqlError {
         let Some(conflict) = error.take_conflict() else { return error };
+        let other = match conflict.other {
+            Some(other) => self.transaction_words(other).await,
+            None => "another transaction".to_owned(),
+        };
         let (sentences, table) = match error.code {
-            code::DEADLOCK_DETECTED => self.deadlock(&conflict),
-            code::LOCK_NOT_AVAILABLE => self.lock_in_time(&conflict),
-            _ => self.serialization(&conflict),
+            code::DEADLOCK_DETECTED => self.deadlock(&conflict, &other),
+            code::LOCK_NOT_AVAILABLE => self.lock_in_time(&conflict, &other),
+            _ => self.serialization(&conflict, &other),
         };
         if !sentences.is_empty() {
             error = error.detail(sentences.join(" "));
@@ -25,20 +29,18 @@ impl Session {
         }
     }
 
-    fn deadlock(&self, conflict: &Conflict) -> (Vec<String>, Option<String>) {
+    fn deadlock(&self, conflict: &Conflict, holder: &str) -> (Vec<String>, Option<String>) {
         let (key, table) = self.key_words(&conflict.key);
-        let holder = conflict.other.map_or("another transaction".to_owned(), |other| self.transaction_words(other));
         let circle = format!("The transaction waited for {key}, held by {holder}, which waited for it in turn.");
         (vec![circle], table)
     }
 
-    fn lock_in_time(&self, conflict: &Conflict) -> (Vec<String>, Option<String>) {
+    fn lock_in_time(&self, conflict: &Conflict, holder: &str) -> (Vec<String>, Option<String>) {
         let (key, table) = self.key_words(&conflict.key);
-        let holder = conflict.other.map_or("another transaction".to_owned(), |other| self.transaction_words(other));
         (vec![format!("It waited for {key}, held by {holder}.")], table)
     }
 
-    fn serialization(&self, conflict: &Conflict) -> (Vec<String>, Option<String>) {
+    fn serialization(&self, conflict: &Conflict, other: &str) -> (Vec<String>, Option<String>) {
         let (mut sentences, mut table) = (Vec::new(), None);
         if let Some(changed) = &conflict.changed {
             let (key, of) = self.key_words(changed);
@@ -50,8 +52,8 @@ impl Session {
             sentences.push(format!("The conflict was met at {key}."));
             table = table.or(of);
         }
-        if let Some(other) = conflict.other {
-            sentences.push(format!("It was with {}.", self.transaction_words(other)));
+        if conflict.other.is_some() {
+            sentences.push(format!("It was with {other}."));
         }
         (sentences, table)
     }
@@ -60,13 +62,22 @@ impl Session {
         key_in_words(&self.shared.manager.current(), key)
     }
 
-    /// Another transaction, by what it runs where that is known here.
-    fn transaction_words(&self, other: TxnId) -> String {
-        match self.shared.manager.who_runs(other) {
-            Some((pid, statement)) => format!("process {pid} with the statement \"{}\"", shortened(&statement)),
-            None => "a transaction that has ended or is run by another node".to_owned(),
+    /// Another transaction, by what it runs.
+    async fn transaction_words(&self, other: TxnId) -> String {
+        if let Some(session) = session_in_words(&self.shared.manager, other) {
+            return session;
+        }
+        match self.shared.cluster.find_session(other).await {
+            Some((node, session)) => format!("{session} on node {node}"),
+            None => "a transaction that has ended or whose node does not answer".to_owned(),
         }
     }
+}
+
+/// The session of this node that runs a transaction, with the statement that it has come to.
+pub(crate) fn session_in_words(manager: &CatalogManager, txn: TxnId) -> Option<String> {
+    let (pid, statement) = manager.who_runs(txn)?;
+    Some(format!("process {pid} with the statement \"{}\"", shortened(&statement)))
 }
 
 /// Characters of a statement that an error shows.

@@ -47,7 +47,7 @@ impl Session {
         match result {
             Ok(outcome) => Ok(outcome),
             Err(error) => {
-                let error = self.in_words(error);
+                let error = self.in_words(error).await;
                 self.fail().await;
                 Err(error)
             }
@@ -78,7 +78,8 @@ impl Session {
         if self.open.explicit {
             return Ok(());
         }
-        self.commit().await.map(|_| ()).map_err(|error| self.in_words(error))
+        let Err(error) = self.commit().await else { return Ok(()) };
+        Err(self.in_words(error).await)
     }
 
     /// Something of the conversation failed: ends the implicit transaction, or marks the explicit one as failed.

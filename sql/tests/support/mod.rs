@@ -26,6 +26,10 @@ impl ClusterView for OneRange {
     fn nodes(&self) -> Vec<NodeView> {
         Vec::new()
     }
+    fn set_session_lookup(&self, _: txn::SessionLookup) {}
+    async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
+        None
+    }
     async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
         Ok(())
     }
