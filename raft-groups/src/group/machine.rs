@@ -61,6 +61,8 @@ pub(crate) struct SnapshotBuilder {
     state_machine: Arc<dyn StateMachine>,
     durability: Arc<Durability>,
     cause: EndCause,
+    /// openraft builds one whenever a group starts. That one is not synced: a purge sees to what it needs by itself.
+    is_first: bool,
 }
 
 impl Machine {
@@ -147,10 +149,10 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.has_built = true;
+        let is_first = !std::mem::replace(&mut self.has_built, true);
         let (state_machine, durability, cause) =
             (self.state_machine.clone(), self.durability.clone(), self.cause.clone());
-        SnapshotBuilder { state_machine, durability, cause }
+        SnapshotBuilder { state_machine, durability, cause, is_first }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotHandle) -> Result<(), io::Error> {
@@ -181,7 +183,9 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<LeaderId, u64, u64, SnapshotHandle>, io::Error> {
         // Read before the sync: what is applied after it may not be covered by it.
         let state = self.state_machine.applied_state().map_err(|error| self.cause.note(error))?;
-        self.durability.make_durable().await.map_err(|error| self.cause.note(error))?;
+        if !self.is_first {
+            self.durability.make_durable().await.map_err(|error| self.cause.note(error))?;
+        }
         Ok(Snapshot { meta: meta_of(&state)?, snapshot: SnapshotHandle::Built })
     }
 }
