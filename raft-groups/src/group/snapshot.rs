@@ -6,7 +6,8 @@
 //!
 //! Every chunk is acknowledged once staged, which is the backpressure: one is on its way at a time. The
 //! checksum runs on from chunk to chunk, so that a lost, doubled or damaged one is noticed at the next. A
-//! sending that breaks off is begun anew; its receiver drops what it staged. Where none is begun anew, because the log suffices by
+//! chunk that is not answered is sent again, so that a transfer resumes where its connection broke. One that stays broken, or whose
+//! receiver was restarted, is begun anew; its receiver drops what it staged. Where none is begun anew, because the log suffices by
 //! now or another node leads, the receiver drops it once it has heard nothing for long.
 
 use std::io;
@@ -28,9 +29,12 @@ use super::machine::{SnapshotHandle, state_of};
 use super::peer::{PeerClient, time_for_bytes};
 use super::types::{LeaderId, SnapshotMeta, Types, Vote};
 use super::wire::{SnapshotAnswer, SnapshotChunk, SnapshotHead, SnapshotRequest, SnapshotStep, SnapshotTail};
-use crate::network::{Class, MESSAGE_BYTES_MAX};
+use crate::network::{Class, MESSAGE_BYTES_MAX, NetworkError};
 use crate::state_machine::{SnapshotSink, StateMachine};
 use crate::{GroupConfig, NodeId, ReplicaId};
+
+/// How long a chunk that did not get through rests before it is sent again.
+const RESUME_PAUSE: Duration = Duration::from_millis(200);
 
 /// Sends a snapshot to another replica and waits until it is installed.
 pub(super) async fn send(
@@ -42,17 +46,19 @@ pub(super) async fn send(
         return Err(read_error(&snapshot.meta, io::Error::other("the snapshot is not one to send")));
     };
     let sending = Sending { client, transfer_id: client.context.random.next_u64() };
+    let unreadable = |error| read_error(&snapshot.meta, io::Error::other(error));
+    // Before the receiver begins to wait: the source may, for its turn.
+    let mut next = source.next_chunk().await.map_err(unreadable)?;
     let head = SnapshotHead::new(&vote, state_of(&snapshot.meta));
     if let Some(higher) = sending.step(SnapshotStep::Begin(head)).await? {
         return Ok(SnapshotResponse::new(higher));
     }
     let (mut sequence, mut running_checksum) = (0, 0);
-    while let Some(data) =
-        source.next_chunk().await.map_err(|error| read_error(&snapshot.meta, io::Error::other(error)))?
-    {
+    while let Some(data) = next {
         running_checksum = crc32c::crc32c_append(running_checksum, &data);
         sending.step(SnapshotStep::Chunk(SnapshotChunk { sequence, running_checksum, data })).await?;
         sequence += 1;
+        next = source.next_chunk().await.map_err(unreadable)?;
     }
     drop(source);
     drop(in_use);
@@ -84,6 +90,7 @@ impl Sending<'_> {
             }
             SnapshotStep::Finish(_) => Duration::from_millis(context.config.snapshot_install_timeout_ms),
         };
+        let resumes_until = matches!(step, SnapshotStep::Chunk(_)).then(|| now() + 3 * timeout);
         let request = SnapshotRequest {
             group: context.group.0,
             to_replica: client.target,
@@ -92,7 +99,15 @@ impl Sending<'_> {
             step: Some(step),
         };
         let body = Bytes::from(request.encode_to_vec());
-        let answer = context.transport.call(client.node, Class::Bulk, body, timeout).await;
+        let answer = loop {
+            use NetworkError::{Lost, Timeout, Unreachable};
+            match context.transport.call(client.node, Class::Bulk, body.clone(), timeout).await {
+                Err(Lost { .. } | Timeout { .. } | Unreachable { .. }) if Some(now()) < resumes_until => {
+                    tokio::time::sleep(RESUME_PAUSE).await;
+                }
+                answer => break answer,
+            }
+        };
         let answer = answer.map_err(|error| client.rpc_error(RPCTypes::InstallSnapshot, timeout, error))?;
         let answer = SnapshotAnswer::decode(answer)
             .map_err(|error| StreamingError::from(RaftNetworkError::<Types>::new(&error)))?;
