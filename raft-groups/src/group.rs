@@ -16,6 +16,7 @@ mod compaction;
 mod describe;
 mod durability;
 mod end;
+mod heartbeats;
 mod log_store;
 mod machine;
 mod peer;
@@ -36,6 +37,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -47,6 +49,7 @@ use tokio::sync::oneshot;
 pub use codec::initial_state;
 pub use describe::describe_message;
 pub use end::GroupEnd;
+pub(crate) use heartbeats::{Heartbeats, gather_answers};
 pub(crate) use start::{GroupParts, raft_config, start};
 pub use status::{GroupStatus, PeerProgress};
 pub(crate) use wire::{RaftAnswer, RaftCall, RaftRequest, SnapshotRequest};
@@ -357,6 +360,13 @@ impl Group {
             }
         };
         self.inner.cause.noted().unwrap_or(GroupEnd::Failed(words))
+    }
+
+    /// Has a leader send heartbeats to those that it has sent nothing lately. One whose queue is full skips a beat.
+    pub(crate) fn heartbeat(&self) {
+        if self.leader_term().is_some() {
+            tokio::task::unconstrained(self.inner.raft.trigger().heartbeat()).now_or_never();
+        }
     }
 
     /// Whether both are handles on the same life of the group.

@@ -20,7 +20,8 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use crate::group::{
-    Group, GroupEnd, GroupError, GroupParts, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest, raft_config, start,
+    Group, GroupEnd, GroupError, GroupParts, Heartbeats, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest,
+    gather_answers, raft_config, start,
 };
 use crate::network::{Class, Handler, Transport};
 use crate::state_machine::StateMachine;
@@ -48,7 +49,7 @@ pub struct GroupConfig {
     pub lag_bytes: u64,
     /// Largest number of entries in one message between replicas.
     pub entries_per_message: u64,
-    /// How long one chunk of a snapshot may take, and what its bytes need beside. Then the snapshot is sent anew: the answer may be lost.
+    /// How long one chunk of a snapshot may take, and what its bytes need beside. Then it is sent again: the answer may be lost.
     pub snapshot_chunk_timeout_ms: u64,
     /// How long the installation at its end may take.
     pub snapshot_install_timeout_ms: u64,
@@ -91,6 +92,7 @@ pub struct GroupHost {
     node: NodeId,
     wal: Wal,
     transport: Arc<dyn Transport>,
+    heartbeats: Arc<Heartbeats>,
     tasks: Tasks,
     random: Random,
     config: GroupConfig,
@@ -129,6 +131,7 @@ impl GroupHost {
             node,
             wal,
             transport: transport.clone(),
+            heartbeats: Heartbeats::new(transport.clone(), tasks.clone()),
             tasks,
             random,
             config,
@@ -142,6 +145,7 @@ impl GroupHost {
         let handler = Arc::new(HostHandler { host: Arc::downgrade(&host) });
         transport.register(Class::Raft, handler.clone());
         transport.register(Class::Bulk, handler);
+        host.tasks.spawn("raft tick", tick(host.this.clone(), Duration::from_millis(host.config.heartbeat_ms)));
         Ok(host)
     }
 
@@ -204,6 +208,7 @@ impl GroupHost {
             log: self.wal.group(group),
             state_machine,
             transport: self.transport.clone(),
+            heartbeats: self.heartbeats.clone(),
             tasks: self.tasks.clone(),
             random: self.random.fork(&format!("{group} {replica}")),
             config: self.config.clone(),
@@ -261,6 +266,7 @@ impl GroupHost {
             }
         };
         running.shutdown().await;
+        self.heartbeats.withdraw(group);
         self.groups.lock().remove(&group);
         Ok(())
     }
@@ -318,6 +324,16 @@ impl GroupHost {
 
     async fn serve_raft(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request = RaftRequest::decode(body).map_err(|error| error.to_string())?;
+        let answer = match request.call {
+            Some(_) => self.serve_call(from, request).await?,
+            None => {
+                gather_answers(request.heartbeats.into_iter().map(|one| self.serve_call(from, one)).collect()).await
+            }
+        };
+        Ok(answer.encode_to_vec().into())
+    }
+
+    async fn serve_call(&self, from: NodeId, request: RaftRequest) -> Result<RaftAnswer, String> {
         let call = request.call.ok_or("the request is empty")?;
         if matches!(call, RaftCall::Vote(_)) {
             // The first replica of a new group asks before the others have learnt that they are to start. Refused, it would ask again only
@@ -326,7 +342,7 @@ impl GroupHost {
         }
         let group = self.find(request.group, request.to_replica, from).await?;
         let outcome = group.serve(call).await?;
-        Ok(Bytes::from(RaftAnswer { outcome: Some(outcome) }.encode_to_vec()))
+        Ok(RaftAnswer { outcome: Some(outcome), heartbeats: Vec::new() })
     }
 
     async fn serve_bulk(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
@@ -336,6 +352,15 @@ impl GroupHost {
         let sender = (from, ReplicaId(request.from_replica));
         let answer = group.serve_snapshot(sender, request.transfer_id, step).await?;
         Ok(Bytes::from(answer.encode_to_vec()))
+    }
+}
+
+/// Has all leaders send their heartbeats at the same time, for as long as there is a host.
+async fn tick(host: Weak<GroupHost>, interval: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        let Some(host) = host.upgrade() else { return };
+        host.groups().into_iter().filter_map(|group| host.group(group)).for_each(|group| group.heartbeat());
     }
 }
 

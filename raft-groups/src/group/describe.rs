@@ -7,10 +7,9 @@ use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest, SnapshotReques
 /// A message of the classes Raft and Bulk in a few words.
 pub fn describe_message(body: &[u8], is_answer: bool, is_bulk: bool) -> String {
     if is_answer {
-        return match RaftAnswer::decode(body).ok().and_then(|answer| answer.outcome) {
+        return match RaftAnswer::decode(body) {
             _ if is_bulk => "snapshot step taken".to_owned(),
-            Some(outcome) => outcome_words(&outcome),
-            None => "refused".to_owned(),
+            answer => answer_words(&answer.unwrap_or_default()),
         };
     }
     if is_bulk {
@@ -20,8 +19,22 @@ pub fn describe_message(body: &[u8], is_answer: bool, is_bulk: bool) -> String {
         };
     }
     match RaftRequest::decode(body) {
-        Ok(request) => format!("group {} {}", request.group, call_words(request.call.as_ref())),
+        Ok(request) => request_words(&request),
         Err(error) => format!("an unreadable request: {error}"),
+    }
+}
+
+fn request_words(request: &RaftRequest) -> String {
+    match &request.heartbeats[..] {
+        [] => format!("group {} {}", request.group, call_words(request.call.as_ref())),
+        heartbeats => heartbeats.iter().map(request_words).collect::<Vec<_>>().join("; "),
+    }
+}
+
+fn answer_words(answer: &RaftAnswer) -> String {
+    match &answer.heartbeats[..] {
+        [] => answer.outcome.as_ref().map_or("refused".to_owned(), outcome_words),
+        heartbeats => heartbeats.iter().map(answer_words).collect::<Vec<_>>().join("; "),
     }
 }
 

@@ -24,6 +24,7 @@ use openraft::storage::Snapshot;
 use openraft::{EntryPayload, OptionalSend};
 use prost::Message;
 
+use super::heartbeats::Heartbeats;
 use super::machine::SnapshotHandle;
 use super::snapshot;
 use super::types::{Entry, LeaderId, LogId, Types, Vote};
@@ -44,6 +45,7 @@ pub(crate) struct PeerContext {
     pub group: GroupId,
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
+    pub heartbeats: Arc<Heartbeats>,
     pub random: clock::Random,
     pub config: GroupConfig,
 }
@@ -57,6 +59,8 @@ pub(crate) struct PeerClient {
     pub context: Arc<PeerContext>,
     pub target: u64,
     pub node: NodeId,
+    /// It sends heartbeats, and nothing else.
+    is_for_heartbeats: bool,
 }
 
 type RpcResult<T> = Result<T, RPCError<Types>>;
@@ -65,7 +69,11 @@ impl RaftNetworkFactory<Types> for PeerFactory {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, node: &u64) -> PeerClient {
-        PeerClient { context: self.0.clone(), target, node: NodeId(*node) }
+        PeerClient { context: self.0.clone(), target, node: NodeId(*node), is_for_heartbeats: false }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &u64) -> PeerClient {
+        PeerClient { is_for_heartbeats: true, ..self.new_client(target, node).await }
     }
 }
 
@@ -76,7 +84,12 @@ impl PeerClient {
             to_replica: self.target,
             from_replica: self.context.replica.0,
             call: Some(call),
+            heartbeats: Vec::new(),
         };
+        if self.is_for_heartbeats {
+            let outcome = self.context.heartbeats.send(self.node, request, timeout).await;
+            return outcome.ok_or_else(|| unreachable("the heartbeat was not answered"));
+        }
         let body = Bytes::from(request.encode_to_vec());
         let answer = self.context.transport.call(self.node, Class::Raft, body, timeout).await;
         let answer = answer.map_err(|error| self.rpc_error(kind, timeout, error))?;

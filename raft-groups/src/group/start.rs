@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::compaction::{self, Applied};
 use super::durability::Durability;
 use super::end::EndCause;
+use super::heartbeats::Heartbeats;
 use super::log_store::LogStore;
 use super::machine::Machine;
 use super::peer::{PeerContext, PeerFactory};
@@ -30,6 +31,7 @@ pub(crate) struct GroupParts {
     pub log: GroupLog,
     pub state_machine: Arc<dyn StateMachine>,
     pub transport: Arc<dyn Transport>,
+    pub heartbeats: Arc<Heartbeats>,
     pub tasks: Tasks,
     pub random: Random,
     pub config: GroupConfig,
@@ -43,6 +45,8 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
     let config = Config {
         cluster_name: "meridian".to_owned(),
         heartbeat_interval: config.heartbeat_ms,
+        // The host says when, for all groups at once.
+        enable_heartbeat: false,
         heartbeat_min_interval: Some(config.heartbeat_ms / 2),
         election_timeout_min: config.election_ms_min,
         election_timeout_max: config.election_ms_max,
@@ -66,7 +70,7 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
 
 /// Starts a group from what its log and its state machine hold.
 pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, GroupError> {
-    let GroupParts { group, replica, log, state_machine, transport, tasks, random, config } = parts;
+    let GroupParts { group, replica, log, state_machine, transport, heartbeats, tasks, random, config } = parts;
     let unreadable = |error: std::io::Error| GroupError::Stopped(format!("its log cannot be read: {error}"));
     let (durability, in_use) = Durability::new(state_machine.clone());
     let log_store = LogStore::open(log.clone(), durability).map_err(unreadable)?;
@@ -76,7 +80,8 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
     let machine = Machine::new(replica, state_machine.clone(), &log_store, applied.clone(), cause.clone());
     let seed = random.next_u64();
     let election_ms_max = config.election_ms_max;
-    let network = PeerFactory(Arc::new(PeerContext { group, replica, transport, random, config: config.clone() }));
+    let network =
+        PeerFactory(Arc::new(PeerContext { group, replica, transport, heartbeats, random, config: config.clone() }));
 
     // On the runtime of the tasks, under the group's seed: all of openraft's tasks descend from this one.
     let starting = Raft::new(replica.0, raft_config, network, log_store, machine);

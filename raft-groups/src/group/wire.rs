@@ -10,7 +10,7 @@ use super::codec::PositionRecord;
 use super::types::{EntryParts, LogId, SnapshotMeta, Types, Vote, VoteRecord, log_id, position};
 use crate::state_machine::AppliedState;
 
-/// A request from one replica to another of its group.
+/// A request from one replica to another of its group; or, without a call, the heartbeats of many groups.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RaftRequest {
     #[prost(uint64, tag = "1")]
@@ -21,6 +21,8 @@ pub(crate) struct RaftRequest {
     pub from_replica: u64,
     #[prost(oneof = "RaftCall", tags = "4, 5, 6, 7")]
     pub call: Option<RaftCall>,
+    #[prost(message, repeated, tag = "8")]
+    pub heartbeats: Vec<RaftRequest>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -81,6 +83,9 @@ pub(crate) struct Transfer {
 pub(crate) struct RaftAnswer {
     #[prost(oneof = "RaftOutcome", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub outcome: Option<RaftOutcome>,
+    /// In the order of the request; without an outcome where a group gave none.
+    #[prost(message, repeated, tag = "8")]
+    pub heartbeats: Vec<RaftAnswer>,
 }
 
 #[derive(Clone, Copy, PartialEq, Oneof)]
