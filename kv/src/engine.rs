@@ -57,6 +57,24 @@ pub trait Engine: Send + Sync + 'static {
     /// [`EngineError::Storage`]; whether the batch took effect is then unknown, and the store must be reopened.
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError>;
 
+    /// Writes a large batch as [`Engine::write`] does, as a sorted run of its own where the engine can: past its journal and its memory.
+    ///
+    /// # Errors
+    /// As [`Engine::write`].
+    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        self.write(batch)
+    }
+
+    /// Gives up the files that hold nothing but keys in `[start, end)`, unread; an empty end is the end of the keyspace. What is left in
+    /// the span may be anything that was ever written there, and is the caller's to delete, even after a crash. Readers that exist see
+    /// no change.
+    ///
+    /// # Errors
+    /// As [`Engine::write`].
+    fn drop_tables(&self, _start: &[u8], _end: &[u8]) -> Result<(), EngineError> {
+        Ok(())
+    }
+
     /// Whether a write would have to wait for what the engine does in the background: whoever holds a lock while he writes asks
     /// first. Blocks for as long as a sync takes.
     fn is_behind(&self) -> bool {

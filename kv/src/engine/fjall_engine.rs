@@ -20,11 +20,15 @@
 //! anew, and one that finds four sealed memtables waits for a flush that never comes. Hence [`Engine::probe`].
 
 use std::fs::File;
+use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use fjall::compaction::Leveled;
 use fjall::{
-    Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Readable, Snapshot, UserKey, UserValue,
+    AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Readable, Snapshot,
+    UserKey, UserValue,
 };
 
 use super::{Cursor, Engine, EngineError, Reader, WriteBatch};
@@ -38,6 +42,18 @@ const APART_FROM_BYTES: u32 = 1 << 20;
 
 /// With so many memtables to be written out, fjall has writers wait.
 const SEALED_MEMTABLES_MAX: usize = 4;
+
+/// How large a table grows: so small that most of a range lies in tables of its own. A store keeps what it was made with.
+const TABLE_BYTES: u64 = 16 << 20;
+
+/// A smaller batch is not worth a file, and the flush that comes with it.
+const INGESTED_BYTES_MIN: usize = 1 << 20;
+
+/// With so many runs that wait for compaction none is added: from 20 on, fjall slows all writers down.
+const WAITING_RUNS_MAX: usize = 12;
+
+/// A key below all that are used, written to make fjall flush.
+const FLUSH_KEY: &[u8] = b"\x00";
 
 /// How much fjall may use.
 #[derive(Clone, Copy, Debug)]
@@ -79,10 +95,26 @@ impl FjallEngine {
         let apart = KvSeparationOptions::default().separation_threshold(APART_FROM_BYTES);
         let settings = || {
             let settings = KeyspaceCreateOptions::default().max_memtable_size(options.memtable_bytes);
+            let settings =
+                settings.compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)));
             settings.with_kv_separation(Some(apart.clone()))
         };
         let keyspace = database.keyspace("meridian", settings).map_err(storage)?;
         Ok(FjallEngine { keyspace, database, path: path.to_owned() })
+    }
+
+    /// Writes a batch into tables of its own. All that was written before is flushed first, and writers wait for that.
+    fn write_run(&self, batch: &WriteBatch) -> fjall::Result<()> {
+        // A poisoned database would take it.
+        self.database.persist(PersistMode::Buffer)?;
+        let mut run = self.keyspace.start_ingestion()?;
+        for op in last_of_each(batch) {
+            match &op.value {
+                Some(value) => run.write(&op.key[..], &value[..])?,
+                None => run.write_tombstone(&op.key[..])?,
+            }
+        }
+        run.finish()
     }
 
     /// Syncs what the journal holds so far, without fjall's lock. Only a head start: what fails here is found again by
@@ -120,6 +152,33 @@ impl Engine for FjallEngine {
             }
         }
         writes.commit().map_err(storage)
+    }
+
+    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        if batch.size_bytes() < INGESTED_BYTES_MIN || self.keyspace.tree.l0_run_count() >= WAITING_RUNS_MAX {
+            return self.write(batch);
+        }
+        self.write_run(&batch).map_err(storage)
+    }
+
+    fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
+        let span = (Bound::Included(start), if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) });
+        let (tree, is_inside) = (&self.keyspace.tree, |key: &[u8]| RangeBounds::<[u8]>::contains(&span, key));
+        let is_any_inside = tree.current_version().iter_tables().any(|table| {
+            let keys = &table.metadata.key_range;
+            is_inside(keys.min()) && is_inside(keys.max())
+        });
+        if !is_any_inside {
+            return Ok(());
+        }
+        // At its start fjall replays the journal from the newest write that a table has. Were that table dropped, its keys would return.
+        let mut newest = WriteBatch::new();
+        newest.put(FLUSH_KEY, Bytes::new());
+        self.write_run(&newest).map_err(storage)?;
+        tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
+        // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
+        self.write(newest)?;
+        self.keyspace.rotate_memtable().map(drop).map_err(storage)
     }
 
     fn is_behind(&self) -> bool {

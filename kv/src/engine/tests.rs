@@ -211,3 +211,44 @@ fn copy_tree(from: &std::path::Path, to: &std::path::Path) {
         }
     }
 }
+
+/// So many mebibytes of keys that begin with a byte.
+fn run_of(prefix: u8, mebibytes: u32, filling: u8) -> WriteBatch {
+    let mut batch = WriteBatch::new();
+    (0..mebibytes << 10).for_each(|at| batch.put([&[prefix][..], &at.to_be_bytes()].concat(), vec![filling; 1 << 10]));
+    batch
+}
+
+#[test]
+fn ingested_runs_keep_their_place_among_writes_over_a_restart() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
+    let (mut engine, mut model) = (open(), Model::new());
+    for (filling, is_ingested) in (1..).zip([false, true, true, false]) {
+        let (batch, reader) = (run_of(4, 5 - u32::from(filling), filling), engine.snapshot());
+        if is_ingested { engine.ingest(batch.clone()) } else { engine.write(batch.clone()) }.expect("written");
+        check(&*reader, &model, &[4, 0, 0, 0, 0], b"");
+        apply(&mut model, &batch);
+        check(&*engine.snapshot(), &model, &[4, 0, 0, 0, 0], b"");
+        drop((reader, engine));
+        engine = open();
+        check(&*engine.snapshot(), &model, &[4, 0, 0, 0, 0], b"");
+    }
+}
+
+#[test]
+fn dropped_tables_are_gone_for_good_and_take_nothing_else_along() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
+    let count = |reader: &dyn Reader| [4, 5].map(|prefix| collect(reader, &[prefix], &[prefix + 1], false).len());
+    let engine = open();
+    engine.ingest(run_of(5, 1, 0)).expect("written");
+    // In the journal, and then in a table.
+    engine.write(run_of(4, 1, 0)).expect("written");
+    engine.ingest(run_of(4, 2, 1)).expect("written");
+    let before = engine.snapshot();
+    engine.drop_tables(&[4], &[5]).expect("dropped");
+    assert_eq!((count(&*before), count(&*engine.snapshot())), ([2_048, 1_024], [0, 1_024]));
+    drop((before, engine));
+    assert_eq!(count(&*open().snapshot()), [0, 1_024]);
+}

@@ -87,6 +87,14 @@ impl Engine for WatchedEngine {
         self.watch("a write to the storage engine failed", self.engine.write(batch))
     }
 
+    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        self.watch("the storage engine did not ingest a run", self.engine.ingest(batch))
+    }
+
+    fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
+        self.watch("the storage engine did not drop tables", self.engine.drop_tables(start, end))
+    }
+
     fn is_behind(&self) -> bool {
         self.engine.is_behind()
     }
