@@ -114,6 +114,8 @@ mutants! {
     MergedClearedEarly = "merged-cleared-early",
     /// A replica that hibernates is not woken by its peers' messages.
     SleepsThroughMessages = "sleeps-through-messages",
+    /// A replica that moves is destroyed as soon as its successor is announced, while it still votes.
+    RemovedWhileMoving = "removed-while-moving",
     /// ALTER waits for no other node to know of a change before it goes on.
     AlterWaitsForNobody = "alter-waits-for-nobody",
 }

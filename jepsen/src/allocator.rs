@@ -59,7 +59,7 @@ impl Start {
         match self {
             Start::Empty => "all copies on three nodes, the others empty",
             Start::Region => "all copies in one region of four",
-            Start::Lost => "one node in ten lost for good",
+            Start::Lost => "one node in ten lost for good, all of one region",
         }
     }
 }

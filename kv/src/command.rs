@@ -13,7 +13,7 @@
 
 use clock::Timestamp;
 
-use crate::api::FrozenRange;
+use crate::api::{FrozenRange, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::WriteBatch;
 use crate::lease::LeaseChange;
@@ -35,7 +35,7 @@ pub struct Command {
     #[prost(message, optional, tag = "4")]
     pub stats_delta: Option<MvccStats>,
     /// What else happens.
-    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12")]
     pub trigger: Option<Trigger>,
 }
 
@@ -63,6 +63,9 @@ pub enum Trigger {
     /// The range takes in its right neighbour.
     #[prost(message, tag = "11")]
     Merge(FrozenRange),
+    /// All versions and intents of the range, which lie in this span, go.
+    #[prost(message, tag = "12")]
+    Clear(Span),
 }
 
 /// The left range ends earlier, and a right one begins there.

@@ -42,5 +42,5 @@ mod pace;
 mod verdict;
 
 pub use digest::{Digest, Entry, Piece, Walk, describe_key, differing};
-pub use pace::{CheckLimits, now};
+pub use pace::CheckLimits;
 pub use verdict::{Answer, CheckStatus, Verdict, judge};

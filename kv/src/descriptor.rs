@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::keys;
+
 /// A range's identity, bounds and replicas.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RangeDescriptor {
@@ -75,14 +77,21 @@ pub struct ReplicaDescriptor {
 pub enum ReplicaRole {
     /// It votes, and counts for the quorum.
     Voter = 0,
-    /// It only receives the log.
+    /// It receives the log, to become a voter.
     Learner = 1,
+    /// It receives the log, and stays so: a copy that no write waits for.
+    NonVoter = 2,
 }
 
 impl RangeDescriptor {
     /// Whether the key lies in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && (self.end.is_empty() || key < &self.end[..])
+    }
+
+    /// Whether it holds keys of the directory or the system, and so no rows.
+    pub fn is_system(&self) -> bool {
+        matches!(self.start.first(), Some(&(keys::META | keys::SYSTEM)))
     }
 
     /// Whether the two have a key in common.
@@ -95,15 +104,27 @@ impl RangeDescriptor {
         self.range_id != other.range_id && self.contains(&other.start) && self.generation > other.generation
     }
 
-    /// Whether a range begins where this one ends, and both have voters on the same nodes and no other copies.
+    /// Whether a range begins where this one ends, and both have the same kinds of copies on the same nodes, and no learner.
     pub fn is_aligned_with(&self, right: &RangeDescriptor) -> bool {
-        let shared = self.voters().filter(|own| right.voters().any(|other| other.node_id == own.node_id)).count();
+        let has_twin =
+            |own: &&ReplicaDescriptor| right.replica_on(own.node_id).is_some_and(|twin| twin.role == own.role);
+        let shared = self.voters().chain(self.non_voters()).filter(has_twin).count();
         self.end == right.start && shared == self.replicas.len() && shared == right.replicas.len()
     }
 
     /// The copy on a node.
     pub fn replica_on(&self, node_id: u64) -> Option<&ReplicaDescriptor> {
         self.replicas.iter().find(|replica| replica.node_id == node_id)
+    }
+
+    /// The copies that are not meant to vote.
+    pub fn non_voters(&self) -> impl Iterator<Item = &ReplicaDescriptor> {
+        self.replicas.iter().filter(|replica| replica.role() == ReplicaRole::NonVoter)
+    }
+
+    /// Whether a copy is on its way to becoming a voter.
+    pub fn has_learners(&self) -> bool {
+        self.replicas.iter().any(|replica| replica.role() == ReplicaRole::Learner)
     }
 
     /// The copies that vote.

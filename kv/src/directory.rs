@@ -8,8 +8,12 @@
 //!   \x03 r ⧺ range ID ─▶ RangeDescriptor        the same by ID, for who knows nothing else of a range
 //! ```
 //!
-//! The directory lives in the first range `[\x02, \x04)`, which is never split; its descriptor travels with each
-//! node's hello and is kept by every node. All others are looked up here.
+//! The directory is split like any other keys. The entries of its own ranges, and of the system's, sort first: they are its *root*,
+//! `[\x02, ROOT_END)`, which stays in the first range. That range's descriptor travels with each node's hello and is kept by every node.
+//!
+//! ```text
+//!   a row ─ its entry ─▶ a range of the directory ─ its entry ─▶ the root, in the first range
+//! ```
 //!
 //! Invariants: an entry may lag, never lie: it was true at its generation, and generations only rise (the ranges that end at
 //! one key, one after the other, count on from each other). The left side of a split is entered before the right one, so
@@ -19,15 +23,18 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::api::{BatchHeader, BatchRequest, EnterRange, Get, KvError, RequestKind, ResponseKind, Scan, Sender};
+use crate::api::{BatchHeader, BatchRequest, EnterRange, Get, KvError, RequestKind, ResponseKind, Scan, Sender, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 
-/// The range that holds the directory and the system keys.
+/// The range that holds the root of the directory; until it is split, the rest of it and the system keys too.
 pub const FIRST_RANGE_ID: u64 = 1;
 
 /// The range that holds all rows until it is split.
 pub const DATA_RANGE_ID: u64 = 2;
+
+/// The end of the directory's root: just above the entry of the range that ends where rows begin. No range begins below but the first.
+pub const ROOT_END: &[u8] = &[keys::META, keys::TABLE, 0];
 
 /// How many entries a lookup brings along.
 const LOOKUP_ENTRIES: u64 = 16;
@@ -37,10 +44,18 @@ const LOOKUP_ENTRIES: u64 = 16;
 /// # Errors
 /// As any read; `Invalid` for an entry that cannot be read.
 pub async fn lookup(sender: &dyn Sender, start: Bytes, timeout_ms: u64) -> Result<Vec<RangeDescriptor>, KvError> {
-    let scan = Scan { start, end: keys::meta_end(), ..Scan::default() };
+    // The root is read by itself: to read on, the range behind it would have to be looked up.
+    let end = if start < ROOT_END { Bytes::from_static(ROOT_END) } else { keys::meta_end() };
+    let scan = Scan { start, end, ..Scan::default() };
     let header = BatchHeader { max_rows: LOOKUP_ENTRIES, timeout_ms, ..BatchHeader::default() };
     let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
-    let response = sender.send(batch).await?;
+    let response = loop {
+        match sender.send(batch.clone()).await {
+            // A scan over several ranges has waited for so long that its timestamp is gone.
+            Err(KvError::BelowGcThreshold(_)) => {}
+            answer => break answer?,
+        }
+    };
     let Some(ResponseKind::Rows(rows)) = response.responses.into_iter().next().and_then(|r| r.kind) else {
         return Err(KvError::invalid("the directory answered a scan with something else"));
     };
@@ -86,7 +101,28 @@ fn decode(value: Bytes) -> Result<RangeDescriptor, KvError> {
 /// # Errors
 /// As any write. A failed repair is harmless, and tried again later.
 pub async fn repair(sender: &dyn Sender, descriptor: &RangeDescriptor, timeout_ms: u64) -> Result<(), KvError> {
-    let enter = EnterRange { key: keys::meta(&descriptor.end), descriptor: descriptor.clone() };
-    let header = BatchHeader { timeout_ms, ..BatchHeader::default() };
-    sender.send(BatchRequest { header, requests: vec![RequestKind::EnterRange(enter).into()] }).await.map(|_| ())
+    repair_all(sender, std::slice::from_ref(descriptor), timeout_ms).await
+}
+
+/// The same for several ranges, at least one.
+///
+/// # Errors
+/// As [`repair`].
+pub async fn repair_all(sender: &dyn Sender, ranges: &[RangeDescriptor], timeout_ms: u64) -> Result<(), KvError> {
+    let enter = |range: &RangeDescriptor, start, last: Bytes| {
+        RequestKind::EnterRange(EnterRange { span: Span { start, end: keys::next(&last) }, descriptor: range.clone() })
+            .into()
+    };
+    let by_key = ranges.iter().map(|range| enter(range, keys::meta_scan_start(&range.start), keys::meta(&range.end)));
+    let by_id =
+        ranges.iter().map(|range| enter(range, keys::range_entry(range.range_id), keys::range_entry(range.range_id)));
+    // Entries by ID may lie in a range that is not found until it is entered by key.
+    let batches = match ranges.iter().any(RangeDescriptor::is_system) {
+        true => vec![by_key.collect(), by_id.collect()],
+        false => vec![by_key.chain(by_id).collect()],
+    };
+    for requests in batches {
+        sender.send(BatchRequest { header: BatchHeader { timeout_ms, ..BatchHeader::default() }, requests }).await?;
+    }
+    Ok(())
 }

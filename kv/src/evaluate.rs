@@ -27,7 +27,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 
-pub(crate) use declare::{Declared, check_shape, declare, is_within};
+pub(crate) use declare::{Declared, check_shape, declare, is_span_within, is_within};
 pub(crate) use end_txn::find_outcome;
 pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 

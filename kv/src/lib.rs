@@ -15,6 +15,7 @@ pub mod liveness;
 pub mod locality;
 pub mod mvcc;
 pub mod node;
+mod pace;
 pub mod placement;
 pub mod recovery;
 pub mod replica;

@@ -76,6 +76,9 @@ pub struct NodeStatus {
     /// Requests a second that it serves under its leases.
     #[prost(uint64, tag = "10")]
     pub requests: u64,
+    /// None of its readers reads below this, nor will one of the present; `None` for a node that has never had any.
+    #[prost(message, optional, tag = "11")]
+    pub protected: Option<Timestamp>,
 }
 
 /// Whether a node is to stay.

@@ -5,7 +5,7 @@
 //!   Node::sender ─▶ the router
 //!   Node::admin  ─▶ ranges, nodes, splits, lease transfers, status
 //!
-//!   join:  new node ── Join(address, locality) ─▶ any node ── Increment(node counter) ─▶ first range
+//!   join:  new node ── Join(address, locality) ─▶ any node ── Increment(node counter) ─▶ its range
 //!                   ◀─ cluster, node ID, who is there ──┘
 //!          new node ── Announce(descriptor) ─▶ every node, whose keepers look at once for ranges to copy to it
 //! ```
@@ -26,6 +26,7 @@ mod keeper;
 mod learners;
 mod merge;
 pub mod message;
+mod protection;
 mod range_view;
 mod relief;
 mod sessions;
@@ -39,7 +40,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use clock::{ClockFault, Hlc, Random, Tasks};
+use clock::{ClockFault, Hlc, Random, Tasks, Timestamp};
 use parking_lot::Mutex;
 use raft_groups::disk::Dir;
 use raft_groups::wal::{Wal, WalError, WalOptions};
@@ -54,7 +55,6 @@ pub use zones::Conformance;
 
 use crate::Settings;
 use crate::api::Sender;
-use crate::consistency::CheckLimits;
 use crate::engine::{Engine, EngineError};
 use crate::liveness::{NodeDescriptor, Registry};
 use crate::locality::Locality;
@@ -193,6 +193,8 @@ pub(crate) struct Shared {
     checker: checker::Checker,
     /// Set once the node has sessions.
     sessions: OnceLock<SessionLookup>,
+    /// From when on this node's readers read, once it has any.
+    protected: Mutex<Option<Timestamp>>,
     /// Addresses that other nodes may be found at.
     join: Vec<String>,
     /// What is kept for the next life, as it is kept. Locked last.
@@ -262,6 +264,7 @@ impl Node {
             checker: checker::Checker::new(config.random.fork(&format!("checker {node_id}"))),
             join,
             sessions: OnceLock::new(),
+            protected: Mutex::default(),
             hints: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
             drain_asked: watch::Sender::new(false),
@@ -280,6 +283,7 @@ impl Node {
         drop(tasks.spawn("zones", zones::run(shared.clone())));
         drop(tasks.spawn("keeper", keeper::run(shared.clone())));
         drop(tasks.spawn("hibernation", hibernation::run(shared.clone())));
+        drop(tasks.spawn("newborn", hibernation::confirm_newborn(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));
         drop(tasks.spawn("fence", fence::run(shared.clone())));
@@ -416,7 +420,7 @@ async fn open_store(
         random: config.random.fork(&format!("store {node_id}")),
         settings: config.settings.clone(),
         disk,
-        limits: Arc::new(CheckLimits::new(registry.cluster().clone())),
+        cluster: registry.cluster().clone(),
     })
     .await?;
     Ok((wal, store))

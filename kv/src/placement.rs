@@ -9,7 +9,7 @@
 //!
 //!   order        finish a merge, and what Raft began ─▶ give up learners ─▶ make voters of those that are ready
 //!                ─▶ split between zones ─▶ add copies ─▶ drop copies ─▶ split ─▶ move a copy, then the lease, for the zone
-//!                ─▶ merge ─▶ move a copy, then the lease, for balance ─▶ wait for learners
+//!                ─▶ non-voters ─▶ merge ─▶ move a copy, then the lease, for balance ─▶ wait for learners
 //! ```
 //!
 //! What the [zone](crate::zone) asks comes first. Within that:
@@ -37,6 +37,7 @@ mod cluster;
 mod copies;
 mod leases;
 mod membership;
+mod non_voters;
 mod shares;
 
 #[cfg(test)]
@@ -115,6 +116,8 @@ pub struct RangeView {
     pub avoided: BTreeSet<u64>,
     /// How many voters the range should have.
     pub target: usize,
+    /// How many replicas it should have beside them.
+    pub non_voters: usize,
     /// Bytes of keys and values.
     pub bytes: u64,
     /// What holds for its first key.
@@ -186,8 +189,13 @@ pub enum Action {
     Wait,
     /// Announce new copies on these nodes in the descriptor, as learners.
     Add {
-        /// The nodes, each without a copy so far.
+        /// The nodes, each without a copy so far, or with a non-voter, which becomes the learner.
         nodes: Vec<u64>,
+    },
+    /// Announce a copy that is not to vote.
+    AddNonVoter {
+        /// The node, without a copy so far.
+        node: u64,
     },
     /// Announce a copy on this node that is to replace one elsewhere, which could stay as well.
     Move {
@@ -213,7 +221,7 @@ pub enum Action {
         /// Replica IDs.
         voters: Vec<u64>,
     },
-    /// Take these learners out of Raft, then out of the descriptor.
+    /// Take these learners or non-voters out of Raft, then out of the descriptor.
     DropLearners {
         /// Replica IDs.
         replicas: Vec<u64>,
@@ -246,7 +254,7 @@ impl Action {
         match self {
             Action::Nothing => "nothing",
             Action::Wait => "wait",
-            Action::Add { .. } => "add_copies",
+            Action::Add { .. } | Action::AddNonVoter { .. } => "add_copies",
             Action::Move { .. } | Action::Relocate { .. } => "move_copy",
             Action::JoinLearners { .. } => "join_learners",
             Action::ChangeVoters { .. } => "change_voters",
@@ -267,6 +275,7 @@ impl fmt::Display for Action {
             Action::Nothing => write!(f, "nothing"),
             Action::Wait => write!(f, "wait"),
             Action::Add { nodes } => write!(f, "add copies on nodes {}", list(nodes)),
+            Action::AddNonVoter { node } => write!(f, "add a non-voter on node {node}"),
             Action::Move { node, replaces } | Action::Relocate { node, replaces } => {
                 write!(f, "move replica {replaces} to node {node}")
             }
@@ -305,6 +314,7 @@ struct Look<'v> {
     voters: BTreeSet<u64>,
     /// Its learners.
     learners: BTreeSet<u64>,
+    non_voters: BTreeSet<u64>,
 }
 
 impl<'v> Look<'v> {
@@ -313,7 +323,13 @@ impl<'v> Look<'v> {
             let replicas = range.descriptor.replicas.iter().filter(|replica| replica.role() == role);
             replicas.map(|replica| replica.replica_id).collect()
         };
-        Look { range, cluster, voters: of(ReplicaRole::Voter), learners: of(ReplicaRole::Learner) }
+        Look {
+            range,
+            cluster,
+            voters: of(ReplicaRole::Voter),
+            learners: of(ReplicaRole::Learner),
+            non_voters: of(ReplicaRole::NonVoter),
+        }
     }
 
     fn replica(&self, replica: u64) -> Option<&'v ReplicaDescriptor> {
@@ -341,12 +357,12 @@ impl<'v> Look<'v> {
         lost
     }
 
-    /// Whether it has the voters it should have, all on nodes that live, and no other copy.
+    /// Whether it has the voters it should have, all on nodes that live, and no learner.
     fn is_well(&self) -> bool {
         self.voters.len() == self.range.target && self.is_at_rest()
     }
 
-    /// Whether all its copies vote, on nodes that live.
+    /// Whether it has no learner, and all its voters are on nodes that live.
     fn is_at_rest(&self) -> bool {
         let lives = |id: &u64| self.view_of(*id).is_some_and(|node| node.health == NodeHealth::Live);
         self.learners.is_empty() && self.voters.iter().all(lives)
@@ -374,6 +390,7 @@ pub fn decide(range: &RangeView, cluster: &ClusterView) -> Decision {
         .or_else(|| bounds::split(&look))
         .or_else(|| copies::conform(&look))
         .or_else(|| leases::prefer(&look))
+        .or_else(|| non_voters::change(&look))
         .or_else(|| bounds::merge(&look))
         .or_else(|| copies::spread(&look))
         .or_else(|| leases::balance(&look))

@@ -13,7 +13,7 @@
 //! - The cluster gets a new ID, so a lost node that returns is refused like any stranger.
 //! - A recovered descriptor skips generations and replica IDs, so it outranks whatever the directory or another replica has heard of. A
 //!   split, merge or change of replicas that is still in its log no longer fits, and is rejected.
-//! - Where the first range is recovered, its counters skip IDs, and all ranges wake to enter themselves in its directory.
+//! - Where a range of the system is recovered, its counters skip IDs, and all ranges wake to enter themselves in the directory.
 //!
 //! Sources: CockroachDB's `debug recover`; TiKV's unsafe recovery.
 
@@ -27,11 +27,10 @@ use raft_groups::{GroupId, Wal};
 pub use plan::{Plan, PlanError, Survey, SurveyedReplica, Voters};
 
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
-use crate::directory::FIRST_RANGE_ID;
 use crate::engine::{Engine, EngineError, Overlay, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
 use crate::liveness::NODE_ID_COUNTER;
-use crate::mvcc::{self, MvccStats, ReadAt, WriteMode, WriteOutcome};
+use crate::mvcc::{self, ReadAt, WriteMode, WriteOutcome};
 use crate::replica::RangeState;
 use crate::replica::admin::RANGE_ID_COUNTER;
 use crate::store::{self, Condemned, Hints, StoreIdentity};
@@ -88,8 +87,8 @@ pub fn survey(engine: &dyn Engine, wal: &Wal) -> Result<Survey, RecoveryError> {
     Ok(Survey { identity, known_nodes, replicas })
 }
 
-/// Carries out a stopped store's part of a plan, durably. Answers false if that was done before. `id_counters` are the keys in the first
-/// range by which higher layers count IDs; `now` lies above all that the store has.
+/// Carries out a stopped store's part of a plan, durably. Answers false if that was done before. `id_counters` are the keys
+/// by which higher layers count IDs; `now` lies above all that the store has.
 ///
 /// # Errors
 /// When the plan is not for this store, or no longer; when the store fails, after which it must be applied again before the node starts.
@@ -114,7 +113,9 @@ pub async fn apply(
         let (range_id, replica_id) = (chosen.descriptor.range_id, chosen.replica_id);
         let found = RangeState::load(&*reader, range_id)?.filter(|(_, state)| state.descriptor == chosen.descriptor);
         let Some((_, mut state)) = found else {
-            return Err(RecoveryError::Refused(format!("range {range_id} has changed since it was surveyed")));
+            return Err(RecoveryError::Refused(format!(
+                "range {range_id} has changed since it was surveyed: survey all stores again"
+            )));
         };
         state.descriptor = RangeDescriptor {
             generation: plan.newest_generation + SKIPPED,
@@ -123,18 +124,20 @@ pub async fn apply(
             freeze: None,
             ..state.descriptor
         };
-        if range_id == FIRST_RANGE_ID {
-            batch.append(skip_ids(plan, &*reader, &mut state.stats, id_counters, now)?);
-        }
+        batch.append(skip_ids(plan, &*reader, &mut state, id_counters, now)?);
         state.write_all(replica_id, &mut batch);
         logs.push((wal.group(GroupId(range_id)), state.applied, replica_id));
     }
-    if plan.recovers_first_range() {
+    if plan.recovers_system() {
         for range_id in store::range_ids(&*reader)? {
             batch.delete(keys::range_local(range_id, RangeLocal::Hibernated));
         }
     }
     StoreIdentity::new(plan.new_cluster.cluster_id(), node_id, identity.max_clock_error_ns).save(&mut batch);
+    batch.delete(store::RECOVERING_KEY);
+    let mut begun = WriteBatch::new();
+    begun.put(store::RECOVERING_KEY, Bytes::new());
+    engine.write(begun)?;
     engine.sync()?;
     for (log, applied, replica_id) in logs {
         force_sole_voter(&log, &applied, replica_id.into(), node_id.into()).await?;
@@ -145,11 +148,11 @@ pub async fn apply(
     Ok(true)
 }
 
-/// Moves the first range's counters past every ID that may be in use.
+/// Moves the counters that a range holds past every ID that may be in use.
 fn skip_ids(
     plan: &Plan,
     reader: &dyn Reader,
-    stats: &mut MvccStats,
+    RangeState { descriptor, stats, .. }: &mut RangeState,
     id_counters: &[Bytes],
     now: Timestamp,
 ) -> Result<WriteBatch, RecoveryError> {
@@ -157,7 +160,8 @@ fn skip_ids(
     let own =
         [(keys::counter(NODE_ID_COUNTER), newest_node, SKIPPED_NODES), (keys::counter(RANGE_ID_COUNTER), 0, SKIPPED)];
     let mut overlay = Overlay::new(reader);
-    for (key, known, skipped) in own.into_iter().chain(id_counters.iter().map(|key| (key.clone(), 0, SKIPPED))) {
+    let counters = own.into_iter().chain(id_counters.iter().map(|key| (key.clone(), 0, SKIPPED)));
+    for (key, known, skipped) in counters.filter(|(key, ..)| descriptor.contains(key)) {
         let counted = mvcc::get(&overlay, &key, &ReadAt::timestamp(Timestamp::MAX))?.value;
         let counted = counted.and_then(|bytes| bytes[..].try_into().ok()).map_or(0, u64::from_be_bytes);
         let value = Bytes::copy_from_slice(&(counted.max(known) + skipped).to_be_bytes());

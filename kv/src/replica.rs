@@ -25,6 +25,7 @@ mod apply;
 mod audit;
 mod check;
 mod clean;
+mod clear;
 mod events;
 pub(crate) mod extent;
 mod lease;
@@ -65,7 +66,7 @@ use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, EngineWriter, Reader};
 use crate::mvcc::MvccStats;
-use crate::settings::Settings;
+use crate::settings::{ClusterValues, Settings};
 use lease::LeaseState;
 use propose::Proposals;
 
@@ -120,8 +121,8 @@ pub(crate) struct RangeView {
     pub gc_threshold: Timestamp,
     /// Neighbours this replica knows of: the right sides of its splits, newest first.
     pub split_off: Vec<RangeDescriptor>,
-    /// How often it has taken in data that its own log did not write: by a merge, or by a snapshot, which may hold one.
-    pub merges: u64,
+    /// How often its data has changed other than key by key: by a merge, by a snapshot, or by being cleared at once.
+    pub rewrites: u64,
     /// A snapshot is about to take the place of the data, or half-way there.
     pub switching: bool,
     pub destroyed: bool,
@@ -193,7 +194,7 @@ impl Replica {
             descriptor: state.descriptor.clone(),
             gc_threshold: state.gc_threshold,
             split_off: Vec::new(),
-            merges: 0,
+            rewrites: 0,
             switching: false,
             destroyed: false,
         };
@@ -291,15 +292,16 @@ impl Replica {
         self.split_finder.note(batch, &self.random);
     }
 
-    /// Takes what was counted into what is known of the load, and looks for a key to split at while that is above so many requests a
-    /// second (0 for never). To be called about once a second.
-    pub fn measure_load(&self, now: Timestamp, split_requests: u64) {
-        if self.is_leaseholder() {
+    /// Takes what was counted into what is known of the load, and looks for a key to split at while that is above the cluster's
+    /// thresholds. To be called about once a second.
+    pub fn measure_load(&self, now: Timestamp, cluster: &ClusterValues) {
+        if self.has_lease_lately() {
             self.load.fold(now)
         } else {
             self.load.forget()
         }
-        let is_hot = split_requests > 0 && self.served().requests() > split_requests as f64;
+        let served = self.served();
+        let is_hot = cluster.heat(served.requests(), served.busy_ms) > 1.0;
         if is_hot { self.split_finder.watch(now) } else { self.split_finder.forget() }
     }
 
@@ -375,7 +377,7 @@ impl Replica {
             descriptor: state.descriptor,
             gc_threshold: state.gc_threshold,
             split_off: Vec::new(),
-            merges: view.merges + 1,
+            rewrites: view.rewrites + 1,
             switching: false,
             destroyed: view.destroyed,
         });

@@ -182,11 +182,15 @@ impl Router {
             if let Some(range) = cached(&self.cache.lock()) {
                 return Ok(range);
             }
-            if key < &[keys::TABLE][..] {
+            if key < directory::ROOT_END {
                 self.discover_first_range(trip).await;
             } else {
                 // Not for long: one that hangs must not hold up everything that this node looks for.
-                let _one_at_a_time = tokio::time::timeout(LOOKUP_PATIENCE, self.lookup.lock()).await;
+                // And not for the root, which is read on the way by whoever holds the lock.
+                let _one_at_a_time = match directory_key < directory::ROOT_END {
+                    true => None,
+                    false => tokio::time::timeout(LOOKUP_PATIENCE, self.lookup.lock()).await.ok(),
+                };
                 if let Some(range) = cached(&self.cache.lock()) {
                     return Ok(range);
                 }

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 pub use cluster::{ClusterSettings, ClusterValues, InvalidSetting, SettingInfo, SettingRow};
 
-use crate::directory::FIRST_RANGE_ID;
+use crate::descriptor::RangeDescriptor;
 
 /// A copy on its way that is slower than this gets nowhere.
 const COPIED_BYTES_A_SECOND_MIN: u64 = 2 << 20;
 
-/// How many voters the first range has at least, where there are nodes enough.
+/// How many voters the ranges of the directory and the system have at least, where there are nodes enough.
 pub const SYSTEM_REPLICAS: usize = 5;
 
 /// Every number that somebody may want to change.
@@ -22,13 +22,19 @@ pub const SYSTEM_REPLICAS: usize = 5;
 pub struct Settings {
     /// How many voters a range should have in a cluster that this node founds. Odd.
     pub replication_target: usize,
-    /// How many voters the first range should have where there are nodes enough: without it nothing is found any more, so it
+    /// How many voters the system's ranges should have where there are nodes enough: without them nothing is found any more, so they
     /// should survive what no table does. Never fewer than the others.
     pub system_replication_target: usize,
     /// A range larger than this, in bytes of keys and values, is split in the middle, where its zone does not say.
     pub range_split_bytes: u64,
     /// A range that serves more requests a second is split where that divides them, if the cluster does not say; 0 for never.
     pub load_split_requests: u64,
+    /// The same of milliseconds a second that go into evaluating its requests.
+    pub load_split_busy_ms: u64,
+    /// How many bytes a second a node sends in snapshots at most, where the cluster does not say.
+    pub snapshot_bytes_a_second: u64,
+    /// For how long a running transaction keeps what it reads from garbage collection, where the cluster does not say.
+    pub protection_ms_max: u64,
     /// For how long a small range is cold before it is merged, at least, where the cluster does not say; 0 for never.
     pub merge_after_ms: u64,
     /// For how long a range's lease has run out before the range hibernates, where the cluster does not say; 0 for never.
@@ -89,6 +95,9 @@ impl Default for Settings {
             system_replication_target: SYSTEM_REPLICAS,
             range_split_bytes: 256 << 20,
             load_split_requests: 2_500,
+            load_split_busy_ms: 500,
+            snapshot_bytes_a_second: 64 << 20,
+            protection_ms_max: 86_400_000,
             merge_after_ms: 300_000,
             hibernate_after_ms: 300_000,
             lease_duration_ms: 2_000,
@@ -125,17 +134,17 @@ impl Settings {
     }
 
     /// How many voters a range should have, where there are nodes enough, in a cluster of this replication factor.
-    pub fn voters_of(&self, range_id: u64, replication_factor: usize) -> usize {
-        match range_id {
-            FIRST_RANGE_ID => self.system_replication_target.max(replication_factor),
-            _ => replication_factor,
+    pub fn voters_of(&self, range: &RangeDescriptor, replication_factor: usize) -> usize {
+        match range.is_system() {
+            true => self.system_replication_target.max(replication_factor),
+            false => replication_factor,
         }
     }
 
     /// How many voters a range lacks something without, in a cluster of so many nodes and this replication factor.
-    pub fn voters_wanted(&self, range_id: u64, replication_factor: usize, nodes: usize) -> usize {
+    pub fn voters_wanted(&self, range: &RangeDescriptor, replication_factor: usize, nodes: usize) -> usize {
         let most = if nodes.is_multiple_of(2) { nodes.saturating_sub(1) } else { nodes };
-        self.voters_of(range_id, replication_factor).min(most).max(replication_factor)
+        self.voters_of(range, replication_factor).min(most).max(replication_factor)
     }
 
     /// How long a learner of a range of so many bytes may take.

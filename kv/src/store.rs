@@ -28,6 +28,7 @@ mod lifecycle;
 mod local;
 mod log;
 mod merge;
+mod sending;
 mod snapshot;
 
 #[cfg(test)]
@@ -44,7 +45,7 @@ use tokio::sync::{Notify, mpsc};
 
 pub use disk::DiskGuard;
 pub use lifecycle::StoreError;
-pub(crate) use local::{Condemned, range_ids};
+pub(crate) use local::{Condemned, RECOVERING_KEY, range_ids};
 pub use local::{FORMAT_VERSION, Fencings, Hints, StoreIdentity};
 pub use log::Log;
 pub(crate) use merge::CATCH_UP_TIMEOUT;
@@ -57,10 +58,11 @@ use self::log::LogState;
 use crate::Settings;
 use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::consistency::CheckLimits;
-use crate::descriptor::RangeDescriptor;
+use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
 use crate::replica::Replica;
 use crate::router::{LocalRanges, Router};
+use crate::settings::ClusterSettings;
 
 /// What a store is made of.
 pub struct StoreParts {
@@ -82,8 +84,8 @@ pub struct StoreParts {
     pub settings: Settings,
     /// The room that is left.
     pub disk: Arc<DiskGuard>,
-    /// What checks of its replicas may take.
-    pub limits: Arc<CheckLimits>,
+    /// The numbers of the cluster.
+    pub cluster: Arc<ClusterSettings>,
 }
 
 /// The replicas of one node. Share it in an `Arc`.
@@ -95,6 +97,11 @@ pub struct Store {
     /// Those of them whose groups run. Locked before `held`.
     awake: RwLock<BTreeSet<u64>>,
     claims: Claims,
+    /// What all replicas share.
+    settings: Arc<Settings>,
+    limits: Arc<CheckLimits>,
+    sending: sending::Sending,
+    newborn: hibernation::Newborn,
     /// Where what is cleared is cleared.
     chores: Tasks,
     /// Why the store cannot go on, once it cannot.
@@ -125,10 +132,10 @@ pub struct Held {
 }
 
 impl Held {
-    /// Whether it votes, by its own descriptor.
-    pub fn is_voter(&self) -> bool {
+    /// Whether it is still on its way here, by its own descriptor.
+    pub fn is_receiving(&self) -> bool {
         let descriptor = self.replica.descriptor();
-        descriptor.voters().any(|replica| replica.replica_id == self.replica.replica_id())
+        descriptor.replica_on(self.replica.node_id()).is_none_or(|own| own.role() == ReplicaRole::Learner)
     }
 
     /// Whether it has data; one without waits for a snapshot.
@@ -181,6 +188,11 @@ impl Store {
     /// How many replicas there are.
     pub fn count(&self) -> usize {
         self.held.read().len()
+    }
+
+    /// Bytes of their keys and values.
+    pub fn bytes(&self) -> u64 {
+        self.held.read().values().map(|held| u64::try_from(held.replica.stats().total_bytes()).unwrap_or(0)).sum()
     }
 
     /// How many of them do not hibernate.
@@ -249,6 +261,7 @@ impl Store {
         let range_id = batch.header.range_id;
         match self.held(range_id) {
             Some(held) if held.is_initialized() => {
+                held.log.set_used(true);
                 held.replica.count_requests(from, &batch);
                 held.replica.send(batch).await
             }

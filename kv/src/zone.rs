@@ -28,28 +28,36 @@ pub use spans::{SpanConfig, SpanConfigs, ZoneOptions, Zones};
 
 use crate::locality::Locality;
 use crate::settings::Settings;
-use crate::settings::cluster::{COPIES_EXPECTED, parse_bytes, parse_copies};
+use crate::settings::cluster::{COPIES_EXPECTED, COPIES_MAX, parse_bytes, parse_copies};
 
 /// The name of [`Zone::num_replicas`].
 pub const NUM_REPLICAS: &str = "num_replicas";
-/// The name of [`Zone::range_min_bytes`].
-pub const RANGE_MIN_BYTES: &str = "range_min_bytes";
-/// The name of [`Zone::range_max_bytes`].
-pub const RANGE_MAX_BYTES: &str = "range_max_bytes";
+/// The name of [`Zone::num_voters`].
+pub const NUM_VOTERS: &str = "num_voters";
+const RANGE_MIN_BYTES: &str = "range_min_bytes";
+const RANGE_MAX_BYTES: &str = "range_max_bytes";
 const GC_TTL_SECONDS: &str = "gc.ttlseconds";
 const CONSTRAINTS: &str = "constraints";
+const VOTER_CONSTRAINTS: &str = "voter_constraints";
 const LEASE_PREFERENCES: &str = "lease_preferences";
 
 /// The least that [`Zone::range_max_bytes`] can be set to: a range costs about as much memory.
 const RANGE_MAX_BYTES_MIN: u64 = 1 << 20;
 
+/// The most replicas a range can have.
+const REPLICAS_MAX: usize = 32;
+
 /// What holds for the ranges of a span.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Zone {
-    /// How many voters a range should have; `None` for the cluster's replication factor.
+    /// How many replicas a range should have; `None` for the cluster's replication factor.
     pub num_replicas: Option<usize>,
     /// Where they may be, and must be.
     pub constraints: Constraints,
+    /// How many of them vote; `None` for all. Odd.
+    pub num_voters: Option<usize>,
+    /// Where those may be, and must be, beside that.
+    pub voter_constraints: Constraints,
     /// Where the lease should be.
     pub lease_preferences: LeasePreferences,
     /// How long versions that were overwritten stay readable.
@@ -66,7 +74,7 @@ pub enum InvalidZone {
     /// There is no such variable.
     #[error("unknown zone configuration variable \"{0}\"")]
     Unknown(String),
-    /// CockroachDB has this variable, for replicas that do not vote. There are none here.
+    /// CockroachDB has this variable, and Meridian has not.
     #[error("zone configuration variable \"{0}\" is not supported")]
     Unsupported(String),
     /// The value does not fit.
@@ -90,11 +98,24 @@ impl Zone {
         Zone {
             num_replicas: None,
             constraints: Constraints::default(),
+            num_voters: None,
+            voter_constraints: Constraints::default(),
             lease_preferences: LeasePreferences::default(),
             gc_ttl: Duration::from_millis(settings.gc_ttl_ms),
             range_min_bytes: None,
             range_max_bytes: settings.range_split_bytes,
         }
+    }
+
+    /// How many replicas vote, in a cluster of this replication factor: an odd number, whatever has come together by inheritance.
+    pub fn voters(&self, replication_factor: usize) -> usize {
+        let most = self.num_replicas.unwrap_or(replication_factor).min(self.num_voters.unwrap_or(COPIES_MAX));
+        most.saturating_sub(1) | 1
+    }
+
+    /// Whether a voter may be there.
+    pub fn allows_voter(&self, locality: &Locality) -> bool {
+        self.constraints.allows(locality) && self.voter_constraints.allows(locality)
     }
 
     /// A range with fewer bytes may be merged.
@@ -109,11 +130,16 @@ impl Zone {
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), InvalidZone> {
         let refuse = |expected| InvalidZone::Value { name: name.to_owned(), value: value.to_owned(), expected };
         match name {
-            NUM_REPLICAS => self.num_replicas = Some(parse_copies(value).ok_or_else(|| refuse(COPIES_EXPECTED))?),
-            CONSTRAINTS => {
+            NUM_REPLICAS => {
+                let count = value.parse().ok().filter(|count| (1..=REPLICAS_MAX).contains(count));
+                self.num_replicas = Some(count.ok_or_else(|| refuse("expected a number from 1 to 32"))?);
+            }
+            NUM_VOTERS => self.num_voters = Some(parse_copies(value).ok_or_else(|| refuse(COPIES_EXPECTED))?),
+            CONSTRAINTS | VOTER_CONSTRAINTS => {
                 let expected =
                     "expected a list such as [+region=eu, -zone=a], or counts such as {+region=eu: 2, +region=us: 1}";
-                self.constraints = Constraints::parse(value).ok_or_else(|| refuse(expected))?;
+                let constraints = if name == CONSTRAINTS { &mut self.constraints } else { &mut self.voter_constraints };
+                *constraints = Constraints::parse(value).ok_or_else(|| refuse(expected))?;
             }
             LEASE_PREFERENCES => {
                 let expected = "expected a list of lists such as [[+region=eu], [+region=us]]";
@@ -131,7 +157,7 @@ impl Zone {
                 let bytes = parse_bytes(value).filter(|bytes| *bytes >= RANGE_MAX_BYTES_MIN);
                 self.range_max_bytes = bytes.ok_or_else(|| refuse("expected a number of bytes, at least 1MiB"))?;
             }
-            "num_voters" | "voter_constraints" | "global_reads" => {
+            "global_reads" => {
                 return Err(InvalidZone::Unsupported(name.to_owned()));
             }
             _ => return Err(InvalidZone::Unknown(name.to_owned())),
@@ -139,16 +165,19 @@ impl Zone {
         Ok(())
     }
 
-    /// Every variable with its value, as [`Zone::set`] takes it. The number of replicas is left out where it is the cluster's.
+    /// Every variable with its value, as [`Zone::set`] takes it. The numbers of replicas are left out where they are the cluster's.
     pub fn variables(&self) -> Vec<(&'static str, String)> {
         let others = [
             (CONSTRAINTS, self.constraints.to_string()),
+            (VOTER_CONSTRAINTS, self.voter_constraints.to_string()),
             (LEASE_PREFERENCES, self.lease_preferences.to_string()),
             (GC_TTL_SECONDS, self.gc_ttl.as_secs().to_string()),
             (RANGE_MIN_BYTES, self.min_bytes().to_string()),
             (RANGE_MAX_BYTES, self.range_max_bytes.to_string()),
         ];
-        self.num_replicas.map(|count| (NUM_REPLICAS, count.to_string())).into_iter().chain(others).collect()
+        let numbers =
+            self.num_replicas.into_iter().flat_map(|all| [(NUM_REPLICAS, all), (NUM_VOTERS, self.voters(all))]);
+        numbers.map(|(name, count)| (name, count.to_string())).chain(others).collect()
     }
 
     /// Refuses what contradicts itself, or names a place where none of these nodes stands. That there are too few nodes is no reason:
@@ -158,14 +187,25 @@ impl Zone {
     /// [`InvalidZone::Impossible`].
     pub fn validate(&self, nodes: &[Locality]) -> Result<(), InvalidZone> {
         let (min, max, counted) = (self.min_bytes(), self.range_max_bytes, self.constraints.counted_replicas());
-        let mut filters = self.constraints.filters().chain(self.lease_preferences.filters());
+        let mut of_voters = self.voter_constraints.filters().chain(self.lease_preferences.filters());
+        let is_met_by_voter =
+            |filter: &Filter| nodes.iter().any(|node| filter.matches(node) && self.allows_voter(node));
+        let (voters, placed) = (self.num_voters.or(self.num_replicas), self.voter_constraints.counted_replicas());
         let is_met = |filter: &Filter| nodes.iter().any(|node| filter.matches(node) && self.constraints.allows(node));
         let words = if min >= max {
             format!("range_min_bytes ({min}) must be less than range_max_bytes ({max})")
         } else if let Some(replicas) = self.num_replicas.filter(|replicas| counted > *replicas) {
             format!("the constraints place {counted} replicas, but num_replicas is {replicas}")
-        } else if let Some(filter) = filters.find(|filter| !is_met(filter)) {
+        } else if let Some((voters, replicas)) = voters.zip(self.num_replicas).filter(|(voters, all)| voters > all) {
+            format!("num_voters ({voters}) must not be more than num_replicas ({replicas})")
+        } else if let Some(voters) = voters.filter(|voters| *voters != self.voters(*voters)) {
+            format!("all {voters} replicas would vote unless num_voters is set: {COPIES_EXPECTED}")
+        } else if let Some(voters) = voters.filter(|voters| placed > *voters) {
+            format!("the voter constraints place {placed} voters, but there are {voters}")
+        } else if let Some(filter) = self.constraints.filters().find(|filter| !is_met(filter)) {
             format!("\"{filter}\" matches no node that may hold a replica")
+        } else if let Some(filter) = of_voters.find(|filter| !is_met_by_voter(filter)) {
+            format!("\"{filter}\" matches no node that may hold a voter")
         } else {
             return Ok(());
         };
@@ -173,9 +213,10 @@ impl Zone {
     }
 
     /// How far voters in these places are from what is asked of them together; 0 when they fit. A replica that a constraint lacks
-    /// weighs more than that none stands where the lease is wanted most.
-    pub fn misfit<'l>(&self, voters: impl Iterator<Item = &'l Locality> + Clone) -> usize {
-        let lacking: usize = self.constraints.shortfalls(voters.clone()).map(|(_, lacking)| lacking).sum();
+    /// weighs more than that none stands where the lease is wanted most. So many non-voters make up for what voters leave open.
+    pub fn misfit<'l>(&self, voters: impl Iterator<Item = &'l Locality> + Clone, non_voters: usize) -> usize {
+        let lacking = self.voter_constraints.lacking(voters.clone())
+            + self.constraints.lacking(voters.clone()).saturating_sub(non_voters);
         let best = voters.map(|voter| self.lease_preferences.rank(voter)).min();
         2 * lacking + usize::from(best != Some(0))
     }

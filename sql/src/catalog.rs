@@ -7,6 +7,7 @@
 //!          w                   the counter of IDs
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
 //!          y <id>              a sequence's counter
+//!          z <table> <index>   an index that was dropped, and is not cleared yet
 //! ```
 //!
 //! A node plans by its own copy of the catalog ([`Catalog`]), which it may use as long as its lease is good. Whoever changes an existing table
@@ -28,6 +29,7 @@
 //! Sources: Rae et al., "Online, Asynchronous Schema Change in F1", VLDB 2013, for leases and the two-versions rule.
 
 mod descriptor;
+pub(crate) mod dropped;
 mod index_keys;
 mod keys;
 mod lease;
@@ -40,7 +42,7 @@ mod zones;
 
 pub use descriptor::{
     CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
-    SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
+    PartitionDescriptor, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
 };
 pub(crate) use index_keys::IndexKeys;
 pub use keys::id_counter_key;

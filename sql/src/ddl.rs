@@ -18,6 +18,7 @@ mod describe;
 mod drop;
 mod index;
 mod index_definition;
+mod partition;
 mod schema;
 mod sequence;
 mod split;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use datafusion::sql::sqlparser::ast;
 
 pub(crate) use describe::create_statement;
+pub(crate) use partition::Partitioning;
 pub(crate) use zone::{ZoneChange, ZoneTarget};
 
 use crate::bind::{name_parts, normalize};
@@ -159,6 +161,18 @@ impl Session {
             self.begin_index(table.id, index).await?;
         }
         Ok(())
+    }
+
+    /// Changes the index of this OID. REQUIRES: the table is locked.
+    async fn change_index(
+        &mut self,
+        table: &Table,
+        id: u32,
+        change: impl FnOnce(&mut IndexDescriptor),
+    ) -> Result<(), SqlError> {
+        let mut table = table.descriptor().clone();
+        change(table.indexes.iter_mut().find(|index| index.id == id).unwrap_or(&mut table.primary));
+        self.put_table(table).await.map(drop)
     }
 
     /// Marks an index as one that nobody uses after the commit.

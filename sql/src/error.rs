@@ -295,8 +295,7 @@ impl std::error::Error for SqlError {}
 impl From<txn::zone::InvalidZone> for SqlError {
     fn from(error: txn::zone::InvalidZone) -> Self {
         match error {
-            txn::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string())
-                .hint("Every replica votes: use num_replicas and constraints."),
+            txn::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string()),
             _ => SqlError::new(code::INVALID_PARAMETER_VALUE, error.to_string()),
         }
     }

@@ -1,5 +1,6 @@
 //! The SQL side of one node: what all its sessions share.
 
+mod garbage;
 mod sequences;
 
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use txn::zone::Zone;
-use txn::{SessionLookup, TxnId};
+use txn::{SessionLookup, Span, Timestamp, TxnId};
 
 use crate::apart::Apart;
 use crate::catalog::{CatalogManager, TableLock};
@@ -62,6 +63,15 @@ pub trait ClusterView: Send + Sync + 'static {
     /// # Errors
     /// When the directory does not answer.
     async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError>;
+
+    /// Keeps what is needed to read at this timestamp or later from garbage collection, in place of what was said before.
+    fn protect(&self, from: Timestamp);
+
+    /// Whether nobody may count any more on reading a span below a timestamp, by its zones and by what is protected.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn has_expired(&self, span: Span, below: Timestamp) -> Result<bool, SqlError>;
 
     /// What holds where no zone is configured, the number of replicas included.
     ///
@@ -215,6 +225,8 @@ pub struct SqlSettings {
     pub catalog_lease_ms: u64,
     /// How often a node looks for a newer catalog.
     pub catalog_poll_ms: u64,
+    /// How often it is looked whether the time of a dropped table or index is over.
+    pub dropped_poll_ms: u64,
     /// How long a statement waits for a table that is being altered, and ALTER for the statements that use it.
     pub ddl_wait_ms: u64,
     /// Bytes that statements and sessions may hold together, beyond what each may anyway.
@@ -228,6 +240,7 @@ impl Default for SqlSettings {
         SqlSettings {
             catalog_lease_ms: 6_000,
             catalog_poll_ms: 200,
+            dropped_poll_ms: 5_000,
             ddl_wait_ms: 10_000,
             query_memory_bytes: DEFAULT_QUERY_MEMORY_BYTES,
             sequence_cache: 32,
@@ -293,7 +306,9 @@ impl SqlNode {
             next_session: AtomicU64::new(1),
             next_lock: AtomicU64::new(1),
         };
-        Ok(SqlNode { shared: Arc::new(shared) })
+        let shared = Arc::new(shared);
+        garbage::start(&shared, &settings);
+        Ok(SqlNode { shared })
     }
 
     /// What a client of the node holds beside its session: what its connection has in hand.

@@ -4,6 +4,7 @@
 mod support;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Tasks;
@@ -71,7 +72,14 @@ fn zones_follow_their_tables_and_indexes() {
         both.run("ALTER TABLE t CONFIGURE ZONE USING num_replicas = 1; TRUNCATE t; INSERT INTO t VALUES (2, 2)").await;
         assert!(both.replicas().await.ends_with(&[1, 7]));
         both.run("DROP TABLE t").await;
-        assert_eq!(both.scan(keys::system_span(b'z')).await, []);
+        assert_eq!(both.replicas().await, [5, 7, 1, 7], "what was dropped keeps its zone until it is cleared");
+        let forgotten = async {
+            while !both.scan(keys::system_span(b'z')).await.is_empty() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), forgotten).await.expect("its zones go");
+        assert_eq!(both.stored().await, []);
     });
 }
 

@@ -74,6 +74,10 @@ impl ClusterView for OneRange {
             critical_localities: vec!["region=a".to_owned()],
         }])
     }
+    fn protect(&self, _: txn::Timestamp) {}
+    async fn has_expired(&self, _: txn::Span, _: txn::Timestamp) -> Result<bool, SqlError> {
+        Ok(false)
+    }
     fn base_zone(&self) -> Result<Zone, SqlError> {
         Ok(Zone { num_replicas: Some(3), ..Zone::default() })
     }

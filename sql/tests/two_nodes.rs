@@ -11,7 +11,8 @@ mod support;
 use support::{in_runtime, run, session};
 
 async fn nodes() -> (SqlNode, SqlNode) {
-    let settings = SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, ..SqlSettings::default() };
+    let settings =
+        SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, dropped_poll_ms: 20, ..SqlSettings::default() };
     let mut nodes = support::nodes(2, 11, settings).await;
     (nodes.remove(0), nodes.remove(0))
 }
@@ -105,7 +106,14 @@ fn a_table_whose_past_is_read_is_not_cleared_under_its_reader() {
         };
         let (_, rows) = tokio::join!(truncate, read_on);
         assert_eq!(rows.len(), 2, "the rows are there for as long as they are read");
-        let error = run(&mut c, "SELECT id FROM t").await.expect_err("they are gone for who comes later");
+        // Here their time is over at once. Until they are gone they are read whole.
+        let error = loop {
+            match run(&mut c, "SELECT id FROM t").await {
+                Ok(rows) => assert_eq!(rows.len(), 2),
+                Err(error) => break error,
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        };
         assert_eq!(error.code, "55000");
     });
 }

@@ -130,11 +130,12 @@ impl Database {
     }
 
     /// Removes every version in a span that nobody can see any more (a dropped index, a load that was rolled back).
+    /// Reads below `unused_since` are refused from then on, in all of the ranges that it touches.
     ///
     /// # Errors
     /// Those of the ranges; the span may then be cleared in part.
-    pub async fn clear_span(&self, span: Span) -> Result<(), Error> {
-        self.send_alone(RequestKind::ClearSpan(ClearSpan { span }).into()).await?;
+    pub async fn clear_span(&self, span: Span, unused_since: Timestamp) -> Result<(), Error> {
+        self.send_alone(RequestKind::ClearSpan(ClearSpan { span, unused_since }).into()).await?;
         Ok(())
     }
 

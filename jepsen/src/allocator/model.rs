@@ -33,7 +33,7 @@ const DEAD_AFTER: u64 = 300;
 const REST_PERIODS: u64 = 1;
 
 /// It must be by then, in seconds.
-const BOUND: u64 = 4 * 3_600;
+const BOUND: u64 = 8 * 3_600;
 
 /// How large a cluster is, and what its numbers follow from.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +101,8 @@ struct Range {
     requests: f64,
     /// When a snapshot to a learner is there, by replica.
     arrivals: BTreeMap<u64, u64>,
+    /// When it is looked at next.
+    due: u64,
 }
 
 struct Node {
@@ -145,7 +147,8 @@ impl Model {
             model.ranges.push(range);
         }
         if start == Start::Lost {
-            for index in (0..shape.nodes).step_by(10) {
+            // Of one region: a range that loses two copies at once has no quorum to replace them by.
+            for index in (0..shape.nodes).step_by(REGIONS).take(shape.nodes.div_ceil(10)) {
                 model.nodes[index].died = Some(30);
             }
         }
@@ -219,7 +222,7 @@ impl Model {
             load: Some(RangeLoad { requests, origins }),
             ..RangeView::default()
         };
-        Range { view, leader: holders[0], requests, arrivals: BTreeMap::new() }
+        Range { view, leader: holders[0], requests, arrivals: BTreeMap::new(), due: 0 }
     }
 
     /// Lets the leaders decide until nothing moves any more.
@@ -360,7 +363,7 @@ impl Model {
     /// One look of a range's leader, and what comes of it. Returns whether something moved.
     fn step(&mut self, index: usize) -> bool {
         let leader = self.ranges[index].leader;
-        if !self.is_up(leader) {
+        if !self.is_up(leader) || self.now < self.ranges[index].due {
             return false;
         }
         let cluster = self.views[(leader + self.now as usize) % 2].clone();
@@ -383,6 +386,15 @@ impl Model {
             range.view.caught_up.insert(replica);
         }
         let action = placement::decide(&range.view, &cluster).action;
+        if action == Action::Nothing {
+            // Once a period, while moves are allowed: a node looks more often, and mostly finds the same.
+            range.due = (now / PERIOD + 1) * PERIOD + SETTLE + index as u64 % (PERIOD - SETTLE);
+        }
+        if matches!(action, Action::Move { .. } | Action::TransferLease { .. }) {
+            let Node { shares: (_, shares), openings, .. } = &mut self.nodes[leader];
+            assert!(shares.take(&action, &range.view, &cluster), "it is decided only where there is an opening");
+            *openings = Arc::new(shares.openings());
+        }
         self.carry_out(index, action)
     }
 
@@ -399,25 +411,18 @@ impl Model {
     }
 
     fn carry_out(&mut self, index: usize, action: Action) -> bool {
-        let leader = self.ranges[index].leader;
-        let Node { shares: (_, shares), openings, .. } = &mut self.nodes[leader];
         match action {
             Action::Nothing | Action::Wait | Action::Split | Action::SplitAt { .. } => return false,
-            Action::Freeze(_) | Action::Merge => return false,
-            Action::Relocate { node, replaces } => self.ranges[index].announce(node, replaces),
-            Action::Add { nodes } => nodes.into_iter().for_each(|node| self.ranges[index].announce(node, 0)),
-            Action::Move { node, replaces } => {
-                assert!(shares.take_copy(node), "it is decided only where there is an opening");
-                *openings = Arc::new(shares.openings());
-                self.ranges[index].announce(node, replaces);
+            Action::Freeze(_) | Action::Merge | Action::AddNonVoter { .. } => return false,
+            Action::Move { node, replaces } | Action::Relocate { node, replaces } => {
+                self.ranges[index].announce(node, replaces)
             }
+            Action::Add { nodes } => nodes.into_iter().for_each(|node| self.ranges[index].announce(node, 0)),
             Action::JoinLearners { replicas } => replicas.into_iter().for_each(|replica| self.send(index, replica)),
             Action::ChangeVoters { voters } => self.change_voters(index, voters),
             Action::DropLearners { replicas } => self.ranges[index].drop_learners(&replicas),
             Action::Settle => self.ranges[index].settle(),
-            Action::TransferLease { node, follows } => {
-                assert!(follows || shares.take_lease(node), "it is decided only where there is an opening");
-                *openings = Arc::new(shares.openings());
+            Action::TransferLease { node, .. } => {
                 let range = &mut self.ranges[index];
                 let heir = range
                     .view

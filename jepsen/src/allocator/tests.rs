@@ -32,3 +32,9 @@ fn what_lost_nodes_had_is_made_anew() {
         run(Start::Lost, 20, 1_000, seed);
     }
 }
+
+/// Nodes that lack copies once handed them on to those that lacked more.
+#[test]
+fn many_nodes_that_join_do_not_pass_copies_around() {
+    makes_at_most(220, &run(Start::Empty, 60, 1_200, 1));
+}

@@ -41,7 +41,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Timestamp;
-use kv::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
+use kv::descriptor::RangeDescriptor;
 use kv::engine::{Engine, MemoryEngine};
 use kv::keys;
 use kv::replica::RangeState;
@@ -176,15 +176,14 @@ impl Sample {
     }
 
     /// Every range has at least so many voters on nodes that run, would have a majority of its voters without one of these, and
-    /// has no other replica. Of more voters than that, one on a lost node stays while there is no other node for it.
+    /// has no learner. Of more voters than that, one on a lost node stays while there is no other node for it.
     pub fn has_copies(&self, copies: usize) -> bool {
         let runs = |id: u64| self.nodes.iter().any(|node| node.node_id == Some(id));
         let newest = self.newest();
         let is_whole = |range: &&RangeDescriptor| {
-            let votes = |copy: &&ReplicaDescriptor| copy.role() == ReplicaRole::Voter;
-            let sound = range.replicas.iter().filter(votes).filter(|copy| runs(copy.node_id)).count();
-            let majority = range.replicas.len() / 2 + 1;
-            sound >= copies.max(majority + 1) && range.replicas.iter().all(|copy| votes(&copy))
+            let sound = range.voters().filter(|copy| runs(copy.node_id)).count();
+            let majority = range.voters().count() / 2 + 1;
+            sound >= copies.max(majority + 1) && !range.has_learners()
         };
         !newest.is_empty() && newest.iter().all(is_whole)
     }

@@ -357,6 +357,9 @@ pub struct ClearSpan {
     /// What to remove.
     #[prost(message, required, tag = "1")]
     pub span: Span,
+    /// Nobody reads the span at or above this. Its ranges refuse reads below from then on, which would find it empty.
+    #[prost(message, required, tag = "2")]
+    pub unused_since: Timestamp,
 }
 
 /// See [`RequestKind::CollectGarbage`].
@@ -442,9 +445,9 @@ pub struct Increment {
 /// See [`RequestKind::EnterRange`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct EnterRange {
-    /// The entry's key, which follows from the end of the range.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub key: Bytes,
+    /// The keys of the directory that it is about: the range's own entry and those that it replaces, or its entry by ID.
+    #[prost(message, required, tag = "3")]
+    pub span: Span,
     /// What its leaseholder knows of the range.
     #[prost(message, required, tag = "2")]
     pub descriptor: RangeDescriptor,

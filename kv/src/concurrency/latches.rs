@@ -155,6 +155,16 @@ impl Latches {
         LatchGuard { latches: self.clone(), sequence, spans, released, before }
     }
 
+    /// Returns once all who write now have left. Nobody waits for it.
+    pub async fn wait_for_writers(&self) {
+        let mut writers = Vec::new();
+        let all = LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Read(Timestamp::MAX));
+        self.inner.lock().collect_conflicts(&all, &mut writers);
+        for released in writers {
+            released.wait().await;
+        }
+    }
+
     /// How many guards are entered; for people.
     pub fn is_idle(&self) -> bool {
         let inner = self.inner.lock();

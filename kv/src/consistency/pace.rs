@@ -1,12 +1,10 @@
 //! How much of a node checks may take.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
 
+use crate::pace::Pace;
 use crate::settings::{ClusterSettings, Settings};
 
 /// How many snapshots a node keeps for checks at a time.
@@ -20,14 +18,13 @@ const STEP_BYTES: (u64, u64) = (1 << 10, 256 << 10);
 pub struct CheckLimits {
     cluster: Arc<ClusterSettings>,
     views: Arc<Semaphore>,
-    /// From when on more may be read.
-    free_at: Mutex<Option<Instant>>,
+    pace: Pace,
 }
 
 impl CheckLimits {
     /// As the cluster's settings say.
     pub fn new(cluster: Arc<ClusterSettings>) -> Self {
-        CheckLimits { cluster, views: Arc::new(Semaphore::new(VIEWS_MAX)), free_at: Mutex::default() }
+        CheckLimits { cluster, views: Arc::new(Semaphore::new(VIEWS_MAX)), pace: Pace::default() }
     }
 
     /// As a node's own settings say.
@@ -47,23 +44,8 @@ impl CheckLimits {
 
     /// Waits for as long as these bytes, just read, take at the bound.
     pub async fn read(&self, bytes: u64) {
-        let rate = self.cluster.get().check_bytes_a_second.max(1);
-        let takes = Duration::from_secs_f64(bytes as f64 / rate as f64);
-        let until = {
-            let now = now();
-            let mut free_at = self.free_at.lock();
-            let until = free_at.map_or(now, |at| at.max(now)) + takes;
-            *free_at = Some(until);
-            until
-        };
-        tokio::time::sleep_until(until).await;
+        self.pace.take(bytes, self.cluster.get().check_bytes_a_second).await;
     }
-}
-
-/// The time by which checks are paced and given up.
-#[allow(clippy::disallowed_methods, reason = "measures how long a check takes; virtual under simulation")]
-pub fn now() -> Instant {
-    Instant::now()
 }
 
 #[cfg(test)]
@@ -74,7 +56,7 @@ mod tests {
     async fn all_checks_of_a_node_together_keep_to_the_bound() {
         let settings = Settings { check_bytes_a_second: 1_000, ..Settings::default() };
         let limits = CheckLimits::of(&settings);
-        let begun = now();
+        let begun = crate::pace::now();
         futures::future::join_all((0..4).map(|_| async {
             for _ in 0..5 {
                 limits.read(100).await;

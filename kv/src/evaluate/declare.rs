@@ -43,7 +43,7 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::DecideMerge(merge) => (&merge.key, None),
         RequestKind::TransferLease(transfer) => (&transfer.key, None),
         RequestKind::Increment(increment) => (&increment.key, None),
-        RequestKind::EnterRange(enter) => (&enter.key, None),
+        RequestKind::EnterRange(enter) => of(&enter.span),
     }
 }
 
@@ -116,12 +116,6 @@ pub(crate) fn declare(
             RequestKind::Put(put) => out.write(&put.key, write),
             RequestKind::Delete(delete) => out.write(&delete.key, write),
             RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN),
-            RequestKind::EnterRange(enter) => {
-                // Descriptors that overlap take turns.
-                let first = keys::meta_scan_start(&enter.descriptor.start);
-                out.latch(&first, Some(keys::next(&enter.key)), LatchAccess::Write(Timestamp::MIN));
-                out.write(&keys::range_entry(enter.descriptor.range_id), Timestamp::MIN);
-            }
             RequestKind::EndTxn(end) => {
                 out.record(batch.header.txn.as_ref(), LatchAccess::Write(Timestamp::MIN));
                 let points = end.intents.iter().filter(|span| span.end.is_empty() && is_span_within(span, range));
@@ -137,7 +131,9 @@ pub(crate) fn declare(
                 out.latches.push(LatchSpan::key(record, LatchAccess::Read(Timestamp::MAX)));
             }
             RequestKind::QueryIntent(query) => out.latch(&query.key, None, LatchAccess::Write(Timestamp::MIN)),
-            RequestKind::ResolveIntents(ResolveIntents { span, .. }) | RequestKind::ClearSpan(ClearSpan { span }) => {
+            RequestKind::ResolveIntents(ResolveIntents { span, .. })
+            | RequestKind::ClearSpan(ClearSpan { span, .. })
+            | RequestKind::EnterRange(EnterRange { span, .. }) => {
                 let end = (!span.end.is_empty()).then(|| span.end.clone());
                 out.latch(&span.start, end, LatchAccess::Write(Timestamp::MIN));
             }
@@ -154,7 +150,7 @@ pub(crate) fn declare(
 }
 
 /// Whether all of a span lies within the range.
-pub(super) fn is_span_within(span: &Span, range: &RangeDescriptor) -> bool {
+pub(crate) fn is_span_within(span: &Span, range: &RangeDescriptor) -> bool {
     let (start, end) = keys::bounds(span);
     range.contains(&start) && (range.end.is_empty() || end <= range.end)
 }

@@ -54,8 +54,9 @@ impl Evaluation<'_> {
 
     pub(super) fn clear_span(&mut self, clear: &ClearSpan) -> Result<(), Refusal> {
         let (start, end) = keys::bounds(&clear.span);
+        debug_assert!(clear.unused_since <= self.input.view.gc_threshold, "readers of the past would find it empty");
         let rest = mvcc::clear_span(&mut self.overlay, &mut self.stats, &start, &end, KEYS_A_PIECE)?;
-        self.rest(rest.map(|span| RequestKind::ClearSpan(ClearSpan { span })))
+        self.rest(rest.map(|span| RequestKind::ClearSpan(ClearSpan { span, ..clear.clone() })))
     }
 
     fn rest(&mut self, kind: Option<RequestKind>) -> Result<(), Refusal> {

@@ -112,38 +112,31 @@ impl Evaluation<'_> {
     }
 
     /// An entry of the directory only ever rises: whoever was held up with an older descriptor changes nothing any more.
-    pub(super) fn enter_range(&mut self, enter: &EnterRange) -> Result<(), Refusal> {
-        let entries = self.entries_over(&enter.descriptor)?;
-        if entries.iter().any(|known| known.generation >= enter.descriptor.generation) {
-            return Ok(());
-        }
-        // Those that end inside it were merged away.
-        for key in entries.iter().map(|known| keys::meta(&known.end)).filter(|key| *key < enter.key) {
-            self.write_direct(&key, None)?;
-        }
-        let entry = Bytes::from(enter.descriptor.encode_to_vec());
-        self.write_direct(&enter.key, Some(entry.clone()))?;
-        // The range may stand under another end by now, with a newer descriptor.
-        let by_id = keys::range_entry(enter.descriptor.range_id);
-        let known = self.current(&by_id)?.and_then(|entry| RangeDescriptor::decode(entry).ok());
-        if known.is_some_and(|known| known.generation >= enter.descriptor.generation) {
-            return Ok(());
-        }
-        self.write_direct(&by_id, Some(entry))
-    }
-
-    /// The newest entries of the directory that share a key with a range, up to the first that reaches its end. One that cannot be
-    /// read is as good as none.
-    fn entries_over(&self, range: &RangeDescriptor) -> Result<Vec<RangeDescriptor>, Refusal> {
+    pub(super) fn enter_range(&mut self, EnterRange { span, descriptor }: &EnterRange) -> Result<(), Refusal> {
+        let is_by_key = span.start < keys::meta_end();
+        let own = if is_by_key { keys::meta(&descriptor.end) } else { keys::range_entry(descriptor.range_id) };
         let scan = |start: &[u8], end: &[u8], max_rows| {
             let limits = ScanLimits { max_rows, max_bytes: 0 };
             mvcc::scan(&self.overlay, start, end, false, &ReadAt::timestamp(Timestamp::MAX), limits)
         };
-        let own = keys::meta(&range.end);
-        let (inside, last) = (scan(&keys::meta_scan_start(&range.start), &own, 0)?, scan(&own, &keys::meta_end(), 1)?);
-        let entries =
-            inside.rows.into_iter().chain(last.rows).filter_map(|row| RangeDescriptor::decode(row.value).ok());
-        Ok(entries.filter(|entry| entry.overlaps(range)).collect())
+        let inside = scan(&span.start, &span.end, 0)?.rows;
+        // A range that this one was merged into ends later. Should that entry lie in the next range of the directory, a stale one gets
+        // in: readers prefer the newer, and its next repair removes this one.
+        let end = Some(self.input.view.descriptor.end.clone()).filter(|end| end.starts_with(&[keys::META]));
+        let end = end.unwrap_or_else(keys::meta_end);
+        let next = if span.end < end { scan(&span.end, &end, 1)?.rows } else { Vec::new() };
+        let mut known = inside.iter().chain(&next).filter_map(|row| RangeDescriptor::decode(row.value.clone()).ok());
+        if known.any(|known| known.overlaps(descriptor) && known.generation >= descriptor.generation) {
+            return Ok(());
+        }
+        // Those that end inside it were merged away.
+        for merged in inside.iter().filter(|row| row.key != own) {
+            self.write_direct(&merged.key, None)?;
+        }
+        if own < span.end {
+            self.write_direct(&own, Some(descriptor.encode_to_vec().into()))?;
+        }
+        Ok(())
     }
 
     /// The value that a write outside any transaction goes by.

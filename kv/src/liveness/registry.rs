@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use clock::Hlc;
+use clock::{Hlc, Timestamp};
 use parking_lot::RwLock;
 use prost::Message;
 
@@ -33,13 +34,22 @@ pub struct Registry {
     cluster: Arc<ClusterSettings>,
     members: RwLock<BTreeMap<u64, Member>>,
     own: RwLock<Option<u64>>,
+    /// Whether the records were read in this life.
+    was_read: AtomicBool,
 }
 
 impl Registry {
     /// A registry of nobody.
     pub fn new(hlc: Arc<Hlc>, settings: Settings) -> Self {
         let cluster = Arc::new(ClusterSettings::new(&settings));
-        Registry { hlc, settings, cluster, members: RwLock::default(), own: RwLock::default() }
+        Registry {
+            hlc,
+            settings,
+            cluster,
+            members: RwLock::default(),
+            own: RwLock::default(),
+            was_read: AtomicBool::new(false),
+        }
     }
 
     /// The numbers of the cluster, as this node knows them.
@@ -146,6 +156,15 @@ impl Registry {
         ClusterView::new(self.members.read().values().map(view).collect())
     }
 
+    /// The lowest timestamp that a node protects which is not dead. One whose heartbeat was not read yet may protect anything.
+    pub fn oldest_protected(&self) -> Timestamp {
+        let protected = |member: &Member| match &member.status {
+            Some(status) => status.protected.filter(|_| self.health_of(member) != NodeHealth::Dead),
+            None => (!self.was_read.load(Ordering::Acquire)).then_some(Timestamp::MIN),
+        };
+        self.members.read().values().filter_map(protected).min().unwrap_or(Timestamp::MAX)
+    }
+
     /// Where a node stands, if it is known.
     pub fn locality(&self, node: u64) -> Option<Locality> {
         self.members.read().get(&node).map(|member| member.descriptor.locality.clone())
@@ -197,6 +216,7 @@ impl Registry {
             self.note_membership(&record);
         }
         self.cluster.learn(rows().iter().filter_map(SettingRow::of).collect());
+        self.was_read.store(true, Ordering::Release);
         Ok(fresh)
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use clock::Timestamp;
 use futures::StreamExt;
 use prost::Message;
 use raft_groups::{Class, NodeId};
@@ -146,6 +147,15 @@ pub trait Admin: Send + Sync + 'static {
 
     /// The other node that runs a transaction, and its words for the session; `None` unless one says so within a moment.
     async fn find_session(&self, txn: TxnId) -> Option<(u64, String)>;
+
+    /// Keeps what is needed to read at this timestamp or later from garbage collection, in place of what was said before.
+    fn protect(&self, from: Timestamp);
+
+    /// Whether nobody may count any more on reading a span below a timestamp, by its zones and by what is protected.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn has_expired(&self, span: Span, below: Timestamp) -> Result<bool, KvError>;
 
     /// How the ranges that overlap a span stand with their zones, in key order.
     ///
@@ -322,6 +332,14 @@ impl Admin for Shared {
         self.conformance_of(span).await
     }
 
+    fn protect(&self, from: Timestamp) {
+        *self.protected.lock() = Some(from);
+    }
+
+    async fn has_expired(&self, span: Span, below: Timestamp) -> Result<bool, KvError> {
+        self.may_raise_thresholds(&span, below).await
+    }
+
     fn base_zone(&self) -> Zone {
         Zone { num_replicas: Some(self.registry.cluster().get().replication_factor), ..Zone::of(&self.settings) }
     }
@@ -356,9 +374,6 @@ impl Admin for Shared {
     }
 
     async fn split_at(&self, key: Bytes) -> Result<u64, KvError> {
-        if key[..] <= [keys::TABLE][..] {
-            return Err(KvError::invalid("the first range, which holds the directory, is not split"));
-        }
         let response = self.send_one(RequestKind::SplitRange(SplitRange { key, is_sticky: true })).await?;
         match response.responses.into_iter().next().and_then(|response| response.kind) {
             Some(ResponseKind::Split(split)) => Ok(split.right_range_id),

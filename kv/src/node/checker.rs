@@ -29,14 +29,18 @@ use super::message::{
     ReadChecked,
 };
 use crate::api::{KvError, Span, error_detail};
-use crate::consistency::{Answer, CheckStatus, Piece, Verdict, judge, now};
+use crate::consistency::{Answer, CheckStatus, Piece, Verdict, judge};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
+use crate::pace::now;
 use crate::replica::CheckAnswer;
 use crate::replica::Proposer;
 use crate::store::Held;
 
 /// How often it is looked which range is due, at most and at least.
 const TICK: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// How long the loop may rest for each range that it looks at.
+const REST_A_RANGE: Duration = Duration::from_millis(1);
 
 /// How long to wait between two questions to a replica, at first and at most.
 const ASK_PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
@@ -136,7 +140,10 @@ impl Checker {
 pub(super) async fn run(shared: std::sync::Arc<Shared>) {
     loop {
         let interval = Duration::from_millis(shared.registry.cluster().get().check_interval_ms);
-        tokio::time::sleep((interval / 8).clamp(TICK.0, TICK.1)).await;
+        // A look takes as long as there are ranges: with many it is as rare as one is due.
+        let ranges = u32::try_from(shared.store.count()).unwrap_or(u32::MAX);
+        let rest = (REST_A_RANGE * ranges).min(interval / ranges.max(1));
+        tokio::time::sleep((interval / 8).clamp(TICK.0, TICK.1).max(rest)).await;
         if interval.is_zero() {
             continue;
         }
@@ -170,8 +177,16 @@ impl Shared {
     async fn compare(&self, range_id: u64) -> Result<RangeChecked, KvError> {
         let held = self.store.held(range_id).filter(Held::is_initialized);
         if let Some(held) = held.as_ref().filter(|held| held.log.is_hibernating()) {
+            // Between distant nodes an election takes longer than one request waits for it.
+            let elected = async {
+                while let Err(KvError::NotLeaseholder(error_detail::NotLeaseholder { holder: 0, .. })) =
+                    held.replica.keep_lease().await
+                {
+                    tokio::time::sleep(ASK_PAUSE.0).await;
+                }
+            };
             // Whether it has come to lead shows below.
-            let _ = tokio::time::timeout(self.settings.request_timeout(), held.replica.keep_lease()).await;
+            let _ = tokio::time::timeout(UNKNOWN_PATIENCE, elected).await;
         }
         let leads = held.as_ref().is_some_and(|held| held.log.leader_term().is_some());
         let Some(held) = held.filter(|_| leads) else { return Err(self.led_elsewhere(range_id)) };

@@ -85,8 +85,7 @@ impl Shared {
     fn lack_without(&self, node_id: u64, cluster: &ClusterView, range: &RangeDescriptor) -> Option<String> {
         let zones = self.zones.get();
         let stays = |node: &&NodeView| {
-            let is_allowed =
-                zones.as_ref().is_none_or(|zones| zones.at(&range.start).constraints.allows(&node.locality));
+            let is_allowed = zones.as_ref().is_none_or(|zones| zones.at(&range.start).allows_voter(&node.locality));
             node.node_id != node_id && !node.is_leaving && node.health != NodeHealth::Dead && is_allowed
         };
         let (left, copies) = (cluster.nodes().iter().filter(stays).count(), self.replication_factor(range));

@@ -77,6 +77,10 @@ impl Handler for KvHandler {
                 node.store.prepare_merge(&right).await?;
                 NodeAnswerKind::Done(Pong {})
             }
+            NodeRequestKind::AwaitReplicas(wanted) => {
+                node.store.wait_for_replicas(&wanted.range_ids).await?;
+                NodeAnswerKind::Done(Pong {})
+            }
             NodeRequestKind::Hibernate(at) => {
                 // Not as a part of the call, which may be given up half-way.
                 let store = node.store.clone();
@@ -148,6 +152,7 @@ impl Shared {
             lease_expiration: lease.expiration,
             live_voters: self.live_voters(&held).unwrap_or_default(),
             requests: held.replica.served().requests(),
+            busy_ms: held.replica.served().busy_ms,
             gc_threshold: held.replica.gc_threshold(),
         }
     }

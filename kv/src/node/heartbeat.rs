@@ -83,14 +83,14 @@ impl Shared {
             free_bytes: self.store.disk().free_bytes(),
             disk_full: self.store.disk().is_full().is_some(),
             draining: self.draining.load(Ordering::SeqCst),
+            protected: *self.protected.lock(),
             ..NodeStatus::default()
         };
         let mut requests = 0.0;
-        for (_, held) in self.store.all() {
-            status.replicas += 1;
-            status.receiving += u64::from(!held.is_voter());
-            status.bytes += u64::try_from(held.replica.stats().total_bytes()).unwrap_or(0);
-            if held.replica.is_leaseholder() {
+        (status.replicas, status.bytes) = (self.store.count() as u64, self.store.bytes());
+        for (_, held) in self.store.awake() {
+            status.receiving += u64::from(held.is_receiving());
+            if held.replica.has_lease_lately() {
                 status.leases += 1;
                 requests += held.replica.served().requests();
             }

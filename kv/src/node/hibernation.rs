@@ -12,14 +12,16 @@
 //!
 //! Sources: CockroachDB's quiescence; TiKV's hibernated regions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_groups::{GroupStatus, PeerProgress};
 
-use super::message::{Hibernate, NodeRequestKind};
+use super::message::{AwaitReplicas, Hibernate, NodeRequestKind};
 use super::{Shared, tend};
-use crate::directory::FIRST_RANGE_ID;
+use crate::descriptor::{RangeDescriptor, ReplicaRole};
+use crate::directory::{self, FIRST_RANGE_ID};
 use crate::placement::Action;
 use crate::replica::Proposer;
 use crate::store::Held;
@@ -34,10 +36,17 @@ const STILL_FOR: Duration = Duration::from_millis(500);
 /// How long to keep trying to tell a follower.
 const TELL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How many replicas the sweep looks at in one tick, how many of them it wakes at most, and how many ask whether they are members.
-const SWEPT_MAX: usize = 512;
+/// How many replicas the sweep looks at in one tick, how many of them it wakes at most, how many it walks for garbage, and how many
+/// ask whether they are members.
+const SWEPT_MAX: usize = 256;
 const WOKEN_MAX: usize = 32;
-const ASKING_MAX: usize = 8;
+const WALKED_MAX: usize = 32;
+const ASKING_MAX: usize = 2;
+
+/// How many newborn ranges are confirmed together at most, how long they gather for that, and how long it may take.
+const NEWBORN_MAX: usize = 64;
+const NEWBORN_PAUSE: Duration = Duration::from_millis(100);
+const NEWBORN_TIMEOUT_MS: u64 = 3_000;
 
 impl Shared {
     /// The index at which a range led here may hibernate, if it has nothing to do.
@@ -46,14 +55,15 @@ impl Shared {
         let after_ms = self.registry.cluster().get().hibernate_after_ms;
         let awake = CROWDED.max(self.store.count_awake() as u64);
         // Under a lease of term 0 nothing was ever served.
-        let idle_ms = if lease.term == 0 { 0 } else { after_ms * CROWDED.pow(2) / awake.pow(2) };
+        let idle_ms = if lease.term == 0 || !held.log.is_used() { 0 } else { after_ms * CROWDED.pow(2) / awake.pow(2) };
         let is_unused = lease.expiration.plus(Duration::from_millis(idle_ms)) < now && held.replica.is_idle();
         if after_ms == 0 || range_id == FIRST_RANGE_ID || !is_unused || self.zones.get().is_none() {
             return None;
         }
         let status = held.log.status();
-        let has_all = |voter| status.peers.get(voter).is_some_and(|peer| peer.matched == status.last_log);
-        let index = status.last_log.filter(|_| status.learners.is_empty() && status.voters.keys().all(has_all))?;
+        let has_all = |replica| status.peers.get(replica).is_some_and(|peer| peer.matched == status.last_log);
+        let is_level = status.voters.keys().chain(status.learners.keys()).all(has_all);
+        let index = status.last_log.filter(|_| is_level && !held.replica.descriptor().has_learners())?;
         (self.keeper.still_since(range_id, index, now).plus(STILL_FOR) <= now).then_some(index)
     }
 
@@ -84,10 +94,11 @@ impl Shared {
             return held.log.leader_term().map(|_| held.log.status());
         }
         let mut status = GroupStatus::default();
-        for voter in held.replica.descriptor().voters() {
-            let heard_ago = self.registry.is_live(voter.node_id).then_some(Duration::ZERO);
-            status.voters.insert(voter.replica_id.into(), voter.node_id.into());
-            status.peers.insert(voter.replica_id.into(), PeerProgress { matched: Some(0), heard_ago });
+        for replica in held.replica.descriptor().replicas {
+            let heard_ago = self.registry.is_live(replica.node_id).then_some(Duration::ZERO);
+            let members = if replica.role() == ReplicaRole::Voter { &mut status.voters } else { &mut status.learners };
+            members.insert(replica.replica_id.into(), replica.node_id.into());
+            status.peers.insert(replica.replica_id.into(), PeerProgress { matched: Some(0), heard_ago });
         }
         Some(status)
     }
@@ -102,6 +113,21 @@ impl Shared {
         Some(live.map(|(_, node)| node.0).collect())
     }
 
+    /// Enters ranges in the directory, and returns once all their other nodes have them. A node that is sent a snapshot over a split
+    /// does not, and would go without until the range is first used.
+    async fn establish(&self, ranges: &[RangeDescriptor]) -> Result<(), String> {
+        directory::repair_all(&*self.router, ranges, NEWBORN_TIMEOUT_MS).await.map_err(|error| error.to_string())?;
+        let mut others: BTreeMap<u64, AwaitReplicas> = BTreeMap::new();
+        for range in ranges {
+            for replica in range.replicas.iter().filter(|replica| replica.node_id != self.identity.node_id) {
+                others.entry(replica.node_id).or_default().range_ids.push(range.range_id);
+            }
+        }
+        let timeout = Duration::from_millis(NEWBORN_TIMEOUT_MS);
+        let ask = |(node, wanted)| self.ask_node(node, NodeRequestKind::AwaitReplicas(wanted), timeout);
+        futures::future::try_join_all(others.into_iter().map(ask)).await.map(drop)
+    }
+
     /// Looks at the hibernating replicas from a range ID on. Answers where to go on.
     fn sweep(self: &Arc<Self>, from: u64) -> u64 {
         let (some, cluster) = (self.store.some(from, SWEPT_MAX), self.registry.view());
@@ -109,7 +135,7 @@ impl Shared {
         // So rarely that each has its turn.
         let ticks = (2 * self.store.count() / ASKING_MAX) as u64;
         let rarely = Duration::from_millis(ticks * self.settings.placement_interval_ms);
-        let (mut woken, mut asking) = (0, 0);
+        let (mut woken, mut walked, mut asking) = (0, 0, 0);
         for (range_id, held) in some.iter().filter(|(_, held)| held.log.is_hibernating()) {
             if woken == WOKEN_MAX {
                 return *range_id;
@@ -122,12 +148,33 @@ impl Shared {
             if decision.action != Action::Nothing || self.is_merge_due(&held.replica) {
                 held.log.wake();
                 woken += 1;
-            } else if tend::is_collection_due(self, held) {
+            } else if walked < WALKED_MAX && tend::is_collection_due(self, held) {
+                walked += 1;
                 // The walk needs no group. What it finds wakes the range.
                 self.spawn_for(held, |shared, held| async move { tend::collect_garbage(&shared, &held).await });
             }
         }
         some.get(SWEPT_MAX - 1).map_or(0, |(last, _)| last + 1)
+    }
+}
+
+/// The loop that sees to ranges which were born hibernating.
+pub(super) async fn confirm_newborn(shared: Arc<Shared>) {
+    loop {
+        let (ranges, node) = (shared.store.take_newborn(NEWBORN_MAX).await, shared.clone());
+        // Side by side: the directory's range that one waits for may be among the next.
+        shared.tasks.spawn("confirm newborn", async move {
+            match node.establish(&ranges).await {
+                Ok(()) => {
+                    node.store.confirm_newborn(&ranges.iter().map(|range| range.range_id).collect::<Vec<_>>()).await
+                }
+                Err(reason) => {
+                    tracing::info!(ranges = ranges.len(), reason, "new ranges cannot hibernate yet");
+                    ranges.iter().for_each(|range| node.store.start_newborn(range));
+                }
+            }
+        });
+        tokio::time::sleep(NEWBORN_PAUSE).await;
     }
 }
 

@@ -19,7 +19,7 @@ use super::learners::Learners;
 use super::{Shared, tend};
 use crate::directory;
 use crate::keys;
-use crate::placement::{Action, ClusterView, Decision, Openings, Shares};
+use crate::placement::{Action, ClusterView, Decision, Openings, RangeView, Shares};
 use crate::replica::Proposer;
 use crate::store::Held;
 
@@ -185,13 +185,8 @@ impl Shared {
     }
 
     /// Takes a move out of this node's share; `false` when another range took the last one.
-    pub(super) fn take_move(&self, cluster: &ClusterView, action: &Action) -> bool {
-        let take = |shares: &mut Shares| match action {
-            Action::Move { node, .. } => shares.take_copy(*node),
-            Action::TransferLease { node, follows: false } => shares.take_lease(*node),
-            _ => true,
-        };
-        self.with_shares(cluster, take).unwrap_or(false)
+    pub(super) fn take_move(&self, cluster: &ClusterView, range: &RangeView, action: &Action) -> bool {
+        self.with_shares(cluster, |shares| shares.take(action, range, cluster)).unwrap_or(false)
     }
 
     fn with_shares<T>(&self, cluster: &ClusterView, look: impl FnOnce(&mut Shares) -> T) -> Option<T> {
@@ -232,7 +227,7 @@ impl Shared {
     pub(super) fn age_replica(&self, held: &Held) {
         let now = self.wall_now();
         held.replica.forget_reads_before(Timestamp::new(now.wall_ns.saturating_sub(READS_KEPT_NS), 0));
-        held.replica.measure_load(now, self.registry.cluster().get().load_split_requests);
+        held.replica.measure_load(now, &self.registry.cluster().get());
     }
 
     /// Starts a task for a range, unless one is at it.
@@ -269,7 +264,7 @@ impl Shared {
     }
 
     /// A replica that hears nobody, or leads nobody, may have been removed or merged away without being told: the directory knows, and of the
-    /// directory's own range the other nodes.
+    /// first range the other nodes.
     async fn ask_membership(&self, held: &Held) {
         let mut own = held.replica.descriptor();
         let timeout_ms = self.settings.liveness_interval_ms;
@@ -290,7 +285,13 @@ impl Shared {
         for entry in entries.iter().flatten() {
             if entry.supersedes(&own) {
                 self.store.told_of_merge(own.range_id);
-            } else if entry.range_id == own.range_id && entry.generation > own.generation {
+            }
+            // Its neighbours, too: a node that was away for long has lost many.
+            if self
+                .store
+                .held(entry.range_id)
+                .is_some_and(|held| held.replica.descriptor().generation < entry.generation)
+            {
                 self.store.told_of_removal(entry);
             }
         }

@@ -49,6 +49,8 @@ struct Round {
     /// The entry that the learner must have.
     target: u64,
     begun: Timestamp,
+    /// How much of the time since does not count against it.
+    excused: Duration,
     /// How many rounds went before.
     finished: u32,
     /// The last one was quick.
@@ -83,7 +85,7 @@ impl Learners {
         range.rounds.retain(|replica, _| matched.contains_key(replica));
         range.avoided.retain(|_, until| *until > now);
         let standings = matched.iter().map(|(replica, matched)| {
-            let first = Round { target: newest, begun: now, finished: 0, was_quick: false };
+            let first = Round { target: newest, begun: now, excused: Duration::ZERO, finished: 0, was_quick: false };
             (*replica, range.rounds.entry(*replica).or_insert(first).look(*matched, newest, now, patience))
         });
         let standings = standings.collect();
@@ -91,6 +93,14 @@ impl Learners {
             self.ranges.remove(&range_id);
         }
         standings
+    }
+
+    /// The range's snapshots were held back for so long: its learners have as much longer.
+    pub fn excuse(&mut self, range_id: u64, delay: Duration, now: Timestamp) {
+        for round in self.ranges.get_mut(&range_id).into_iter().flat_map(|range| range.rounds.values_mut()) {
+            round.excused =
+                (round.excused + delay).min(Duration::from_nanos(now.wall_ns.saturating_sub(round.begun.wall_ns)));
+        }
     }
 
     /// A learner was stuck on a node.
@@ -115,13 +125,19 @@ impl Round {
         let has = |entry: u64| matched.is_some_and(|matched| matched >= entry);
         if has(self.target) {
             let was_quick = now <= self.begun.plus(QUICK);
-            *self = Round { target: newest, begun: now, finished: self.finished.saturating_add(1), was_quick };
+            *self = Round {
+                target: newest,
+                begun: now,
+                excused: Duration::ZERO,
+                finished: self.finished.saturating_add(1),
+                was_quick,
+            };
         }
         let goes_on_quickly = self.was_quick && now <= self.begun.plus(QUICK);
         if goes_on_quickly || has(newest.saturating_sub(CLOSE_ENTRIES)) {
             return Standing::CaughtUp;
         }
-        let is_late = now > self.begun.plus(patience);
+        let is_late = now > self.begun.plus(patience + self.excused);
         if is_late || self.finished >= ROUNDS_MAX { Standing::Stuck } else { Standing::CatchingUp }
     }
 }

@@ -30,7 +30,8 @@ impl Shared {
         let may_merge = self.zones.get().is_some_and(|zones| {
             !zones.is_boundary(&range.start) && placement::may_merge_left(&range, bytes, zones.at(&range.start))
         });
-        if after_ms == 0 || !may_merge || !self.is_cold(replica.served().requests()) {
+        let served = replica.served();
+        if after_ms == 0 || !may_merge || !self.is_cold(served.requests(), served.busy_ms) {
             self.keeper.forget_cold(range.range_id);
             return false;
         }
@@ -40,9 +41,8 @@ impl Shared {
         self.keeper.cold_since(range.range_id, now).plus(Duration::from_millis(after_ms + jitter_ms)) <= now
     }
 
-    fn is_cold(&self, requests: f64) -> bool {
-        let split_requests = self.registry.cluster().get().load_split_requests;
-        split_requests == 0 || requests < COLD_PART * split_requests as f64
+    fn is_cold(&self, requests: f64, busy_ms: f64) -> bool {
+        self.registry.cluster().get().heat(requests, busy_ms) < COLD_PART
     }
 
     /// The left neighbour, if a merge is due and that one is cold as well. The next look is due after as long again.
@@ -57,7 +57,7 @@ impl Shared {
         let entry = entries.ok()?.into_iter().next()?;
         let asked = entry.replicas.iter().map(|copy| self.measure_at(copy.node_id, entry.range_id));
         let answers: Vec<_> = futures::future::join_all(asked).await.into_iter().collect::<Option<_>>()?;
-        let is_cold = answers.iter().all(|left| self.is_cold(left.requests));
+        let is_cold = answers.iter().all(|left| self.is_cold(left.requests, left.busy_ms));
         let left = answers.into_iter().max_by_key(|left| left.descriptor.as_ref().map(|left| left.generation))?;
         // The higher threshold will hold for both: one from a zone that kept less must not cut the other's past short.
         let kept_from = self.wall_now().minus(self.zones.get()?.at(&own.start).gc_ttl);

@@ -25,7 +25,7 @@ use crate::settings::SettingRow;
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
-    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
+    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20")]
     pub kind: Option<NodeRequestKind>,
 }
 
@@ -89,6 +89,9 @@ pub enum NodeRequestKind {
     /// Which of your sessions runs this transaction?
     #[prost(message, tag = "19")]
     FindSession(TxnId),
+    /// Answer once you have replicas of these ranges for good.
+    #[prost(message, tag = "20")]
+    AwaitReplicas(AwaitReplicas),
 }
 
 /// An answer from node to node.
@@ -247,6 +250,14 @@ pub struct Hibernate {
     pub index: u64,
 }
 
+/// See [`NodeRequestKind::AwaitReplicas`].
+#[derive(Clone, PartialEq, Message)]
+pub struct AwaitReplicas {
+    /// Which ranges.
+    #[prost(uint64, repeated, tag = "1")]
+    pub range_ids: Vec<u64>,
+}
+
 /// See [`NodeRequestKind::Measure`].
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Measure {
@@ -282,6 +293,9 @@ pub struct Measured {
     /// Nothing can be read below.
     #[prost(message, required, tag = "8")]
     pub gc_threshold: Timestamp,
+    /// Milliseconds a second that go into evaluating its requests.
+    #[prost(double, tag = "9")]
+    pub busy_ms: f64,
 }
 
 impl NodeRequest {

@@ -10,7 +10,7 @@ use super::Shared;
 use super::learners::Standing;
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::liveness::Membership;
-use crate::placement::{Openings, Origin, RangeLoad, RangeView};
+use crate::placement::{NodeHealth, NodeView, Openings, Origin, RangeLoad, RangeView};
 use crate::store::Held;
 
 /// A voter that was not heard of for longer, or lags by more entries, is not given a lease only because it would be better there.
@@ -33,6 +33,7 @@ pub(super) fn view_of(
     let matched = status.learners.keys().map(|id| (id.0, matched_by(id))).collect();
     let (newest, patience) = (status.last_log.unwrap_or(0), shared.settings.learner_patience(bytes));
     let (standings, avoided) = shared.keeper.with_learners(|learners| {
+        learners.excuse(range_id, shared.store.take_snapshot_delay(range_id), now);
         (learners.look(range_id, &matched, newest, now, patience), learners.avoided(range_id))
     });
     let that_are = |wanted: Standing| {
@@ -47,12 +48,13 @@ pub(super) fn view_of(
         stuck: that_are(Standing::Stuck),
         avoided,
         target: target_of(shared, &descriptor),
+        non_voters: shared.non_voters_wanted(&descriptor),
         bytes,
         zone: zones.at(&descriptor.start).clone(),
         zone_boundary: zones.boundary_in(&descriptor).cloned(),
         load_split_key: held.replica.load_split_key(),
         cold_neighbour: None,
-        holds_lease: held.replica.is_leaseholder(),
+        holds_lease: status.is_leader && held.replica.has_lease_lately(),
         heirs: heirs(status),
         load: load_of(shared, held),
         openings,
@@ -75,7 +77,8 @@ fn heirs(status: &GroupStatus) -> BTreeSet<u64> {
 /// What the range served lately, and for nodes that stand where, if its lease may move for that.
 fn load_of(shared: &Shared, held: &Held) -> Option<RangeLoad> {
     let served = held.replica.served();
-    if !served.is_known || !shared.registry.cluster().get().lease_rebalancing {
+    // The lease of a range that nobody uses is left to run out: each move would renew it.
+    if !served.is_known || served.by_node.is_empty() || !shared.registry.cluster().get().lease_rebalancing {
         return None;
     }
     let requests = served.requests();
@@ -91,7 +94,9 @@ fn load_of(shared: &Shared, held: &Held) -> Option<RangeLoad> {
 fn target_of(shared: &Shared, descriptor: &RangeDescriptor) -> usize {
     let leaves = |replica: &ReplicaDescriptor| shared.registry.membership(replica.node_id) != Membership::Active;
     if descriptor.replicas.iter().any(leaves) {
-        return shared.voters_wanted(descriptor);
+        let stays = |node: &&NodeView| !node.is_leaving && node.health != NodeHealth::Dead;
+        let staying = shared.registry.view().nodes().iter().filter(stays).count();
+        return shared.settings.voters_wanted(descriptor, shared.replication_factor(descriptor), staying);
     }
-    shared.settings.voters_of(descriptor.range_id, shared.replication_factor(descriptor))
+    shared.settings.voters_of(descriptor, shared.replication_factor(descriptor))
 }

@@ -70,7 +70,7 @@ pub(super) fn decision_about(
 /// Whether it is time to collect garbage, and worth it; if so, it is taken for done.
 pub(super) fn is_collection_due(shared: &Shared, held: &Held) -> bool {
     let interval = Duration::from_millis(shared.settings.gc_interval_ms);
-    gc_ttl(shared, held).is_some_and(|ttl| held.replica.is_upkeep_due(ttl))
+    gc_ttl(shared, held).is_some_and(|ttl| held.replica.is_upkeep_due(ttl, shared.protected_timestamp()))
         && shared.keeper.take_collection(held.replica.range_id(), shared.wall_now(), interval)
 }
 
@@ -107,7 +107,9 @@ pub(super) async fn tend(shared: &Shared, held: &Held) {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
-            Action::Move { .. } | Action::TransferLease { .. } if !shared.take_move(&cluster, &decision.action) => {
+            Action::Move { .. } | Action::TransferLease { .. }
+                if !shared.take_move(&cluster, &view, &decision.action) =>
+            {
                 break;
             }
             action => {
@@ -129,6 +131,10 @@ pub(super) async fn tend(shared: &Shared, held: &Held) {
     // The directory can wait while replicas are on the move; it only lags.
     enter(shared, held).await;
     collect_garbage(shared, held).await;
+    if needs_entry(shared, held) {
+        // It changes faster than it is entered: the next entry stands for many changes.
+        tokio::time::sleep(PAUSE_MAX).await;
+    }
 }
 
 /// Sees to it that the directory has the range.
@@ -158,14 +164,15 @@ async fn act(
     view: RangeView,
     action: Action,
 ) -> Result<Next, String> {
-    let (group, descriptor) = (held.log.group().ok_or("its group has stopped")?, view.descriptor);
+    let (group, descriptor) = (held.log.group().ok_or("its group has stopped")?, view.descriptor.clone());
     let is_voter = |replica: &u64| descriptor.voters().any(|voter| voter.replica_id == *replica);
     let words = |error: raft_groups::GroupError| error.to_string();
     match action {
         Action::Nothing | Action::Wait => {}
-        Action::Add { nodes } => add(held, descriptor, nodes, 0).await?,
+        Action::Add { nodes } => add(held, descriptor, nodes, ReplicaRole::Learner, 0).await?,
+        Action::AddNonVoter { node } => add(held, descriptor, vec![node], ReplicaRole::NonVoter, 0).await?,
         Action::Move { node, replaces } | Action::Relocate { node, replaces } => {
-            add(held, descriptor, vec![node], replaces).await?
+            add(held, descriptor, vec![node], ReplicaRole::Learner, replaces).await?
         }
         Action::JoinLearners { replicas } => {
             for id in replicas {
@@ -193,16 +200,7 @@ async fn act(
             group.change_voters(&voters).await.map_err(words)?;
         }
         Action::DropLearners { replicas } => {
-            let is_stuck = |replica: &&ReplicaDescriptor| {
-                replicas.contains(&replica.replica_id) && view.stuck.contains(&replica.replica_id)
-            };
-            let (now, patience) = (shared.wall_now(), shared.settings.learner_patience(view.bytes));
-            for replica in descriptor.replicas.iter().filter(is_stuck) {
-                let avoid = |learners: &mut Learners| {
-                    learners.avoid(descriptor.range_id, replica.node_id, now, patience);
-                };
-                shared.keeper.with_learners(avoid);
-            }
+            avoid_stuck(shared, &view, &replicas);
             for id in replicas.iter().copied().map(ReplicaId).filter(|id| status.learners.contains_key(id)) {
                 group.remove_learner(id).await.map_err(words)?;
             }
@@ -228,11 +226,34 @@ async fn act(
     Ok(Next::Look)
 }
 
+/// Remembers on which nodes those of these learners were that got stuck.
+fn avoid_stuck(shared: &Shared, view: &RangeView, replicas: &[u64]) {
+    let is_stuck = |replica: &&ReplicaDescriptor| {
+        replicas.contains(&replica.replica_id) && view.stuck.contains(&replica.replica_id)
+    };
+    let (now, patience) = (shared.wall_now(), shared.settings.learner_patience(view.bytes));
+    for replica in view.descriptor.replicas.iter().filter(is_stuck) {
+        let avoid = |learners: &mut Learners| {
+            learners.avoid(view.descriptor.range_id, replica.node_id, now, patience);
+        };
+        shared.keeper.with_learners(avoid);
+    }
+}
+
 /// Announces new copies, and the voter that one is to replace.
-async fn add(held: &Held, descriptor: RangeDescriptor, nodes: Vec<u64>, replaces: u64) -> Result<(), String> {
-    let mut next = descriptor;
+async fn add(
+    held: &Held,
+    descriptor: RangeDescriptor,
+    nodes: Vec<u64>,
+    role: ReplicaRole,
+    replaces: u64,
+) -> Result<(), String> {
+    let (mut next, role) = (descriptor, role.into());
     for node_id in nodes {
-        let role = ReplicaRole::Learner.into();
+        if let Some(non_voter) = next.replicas.iter_mut().find(|replica| replica.node_id == node_id) {
+            (non_voter.role, non_voter.replaces) = (role, replaces);
+            continue;
+        }
         next.replicas.push(ReplicaDescriptor { replica_id: next.next_replica_id, node_id, role, replaces });
         next.next_replica_id += 1;
     }
@@ -267,8 +288,12 @@ async fn settle(
     for replica in &descriptor.replicas {
         let id = ReplicaId(replica.replica_id);
         let is_voter = status.voters.contains_key(&id);
-        let role = if is_voter { ReplicaRole::Voter } else { ReplicaRole::Learner };
-        let is_announced = replica.role() == ReplicaRole::Learner || status.learners.contains_key(&id);
+        let role = match replica.role() {
+            _ if is_voter => ReplicaRole::Voter,
+            ReplicaRole::Voter => ReplicaRole::Learner,
+            role => role,
+        };
+        let is_announced = replica.role() != ReplicaRole::Voter || status.learners.contains_key(&id);
         if is_voter || (is_announced && !dropped(replica.replica_id)) {
             let replaces = if is_voter { 0 } else { replica.replaces };
             next.replicas.push(ReplicaDescriptor { role: role.into(), replaces, ..*replica });
@@ -316,7 +341,7 @@ async fn split_at(shared: &Shared, key: Bytes) -> Result<(), String> {
 
 pub(super) async fn collect_garbage(shared: &Shared, held: &Held) {
     if let Some(ttl) = gc_ttl(shared, held)
-        && let Err(error) = held.replica.keep_up(ttl).await
+        && let Err(error) = held.replica.keep_up(ttl, shared.protected_timestamp()).await
     {
         tracing::debug!(range_id = held.replica.range_id(), %error, "garbage was not collected");
     }

@@ -1,3 +1,4 @@
+mod bulk;
 mod checks;
 mod clocks;
 mod cluster;

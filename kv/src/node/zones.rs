@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 
 use super::{RangeInfo, Shared};
 use crate::api::{KvError, RequestKind, ResponseKind, Scan, Span};
-use crate::descriptor::RangeDescriptor;
+use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::keys;
 use crate::locality::Locality;
 use crate::zone::{SpanConfigs, Zone, Zones};
@@ -61,15 +61,22 @@ impl Shared {
         Ok(zones)
     }
 
-    /// How many copies a range's zone asks for.
+    /// How many voters a range's zone asks for.
     pub(super) fn replication_factor(&self, range: &RangeDescriptor) -> usize {
+        let factor = self.registry.cluster().get().replication_factor;
+        self.zones.get().map_or(factor, |zones| zones.at(&range.start).voters(factor))
+    }
+
+    /// How many replicas it asks for beside the range's voters.
+    pub(super) fn non_voters_wanted(&self, range: &RangeDescriptor) -> usize {
         let of_zone = self.zones.get().and_then(|zones| zones.at(&range.start).num_replicas);
-        of_zone.unwrap_or_else(|| self.registry.cluster().get().replication_factor)
+        let replicas = of_zone.unwrap_or_else(|| self.registry.cluster().get().replication_factor);
+        replicas.saturating_sub(self.settings.voters_of(range, self.replication_factor(range)))
     }
 
     /// How many voters a range lacks something without, given the nodes that are to stay.
     pub(super) fn voters_wanted(&self, range: &RangeDescriptor) -> usize {
-        self.settings.voters_wanted(range.range_id, self.replication_factor(range), self.registry.active())
+        self.settings.voters_wanted(range, self.replication_factor(range), self.registry.active())
     }
 
     /// How the ranges that overlap a span stand with their zones.
@@ -88,18 +95,30 @@ impl Shared {
         if zones.boundary_in(descriptor).is_some() {
             return vec!["it lies in several zones, and is not split yet".to_owned()];
         }
-        let (live, wanted) = (self.live_places(descriptor), self.voters_wanted(descriptor));
+        let (live, wanted) = (self.live_places(descriptor.voters()), self.voters_wanted(descriptor));
         let mut found = Vec::new();
         if live.len() != wanted {
             found.push(format!("it has {} live voters, and should have {wanted}", live.len()));
         }
-        for node in descriptor.replicas.iter().map(|replica| replica.node_id) {
-            if let Some(place) = self.registry.locality(node).filter(|place| !zone.constraints.allows(place)) {
-                found.push(format!("its replica on n{node} ({place}) is outside {}", zone.constraints));
-            }
+        let (live, wanted) = (self.live_places(descriptor.non_voters()).len(), self.non_voters_wanted(descriptor));
+        if live != wanted {
+            found.push(format!("it has {live} live non-voters, and should have {wanted}"));
         }
-        let shortfalls = zone.constraints.shortfalls(live.iter());
-        found.extend(shortfalls.map(|(filter, lacking)| format!("it lacks {lacking} of its live voters in {filter}")));
+        let voters: Vec<_> = descriptor.voters().copied().collect();
+        for (kind, constraints, replicas) in
+            [("replica", &zone.constraints, &descriptor.replicas), ("voter", &zone.voter_constraints, &voters)]
+        {
+            for node in replicas.iter().map(|replica| replica.node_id) {
+                if let Some(place) = self.registry.locality(node).filter(|place| !constraints.allows(place)) {
+                    found.push(format!("its {kind} on n{node} ({place}) is outside {constraints}"));
+                }
+            }
+            let live = self.live_places(replicas.iter().filter(|replica| replica.role() != ReplicaRole::Learner));
+            let shortfalls = constraints.shortfalls(live.iter());
+            found.extend(
+                shortfalls.map(|(filter, lacking)| format!("it lacks {lacking} of its live {kind}s in {filter}")),
+            );
+        }
         if let Some(node) = range.leaseholder
             && let Some(place) = self.registry.locality(node).filter(|place| zone.lease_preferences.rank(place) > 0)
         {
@@ -109,7 +128,7 @@ impl Shared {
     }
 
     fn critical_localities(&self, range: &RangeDescriptor) -> Vec<Locality> {
-        let (live, quorum) = (self.live_places(range), range.voters().count() / 2 + 1);
+        let (live, quorum) = (self.live_places(range.voters()), range.voters().count() / 2 + 1);
         let mut within: BTreeMap<Locality, usize> = BTreeMap::new();
         for Locality { tiers } in &live {
             for depth in 1..=tiers.len() {
@@ -119,10 +138,10 @@ impl Shared {
         within.into_iter().filter(|(_, voters)| live.len() - voters < quorum).map(|(place, _)| place).collect()
     }
 
-    /// Where the voters stand whose nodes live.
-    fn live_places(&self, range: &RangeDescriptor) -> Vec<Locality> {
-        let live = range.voters().filter(|voter| self.registry.is_live(voter.node_id));
-        live.filter_map(|voter| self.registry.locality(voter.node_id)).collect()
+    /// Where those of these replicas stand whose nodes live.
+    fn live_places<'r>(&self, replicas: impl Iterator<Item = &'r ReplicaDescriptor>) -> Vec<Locality> {
+        let live = replicas.filter(|replica| self.registry.is_live(replica.node_id));
+        live.filter_map(|replica| self.registry.locality(replica.node_id)).collect()
     }
 }
 

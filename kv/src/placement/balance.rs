@@ -11,13 +11,13 @@
 //! `2 Σ x · worth` off the sum of the nodes' squared loads, and no move is worth less than [`WORTH_MIN`]; but a copy that moves for its
 //! lease may cost something in copies, less than it is worth in leases).
 
-use super::{NodeView, choose};
+use super::{NodeHealth, NodeView, choose};
 
 /// A move that is worth less is not made: nodes differ by so much of the mean for good, as the price of rest.
 pub(super) const WORTH_MIN: f64 = 0.05;
 
 /// Differences in bytes count in full once nodes hold much more than this on the average.
-const BYTES_FLOOR: f64 = (256u64 << 20) as f64;
+const BYTES_FLOOR: f64 = (4u64 << 20) as f64;
 
 /// Differences in requests a second count in full once leaseholders serve many more than this on the average.
 const REQUESTS_FLOOR: f64 = 200.0;
@@ -55,9 +55,9 @@ impl Scale {
     }
 
     fn of(nodes: &[NodeView], load: fn(&NodeView) -> Load, floor: f64) -> Self {
-        // What is on nodes that are to be emptied comes to the others.
+        // What is on nodes that are to be emptied comes to the others. What a dead one said last says nothing: it has come to them.
         let (mut sum, mut takers) = ([0.0; 2], 0.0);
-        for node in nodes {
+        for node in nodes.iter().filter(|node| node.health != NodeHealth::Dead) {
             let of_node = load(node);
             sum = [sum[0] + of_node[0], sum[1] + of_node[1]];
             takers += f64::from(u8::from(choose::takes_copies(node)));
@@ -97,6 +97,11 @@ impl Scale {
         let lacking = |what: usize| (self.mean[what] - of_node[what]) / self.unit[what];
         // A hair less: what should be whole may not be quite.
         (lacking(0).max(lacking(1)) * self.mean[0] - 1e-9).max(0.0).ceil() as u64
+    }
+
+    /// Whether moving so much of the second kind changes what other moves are worth.
+    pub fn is_heavy(&self, weight: f64) -> bool {
+        weight > 2.0 * WORTH_MIN * self.unit[1]
     }
 
     /// How many a node has on the average.

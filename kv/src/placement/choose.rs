@@ -3,8 +3,9 @@
 //! What is known of how many copies a node has lags behind: were equals always taken in the same order, many ranges that
 //! choose at once would all choose the same.
 
-use super::balance::{Load, WORTH_MIN, copies_on};
+use super::balance::{Load, WORTH_MIN, copies_on, leases_on};
 use super::{Look, NodeHealth, NodeView, leases};
+use crate::descriptor::ReplicaRole;
 
 /// What it must be worth for leases to move a copy for them, whose bytes have to be sent; and what it may cost in copies. A lease weighs
 /// more than a copy, there being fewer: nodes carry more alike all the same.
@@ -18,7 +19,7 @@ pub(super) fn takes_copies(node: &NodeView) -> bool {
 
 /// Whether the range's copy on a node is to be replaced by another.
 pub(super) fn loses_copies(look: &Look<'_>, node: &NodeView) -> bool {
-    node.health == NodeHealth::Dead || node.is_leaving || !look.range.zone.constraints.allows(&node.locality)
+    node.health == NodeHealth::Dead || node.is_leaving || !look.range.zone.allows_voter(&node.locality)
 }
 
 /// The nodes that could take a copy.
@@ -27,7 +28,12 @@ pub(super) fn candidates<'n>(look: &Look<'n>) -> Vec<&'n NodeView> {
 }
 
 fn is_candidate(look: &Look<'_>, node: &NodeView) -> bool {
-    takes_copies(node) && !loses_copies(look, node) && look.range.descriptor.replica_on(node.node_id).is_none()
+    takes_copies(node) && !loses_copies(look, node) && !is_taken(look, node)
+}
+
+/// Whether a node has a voter of the range, or a learner that is to become one.
+fn is_taken(look: &Look<'_>, node: &NodeView) -> bool {
+    look.range.descriptor.replica_on(node.node_id).is_some_and(|replica| replica.role() != ReplicaRole::NonVoter)
 }
 
 /// Whether a node could take a copy, and no learner was stuck there lately.
@@ -46,14 +52,8 @@ fn is_avoided(look: &Look<'_>, node: &NodeView) -> bool {
 
 /// The best `count` of the candidates, fewer if there are no more. Each choice keeps its distance from the ones before.
 pub(super) fn best(look: &Look<'_>, candidates: Vec<&NodeView>, count: usize) -> Vec<u64> {
-    let replicas = &look.range.descriptor.replicas;
-    let mut taken: Vec<&NodeView> = look
-        .cluster
-        .nodes()
-        .iter()
-        .filter(|node| replicas.iter().any(|replica| replica.node_id == node.node_id))
-        .filter(|node| !loses_copies(look, node))
-        .collect();
+    let holders = look.voters.iter().chain(&look.learners).filter_map(|id| look.view_of(*id));
+    let mut taken: Vec<&NodeView> = holders.filter(|node| !loses_copies(look, node)).collect();
     let mut left = candidates;
     let mut chosen = Vec::new();
     while chosen.len() < count {
@@ -114,9 +114,15 @@ pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u6
         // first, and the next one would find the same of itself.
         let from = look.view_of(*id)?;
         let goes_with_lease = *id == look.range.leader && !is_there;
-        let lease = if goes_with_lease { leases::worth_beside(look, from, to) } else { 0.0 };
+        let (copies, leases) = (&look.cluster.copies, &look.cluster.leases);
+        let lease = if goes_with_lease && leases.may_give(leases_on(from), leases_on(to)) {
+            leases::worth_beside(look, from, to)
+        } else {
+            0.0
+        };
         let is_for_lease = !is_there && lease >= LEASE_WORTH_MIN && worth > -LEASE_COST_MAX;
-        let is_better = place > (0, 0) || place == (0, 0) && (worth >= least || is_for_lease);
+        let is_for_copies = worth >= least && (is_there || copies.may_give(copies_on(from), copies_on(to)));
+        let is_better = place > (0, 0) || place == (0, 0) && (is_for_copies || is_for_lease);
         // Of several that are as good to move, rather not the leader.
         let tie = (*id != look.range.leader, preference(look, from));
         is_better.then_some((place, worth + lease, tie, *id))
@@ -171,23 +177,23 @@ fn one_copy(look: &Look<'_>) -> Load {
 
 /// How far voters on a node and on others are from what the zone asks.
 fn misfit(look: &Look<'_>, node: &NodeView, others: &[&NodeView]) -> usize {
-    look.range.zone.misfit(others.iter().map(|other| &other.locality).chain([&node.locality]))
+    look.range.zone.misfit(others.iter().map(|other| &other.locality).chain([&node.locality]), look.range.non_voters)
 }
 
 /// How many tiers of locality a node has in common with others, all together.
-fn shared(node: &NodeView, others: &[&NodeView]) -> usize {
+pub(super) fn shared(node: &NodeView, others: &[&NodeView]) -> usize {
     others.iter().map(|other| node.locality.common_tiers(&other.locality)).sum()
 }
 
 /// How much a node carries, in steps of about an eighth of what a node carries on the average.
-fn load(look: &Look<'_>, node: &NodeView) -> u64 {
+pub(super) fn load(look: &Look<'_>, node: &NodeView) -> u64 {
     let scale = &look.cluster.copies;
     let steps = scale.mean_number().clamp(1.0, 8.0);
     (scale.level(copies_on(node), one_copy(look)) * steps) as u64
 }
 
 /// An order of nodes that differs from range to range (rendezvous hashing; the mixer is that of SplitMix64).
-fn preference(look: &Look<'_>, node: &NodeView) -> u64 {
+pub(super) fn preference(look: &Look<'_>, node: &NodeView) -> u64 {
     let mut mixed = look.range.descriptor.range_id.rotate_left(32) ^ node.node_id;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -39,14 +39,16 @@ pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
 pub(super) fn conform(look: &Look<'_>) -> Option<Decision> {
     let zone = &look.range.zone;
     let places = look.voters.iter().filter_map(|id| look.view_of(*id)).map(|node| &node.locality);
-    if zone.misfit(places) == 0 || !look.is_well() {
+    if zone.misfit(places, look.range.non_voters) == 0 || !look.is_well() {
         return None;
     }
     let helps = |node: &&NodeView| node.receiving < RECEIVED_MAX && choose::fits_better(look, node);
     let node = choose::best(look, choose::promising(look).into_iter().filter(helps).collect(), 1).pop()?;
     let replaces = choose::mover(look, look.cluster.node(node)?, false)?;
-    let reason =
-        format!("the zone has constraints {} and lease preferences {}", zone.constraints, zone.lease_preferences);
+    let reason = format!(
+        "the zone has constraints {}, voter constraints {} and lease preferences {}",
+        zone.constraints, zone.voter_constraints, zone.lease_preferences
+    );
     Some(Decision::new(Action::Relocate { node, replaces }, reason))
 }
 
@@ -57,6 +59,8 @@ pub(super) fn spread(look: &Look<'_>) -> Option<Decision> {
         return None;
     }
     let open = range.openings.copies.iter().filter_map(|node| look.cluster.node(*node));
+    // Not in the place of a non-voter, which would have to go elsewhere in turn.
+    let open = open.filter(|node| range.descriptor.replica_on(node.node_id).is_none());
     let may = |node: &&NodeView| choose::is_promising(look, node) && choose::mover(look, node, false).is_some();
     let node = choose::best(look, open.filter(may).collect(), 1).pop()?;
     let to = look.cluster.node(node)?;

@@ -15,6 +15,12 @@ const THROUGH_MIN: f64 = 0.6;
 /// By how much of the way from another place to the same one requests must come nearer on the average, for the lease to follow them.
 const NEARER_MIN: f64 = 0.25;
 
+/// Requests a second below which it does not matter which node they come through: of a few requests, most come through one node by chance.
+const FOLLOWED_TO_NODE_MIN: f64 = 5.0;
+
+/// By which part measured rates go up and down. A move must be worth it even so.
+const JITTER: f64 = 0.5;
+
 /// A lease that the zone prefers elsewhere.
 pub(super) fn prefer(look: &Look<'_>) -> Option<Decision> {
     let here = rank(look, look.view_of(look.range.leader)?);
@@ -41,9 +47,9 @@ pub(super) fn balance(look: &Look<'_>) -> Option<Decision> {
 pub(super) fn worth_beside(look: &Look<'_>, from: &NodeView, to: &NodeView) -> f64 {
     let Some(load) = known_load(look) else { return 0.0 };
     let worth = worth(look, load, from, to);
-    let is_near = is_as_near(load, from, to) && rank(look, to) <= rank(look, from);
+    let is_near = || is_as_near(load, from, to) && rank(look, to) <= rank(look, from);
     let would_do = |heir: &&NodeView| is_as_near(load, from, heir) && self::worth(look, load, from, heir) >= WORTH_MIN;
-    if worth > 0.0 && (!is_near || heirs(look).iter().any(would_do)) { 0.0 } else { worth }
+    if worth > 0.0 && (!is_near() || heirs(look).iter().any(would_do)) { 0.0 } else { worth }
 }
 
 fn known_load<'v>(look: &Look<'v>) -> Option<&'v RangeLoad> {
@@ -61,6 +67,7 @@ fn heirs<'v>(look: &Look<'v>) -> Vec<&'v NodeView> {
 
 fn worth(look: &Look<'_>, load: &RangeLoad, from: &NodeView, to: &NodeView) -> f64 {
     look.cluster.leases.worth(leases_on(from), leases_on(to), [1.0, load.requests])
+        - look.cluster.leases.level([0.0, JITTER * load.requests], [1.0, load.requests])
 }
 
 fn is_as_near(load: &RangeLoad, from: &NodeView, to: &NodeView) -> bool {
@@ -72,7 +79,8 @@ fn follow(load: &RangeLoad, here: &NodeView, heirs: &[&NodeView]) -> Option<Deci
     if load.requests < FOLLOWED_MIN {
         return None;
     }
-    let nearer = |node: &NodeView| load.nearness(node) - load.nearness(here);
+    let near_here = load.nearness(here);
+    let nearer = |node: &NodeView| load.nearness(node) - near_here;
     let more = |node: &NodeView| load.through(node) - load.through(here);
     let to = |node: u64, reason: String| Some(Decision::new(Action::TransferLease { node, follows: true }, reason));
     let by_nearness = |one: &&&NodeView, other: &&&NodeView| {
@@ -82,6 +90,9 @@ fn follow(load: &RangeLoad, here: &NodeView, heirs: &[&NodeView]) -> Option<Deci
     if nearer(nearest) >= NEARER_MIN {
         let (node, share) = (nearest.node_id, (100.0 * nearer(nearest)).round());
         return to(node, format!("requests come from nearer to n{node}, by {share} % of the way"));
+    }
+    if load.requests < FOLLOWED_TO_NODE_MIN {
+        return None;
     }
     let gateway = heirs.iter().find(|node| more(node) >= THROUGH_MIN && nearer(node) > -NEARER_MIN / 2.0)?;
     let (node, share) = (gateway.node_id, (100.0 * load.through(gateway)).round());

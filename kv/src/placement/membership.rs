@@ -13,14 +13,14 @@ pub(super) fn finish(look: &Look<'_>) -> Option<Decision> {
         let reason = "the learner's node is dead, is being decommissioned, or is outside the zone";
         return Some(Decision::new(Action::DropLearners { replicas: lost }, reason));
     }
-    let is_known = |id: &u64| voters.contains(id) || learners.contains(id);
+    let is_known = |id: &u64| look.replica(*id).is_some();
     let strangers: Vec<u64> = range.raft_learners.iter().copied().filter(|id| !is_known(id)).collect();
     if !strangers.is_empty() {
         let reason = "the descriptor does not know the learner";
         return Some(Decision::new(Action::DropLearners { replicas: strangers }, reason));
     }
     let is_absent = |id: &u64| !is_counted(id) && !range.raft_learners.contains(id);
-    let absent: Vec<u64> = learners.iter().copied().filter(is_absent).collect();
+    let absent: Vec<u64> = learners.union(&look.non_voters).copied().filter(is_absent).collect();
     if !absent.is_empty() {
         return Some(Decision::new(Action::JoinLearners { replicas: absent }, "an announced copy is not in Raft yet"));
     }

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::balance::{copies_on, leases_on};
-use super::{ClusterView, NodeHealth, NodeView, choose};
+use super::{Action, ClusterView, NodeHealth, NodeView, RangeView, choose};
 
 /// At most so many copies are on their way to a node at once: each takes a snapshot's room and bandwidth there.
 pub(super) const RECEIVED_MAX: u64 = 16;
@@ -59,13 +59,25 @@ impl Shares {
         Openings { copies: self.copies.keys().copied().collect(), leases: self.leases.keys().copied().collect() }
     }
 
-    /// Takes a copy for a node out of the share; `false` when there is none left.
-    pub fn take_copy(&mut self, node: u64) -> bool {
+    /// Takes a move of a range out of the share; `false` when there is none left. One that takes many requests along is the last of
+    /// its period: a second would be decided as if the first had not been.
+    pub fn take(&mut self, action: &Action, range: &RangeView, cluster: &ClusterView) -> bool {
+        let (is_taken, moves_lease) = match action {
+            Action::Move { node, replaces } => (self.take_copy(*node), *replaces == range.leader),
+            Action::TransferLease { node, follows: false } => (self.take_lease(*node), true),
+            _ => return true,
+        };
+        if is_taken && moves_lease && range.load.as_ref().is_some_and(|load| cluster.leases.is_heavy(load.requests)) {
+            *self = Shares::default();
+        }
+        is_taken
+    }
+
+    pub(super) fn take_copy(&mut self, node: u64) -> bool {
         take(&mut self.copies, node)
     }
 
-    /// Takes a lease for a node out of the share; `false` when there is none left.
-    pub fn take_lease(&mut self, node: u64) -> bool {
+    pub(super) fn take_lease(&mut self, node: u64) -> bool {
         take(&mut self.leases, node)
     }
 }

@@ -381,7 +381,7 @@ fn a_large_range_is_split_once_its_copies_are_settled() {
     let mut view = range(&[1, 2, 3], &[]);
     view.bytes = 101;
     assert_eq!(action(&view, &nodes), Action::Split);
-    view.descriptor.range_id = crate::directory::FIRST_RANGE_ID;
+    view.descriptor.end = Bytes::from_static(crate::directory::ROOT_END);
     assert_eq!(action(&view, &nodes), Action::Nothing);
 }
 

@@ -8,7 +8,6 @@ use clock::Timestamp;
 
 use crate::api::Span;
 use crate::descriptor::RangeDescriptor;
-use crate::directory::FIRST_RANGE_ID;
 use crate::keys;
 use crate::store::StoreIdentity;
 
@@ -96,8 +95,8 @@ pub enum PlanError {
     #[error("there are two surveys of n{0}")]
     Twice(u64),
     /// Nothing can be found without it.
-    #[error("no surveyed node has a replica of the first range, which holds the directory and the catalog")]
-    NoFirstRange,
+    #[error("no surveyed node has a replica of a range that holds the directory or the catalog")]
+    NoSystemRange,
 }
 
 impl Plan {
@@ -106,7 +105,7 @@ impl Plan {
     /// # Errors
     /// [`PlanError`].
     pub fn make(surveys: &[Survey], new_cluster_id: u128) -> Result<Plan, PlanError> {
-        let cluster_id = surveys.first().ok_or(PlanError::NoFirstRange)?.identity.cluster_id();
+        let cluster_id = surveys.first().ok_or(PlanError::NoSystemRange)?.identity.cluster_id();
         let mut survivors = BTreeSet::new();
         for Survey { identity, .. } in surveys {
             if identity.cluster_id() != cluster_id {
@@ -116,8 +115,9 @@ impl Plan {
             }
         }
         let ranges = newest_replicas(surveys, &survivors);
-        if ranges.first().is_none_or(|first| first.descriptor.range_id != FIRST_RANGE_ID) {
-            return Err(PlanError::NoFirstRange);
+        let missing = gaps(&ranges);
+        if missing.iter().any(|gap| gap.start[..] < [keys::TABLE][..]) {
+            return Err(PlanError::NoSystemRange);
         }
         let holders = ranges.iter().flat_map(|range| &range.descriptor.replicas).map(|replica| replica.node_id);
         let known: BTreeSet<u64> =
@@ -126,7 +126,7 @@ impl Plan {
             cluster: StoreIdentity::new(cluster_id, 0, 0),
             new_cluster: StoreIdentity::new(new_cluster_id, 0, 0),
             lost_nodes: known.difference(&survivors).copied().collect(),
-            missing: gaps(&ranges),
+            missing,
             newest_generation: ranges.iter().map(|range| range.descriptor.generation).max().unwrap_or(0),
             recovered: ranges.into_iter().filter(|range| !range.has_quorum(&survivors)).cloned().collect(),
             survivors: survivors.into_iter().collect(),
@@ -134,8 +134,8 @@ impl Plan {
     }
 
     /// Whether the directory, the catalog and the counters are among what may have lost writes.
-    pub fn recovers_first_range(&self) -> bool {
-        self.recovered.first().is_some_and(|first| first.descriptor.range_id == FIRST_RANGE_ID)
+    pub fn recovers_system(&self) -> bool {
+        self.recovered.first().is_some_and(|first| first.descriptor.is_system())
     }
 }
 

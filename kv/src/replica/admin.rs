@@ -11,6 +11,7 @@ use crate::api::*;
 use crate::command::{Command, DescriptorChange, Split, Trigger};
 use crate::concurrency::latches::{LatchAccess, LatchSpan};
 use crate::descriptor::RangeDescriptor;
+use crate::directory::ROOT_END;
 use crate::engine::{EngineError, Reader};
 use crate::keys;
 use crate::mvcc::{self, MvccStats};
@@ -26,6 +27,9 @@ const COUNTS_MAX: u32 = 3;
 impl Replica {
     /// Splits the range so that a new one begins at the key; 0 when one begins there already.
     pub(super) async fn split(&self, SplitRange { key, is_sticky }: &SplitRange) -> Result<u64, KvError> {
+        if *key < ROOT_END {
+            return Err(invalid("the root of the directory is not split"));
+        }
         let now = self.clock_now()?;
         self.lease_for(now).await?;
         self.check_split_key(key)?;
@@ -54,7 +58,7 @@ impl Replica {
             ..descriptor.clone()
         };
         // Even if the end is the same again: what was split off and merged back meanwhile was written to unwatched.
-        if counted.end != right.end || counted.merges != view.merges {
+        if counted.end != right.end || counted.rewrites != view.rewrites {
             return Err(self.mismatch());
         }
         let right_stats = counted.now(&*reader).map_err(|error| self.engine_failed(&error))?;
@@ -96,14 +100,14 @@ impl Replica {
         let end = self.descriptor().end;
         let replica = self.handle();
         let watch = replica.touched.watch(key.clone(), end.clone());
-        let (merges, reader) = match self.read_view() {
-            Ok((view, reader)) => (view.merges, reader),
+        let (rewrites, reader) = match self.read_view() {
+            Ok((view, reader)) => (view.rewrites, reader),
             Err(error) => {
                 replica.touched.end(&watch);
                 return Err(error);
             }
         };
-        let mut counted = Counted { replica, watch, reader, end, merges, stats: MvccStats::default() };
+        let mut counted = Counted { replica, watch, reader, end, rewrites, stats: MvccStats::default() };
         let start = key.clone();
         let count = move || {
             counted.stats = mvcc::compute_stats(&*counted.reader, &start, &counted.end)?;
@@ -132,7 +136,7 @@ impl Replica {
         };
         let found = self.tasks.blocking(search).await?;
         self.upkeep.note_search(found.is_none().then_some(bytes));
-        Ok(found)
+        Ok(found.map(|key| key.max(Bytes::from_static(ROOT_END))))
     }
 
     /// Replaces the descriptor by a changed copy of it, with the same bounds, and gives that the next generation. What the
@@ -201,7 +205,7 @@ struct Counted {
     watch: Arc<Watch>,
     reader: Box<dyn Reader>,
     end: Bytes,
-    merges: u64,
+    rewrites: u64,
     stats: MvccStats,
 }
 

@@ -31,6 +31,7 @@ use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
 use crate::lease::LeaseChange;
+use crate::mvcc::MvccStats;
 
 /// How long a replica without room waits before it looks again.
 const ROOM_PAUSE: Duration = Duration::from_millis(100);
@@ -73,13 +74,19 @@ impl StateMachine for Replica {
                 "log_order: entry {position:?} was to be applied after {:?}",
                 staged.state.applied.last_applied
             );
-            staged.state.applied.last_applied = Some(position);
+            let before = staged.state.applied.last_applied.replace(position);
             match entry.kind {
                 EntryKind::Blank => {}
                 EntryKind::Membership(_) if mutation::is(Mutant::MembershipForgotten) => {}
                 EntryKind::Membership(membership) => staged.state.applied.membership = membership,
                 EntryKind::Command(bytes) => {
                     let command = Command::decode(bytes).map_err(StateMachineError::new)?;
+                    if matches!(command.trigger, Some(Trigger::Clear(_))) {
+                        staged.state.applied.last_applied = before;
+                        self.flush(staged).await?;
+                        staged = self.begin_staging();
+                        staged.state.applied.last_applied = Some(position);
+                    }
                     let ends_batch = self.stage(&mut staged, command).await?;
                     if ends_batch {
                         self.flush(staged).await?;
@@ -182,6 +189,10 @@ impl Replica {
             Some(Trigger::Descriptor(change)) => self.stage_descriptor(staged, change),
             Some(Trigger::Split(split)) => self.stage_split(staged, split).await?,
             Some(Trigger::Merge(right)) => self.stage_merge(staged, right).await?,
+            Some(Trigger::Clear(span)) => {
+                self.apply_clear(&span).await.map_err(StateMachineError::new)?;
+                staged.state.stats = MvccStats::default();
+            }
             // First of all that follows: nothing may come between its entry and its snapshot.
             Some(Trigger::Check(check)) => staged.after.insert(0, After::Check(check)),
             Some(Trigger::Condemn(condemn)) => self.stage_condemn(staged, condemn),
@@ -289,8 +300,8 @@ impl Replica {
         rights.into_iter().for_each(|right| split_off.insert(0, right));
         split_off.retain(|right| !descriptor.overlaps(right));
         split_off.truncate(8);
-        let merges = view.merges + u64::from(descriptor.contains(&view.descriptor.end));
-        *view = Arc::new(RangeView { descriptor, gc_threshold, split_off, merges, ..(**view).clone() });
+        let rewrites = view.rewrites + u64::from(descriptor.contains(&view.descriptor.end));
+        *view = Arc::new(RangeView { descriptor, gc_threshold, split_off, rewrites, ..(**view).clone() });
         Ok(())
     }
 

@@ -22,9 +22,10 @@ use super::propose::Fate;
 use super::{RangeState, Replica};
 use crate::api::KvError;
 use crate::command::{Check, Command, Condemn, Trigger};
-use crate::consistency::{Digest, Piece, Walk, now};
+use crate::consistency::{Digest, Piece, Walk};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Reader};
+use crate::pace::now;
 
 /// Checks that a replica keeps at a time.
 const KEPT_MAX: usize = 4;

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
+use raft_groups::LogPosition;
 
 use super::propose::Fate;
 use super::{Replica, invalid};
@@ -74,39 +75,46 @@ struct Due {
     versions: Timestamp,
     /// For how long versions were kept when that was worked out.
     ttl: Duration,
+    /// Below this no version is garbage.
+    oldest: Timestamp,
     records: Timestamp,
+    /// What was applied when a walk found no record at all.
+    no_records_at: Option<LogPosition>,
 }
 
 impl Due {
-    fn has_versions(&self, now: Timestamp, ttl: Duration) -> bool {
-        self.versions <= now || ttl < self.ttl
+    fn has_versions(&self, now: Timestamp, ttl: Duration, protected: Timestamp) -> bool {
+        (self.versions <= now || ttl < self.ttl) && self.oldest <= protected
     }
 }
 
 impl Replica {
-    /// Whether there may be versions or records to remove, where versions are kept for `ttl`.
-    pub fn is_upkeep_due(&self, ttl: Duration) -> bool {
+    /// Whether there may be versions or records to remove, where versions are kept for `ttl`, and from `protected` on.
+    pub fn is_upkeep_due(&self, ttl: Duration, protected: Timestamp) -> bool {
         let (now, due) = (self.clock_reading(), *self.upkeep.due.lock());
-        (due.has_versions(now, ttl) && self.has_much_garbage()) || due.records <= now
+        (due.has_versions(now, ttl, protected) && self.has_much_garbage())
+            || (due.records <= now && due.no_records_at != self.applied_position())
     }
 
     /// Removes what is due to go. REQUIRES: to be called by one task at a time.
     ///
     /// # Errors
     /// Any [`KvError`]; what is left is found by the next walk.
-    pub async fn keep_up(&self, ttl: Duration) -> Result<(), KvError> {
+    pub async fn keep_up(&self, ttl: Duration, protected: Timestamp) -> Result<(), KvError> {
         let now = self.clock_reading();
         let due = *self.upkeep.due.lock();
-        if due.has_versions(now, ttl) && self.has_much_garbage() {
-            self.upkeep.due.lock().ttl = ttl;
-            self.upkeep.due.lock().versions = now.plus(RETRY_AFTER.min(ttl));
-            let next = self.collect_below(now.minus(ttl), false).await?;
+        if due.has_versions(now, ttl, protected) && self.has_much_garbage() {
+            let versions = now.plus(RETRY_AFTER.min(ttl));
+            *self.upkeep.due.lock() = Due { versions, ttl, oldest: Timestamp::MIN, ..due };
+            let next = self.collect_below(now.minus(ttl).min(protected), false).await?;
+            self.upkeep.due.lock().oldest = next.min(now);
             self.upkeep.due.lock().versions = when_due(next.min(now), ttl);
         }
         if due.records <= now {
-            let retention = self.record_age();
+            let (retention, position) = (self.record_age(), self.applied_position());
             self.upkeep.due.lock().records = now.plus(RETRY_AFTER.min(retention));
             let oldest = self.forget_records(now.minus(retention)).await?;
+            self.upkeep.due.lock().no_records_at = position.filter(|_| oldest == Timestamp::MAX);
             self.upkeep.due.lock().records = when_due(oldest.min(now), retention);
         }
         Ok(())
@@ -179,15 +187,17 @@ impl Replica {
         self.tasks.blocking(walk).await
     }
 
-    /// Replicates the threshold, if it is not in place yet. No write may be under way: one that was evaluated before could land
-    /// below it (`write_above_threshold`). Readers are not in the way: the threshold they check belongs to the snapshot they read.
-    async fn raise_threshold(&self, threshold: Timestamp) -> Result<(), KvError> {
+    /// Replicates the threshold, if it is not in place yet. Writes go on meanwhile, above it by the timestamp cache; those evaluated
+    /// before could land below, and are waited for (`write_above_threshold`).
+    /// Readers are not in the way: the threshold they check belongs to the snapshot they read.
+    pub(super) async fn raise_threshold(&self, threshold: Timestamp) -> Result<(), KvError> {
         if threshold <= self.gc_threshold() {
             return Ok(());
         }
         self.lease_for(self.clock_now()?).await?;
-        let mut latches = self.latches.enter(super::admin::whole());
-        latches.ready().await;
+        self.reads.raise_low_water(threshold);
+        self.latches.wait_for_writers().await;
+        let latches = self.latches.enter(Vec::new());
         let held = self.lease_to_write(self.clock_now()?).await?;
         let command = Command { trigger: Some(Trigger::GcThreshold(GcThreshold { threshold })), ..Command::default() };
         self.applied(self.propose(command, held, latches, Vec::new()).await?)

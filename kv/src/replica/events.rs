@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
 use super::Replica;
 use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
-use crate::engine::{EngineError, WriteBatch};
+use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::lease::Lease;
 
 /// The holder of a replica: the store. Calls come from application, in log order; none may block.
@@ -46,6 +47,19 @@ pub trait ReplicaEvents: Send + Sync + 'static {
 
     /// A merge has applied: what is left of the right replica is to be destroyed.
     fn merge_applied(&self, _left: &Arc<Replica>, _right: &RangeDescriptor) {}
+
+    /// Deletes everything in a span of the replica's engine; a holder that can does so piece by piece.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    async fn clear(&self, engine: &dyn Engine, start: Bytes, end: Bytes) -> Result<(), EngineError> {
+        let (reader, mut batch) = (engine.snapshot(), WriteBatch::new());
+        let mut cursor = reader.cursor(&start, &end, false);
+        while cursor.advance()? {
+            batch.delete(cursor.key().to_vec());
+        }
+        engine.write(batch)
+    }
 
     /// A new descriptor has applied.
     fn descriptor_changed(&self, _replica: &Arc<Replica>, _descriptor: &RangeDescriptor) {}

@@ -32,6 +32,9 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(5);
 /// How long waiting for a change goes on before the state is looked at again, should a bell be missed.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
+/// For how long a lease that has run out counts towards what its node carries.
+const LATELY: Duration = Duration::from_secs(15);
+
 /// The lease as this process may use it.
 #[derive(Debug)]
 pub(super) struct LeaseState {
@@ -185,6 +188,13 @@ impl Replica {
     pub fn is_leaseholder(&self) -> bool {
         let now = Timestamp::new(self.hlc.interval().latest_ns, 0);
         self.lease.lock().serve(now).is_some()
+    }
+
+    /// Whether the lease is this replica's, or was a short while ago and is nobody else's: a range that is used now and then lets it run
+    /// out in between.
+    pub fn has_lease_lately(&self) -> bool {
+        let lease = self.lease();
+        lease.holder == self.replica_id && self.hlc.interval().latest_ns < lease.expiration.plus(LATELY).wall_ns
     }
 
     /// Serves nothing more under the lease this process holds, without a word to the others, who wait until it has run out.

@@ -1,4 +1,5 @@
-//! What a leaseholder serves, and for whom: requests a second, by the node that they came through.
+//! What a leaseholder serves, and for whom: requests a second, by the node that they came through, and the time that
+//! their evaluation keeps a thread busy.
 //!
 //! ```text
 //!   request ─▶ counts, by node ── once a second ──▶ sums that fade by half in HALF_LIFE ─▶ rates
@@ -28,6 +29,9 @@ pub(super) struct LoadMeter {
 struct State {
     /// Since the last fold, by node.
     counts: Vec<(u64, u64)>,
+    busy: Duration,
+    /// Its faded sum, in milliseconds.
+    busy_ms: f64,
     /// Faded sums, by node.
     sums: BTreeMap<u64, f64>,
     /// How much time the sums are of, faded as they are, in seconds.
@@ -42,6 +46,8 @@ struct State {
 pub struct Served {
     /// Requests a second, by the node that they came through.
     pub by_node: BTreeMap<u64, f64>,
+    /// Milliseconds a second that went into evaluating them.
+    pub busy_ms: f64,
     /// Whether they were counted for long enough to say something.
     pub is_known: bool,
 }
@@ -64,10 +70,15 @@ impl LoadMeter {
         }
     }
 
+    /// A batch took so long to evaluate.
+    pub fn count_time(&self, took: Duration) {
+        self.state.lock().busy += took;
+    }
+
     /// Takes what was counted into the rates.
     pub fn fold(&self, now: Timestamp) {
         let mut state = self.state.lock();
-        let counts = std::mem::take(&mut state.counts);
+        let (counts, busy) = (std::mem::take(&mut state.counts), std::mem::take(&mut state.busy));
         let Some(_) = state.begun else {
             // How long it took to count these is not known.
             (state.begun, state.folded) = (Some(now), now);
@@ -77,6 +88,7 @@ impl LoadMeter {
         let faded = 0.5f64.powf(elapsed / HALF_LIFE.as_secs_f64());
         state.seconds = state.seconds * faded + elapsed;
         state.folded = now;
+        state.busy_ms = state.busy_ms * faded + 1e3 * busy.as_secs_f64();
         state.sums.values_mut().for_each(|sum| *sum *= faded);
         for (node, count) in counts {
             *state.sums.entry(node).or_default() += count as f64;
@@ -90,7 +102,7 @@ impl LoadMeter {
         let state = self.state.lock();
         let by_node = state.sums.iter().map(|(node, sum)| (*node, sum / state.seconds.max(1e-9)));
         let is_known = state.begun.is_some_and(|begun| begun.plus(KNOWN_AFTER) <= state.folded);
-        Served { by_node: by_node.collect(), is_known }
+        Served { by_node: by_node.collect(), busy_ms: state.busy_ms / state.seconds.max(1e-9), is_known }
     }
 
     /// The lease has gone.

@@ -133,6 +133,9 @@ impl Replica {
                     Box::pin(self.collect_garbage(collect)).await?;
                     return Ok(self.plain(ResponseKind::Done(Done {})));
                 }
+                RequestKind::ClearSpan(clear) if Box::pin(self.clear_at_once(clear)).await? => {
+                    return Ok(self.plain(ResponseKind::Done(Done {})));
+                }
                 RequestKind::ResolveIntents(resolve) if !resolve.span.end.is_empty() => {
                     Box::pin(self.resolve_span(&batch.header, resolve, phase)).await?;
                     return Ok(self.plain(ResponseKind::Done(Done {})));
@@ -200,7 +203,7 @@ impl Replica {
         }
         let held = self.lease.lock().serve(times.read.max(times.write)).or(attempt.trusted_lease());
         // A commit resolves the intents that the range has, and has latched those that it had before a merge.
-        let Some(held) = held.filter(|_| self.view.read().merges == view.merges) else { return Ok(Round::Again) };
+        let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };
         attempt.held = Some(held);
         let arrival = attempt.arrival.get_or_insert_with(|| Arrival {
             replica: self,
@@ -270,7 +273,8 @@ impl Replica {
             return Err(Refusal::Error(self.mismatch()));
         }
         let now = self.clock_now()?;
-        evaluate::evaluate(&Input {
+        let begun = crate::pace::now();
+        let evaluated = evaluate::evaluate(&Input {
             batch,
             reader: &*reader,
             view: &view,
@@ -280,7 +284,9 @@ impl Replica {
             now,
             chosen: times.read,
             uncertainty_limit: times.uncertainty_limit,
-        })
+        });
+        self.load.count_time(begun.elapsed());
+        evaluated
     }
 
     /// Tells the timestamp cache and the lock table what was served, and proposes what is to be written.

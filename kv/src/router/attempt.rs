@@ -84,13 +84,16 @@ impl Router {
         }
     }
 
-    /// The nodes to ask beside who answered last, best first: this node, those that live, the rest.
+    /// The nodes to ask beside who answered last, best first: this node, those that live, the rest; non-voters last.
     fn order_of(&self, range: &CachedRange) -> Vec<u64> {
         let own = self.transport.node_id().0;
         let replicas = range.descriptor.replicas.iter().map(|replica| replica.node_id);
         let mut nodes: Vec<u64> = replicas.filter(|node| range.leaseholder != Some(*node)).collect();
         let distance = |node: u64| self.registry.distance(node);
-        nodes.sort_by_key(|node| (*node != own, !self.registry.is_live(*node), distance(*node), *node));
+        let never_leads = |node: u64| range.descriptor.non_voters().any(|replica| replica.node_id == node);
+        nodes.sort_by_key(|node| {
+            (never_leads(*node), *node != own, !self.registry.is_live(*node), distance(*node), *node)
+        });
         nodes
     }
 

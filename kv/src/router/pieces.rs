@@ -39,7 +39,8 @@ pub(super) async fn send(
     trip: &Trip,
 ) -> Result<BatchResponse, KvError> {
     let mut batch = batch.clone();
-    if batch.header.txn.is_none() && batch.header.read_timestamp.is_min() {
+    let reads = !batch.requests.iter().all(spans::is_write);
+    if reads && batch.header.txn.is_none() && batch.header.read_timestamp.is_min() {
         batch.header.read_timestamp = router.hlc.now().map_err(|error| KvError::invalid(error.to_string()))?;
     }
     if batch.header.max_rows == 0 && batch.header.max_bytes == 0 {

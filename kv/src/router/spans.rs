@@ -36,7 +36,7 @@ pub(super) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::DecideMerge(merge)) => point(&merge.key),
         Some(RequestKind::TransferLease(transfer)) => point(&transfer.key),
         Some(RequestKind::Increment(increment)) => point(&increment.key),
-        Some(RequestKind::EnterRange(enter)) => point(&enter.key),
+        Some(RequestKind::EnterRange(enter)) => Ok(enter.span.clone()),
     }
 }
 
@@ -55,6 +55,7 @@ pub(super) fn within(request: &Request, descriptor: &RangeDescriptor) -> Request
         Some(RequestKind::ResolveIntents(resolve)) => clip_span(&mut resolve.span, descriptor),
         Some(RequestKind::ReleaseLocks(release)) => clip_span(&mut release.span, descriptor),
         Some(RequestKind::ClearSpan(clear)) => clip_span(&mut clear.span, descriptor),
+        Some(RequestKind::EnterRange(enter)) => clip_span(&mut enter.span, descriptor),
         _ => {}
     }
     request

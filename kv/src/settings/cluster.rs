@@ -18,7 +18,7 @@ use crate::api::KeyValue;
 use crate::keys;
 
 /// The most voters a range can have.
-const COPIES_MAX: usize = 9;
+pub(crate) const COPIES_MAX: usize = 9;
 
 /// The longest duration that can be set, in milliseconds: a year.
 const DURATION_MS_MAX: u64 = 365 * 86_400_000;
@@ -34,6 +34,12 @@ pub struct ClusterValues {
     pub check_bytes_a_second: u64,
     /// A range that serves more requests a second is split; 0 for never.
     pub load_split_requests: u64,
+    /// The same of milliseconds a second that go into evaluating its requests.
+    pub load_split_busy_ms: u64,
+    /// How many bytes a second a node sends in snapshots, at most.
+    pub snapshot_bytes_a_second: u64,
+    /// For how long a running transaction keeps what it reads from garbage collection, at most, in milliseconds.
+    pub protection_ms_max: u64,
     /// For how long a small range is cold before it is merged, at least, in milliseconds; 0 for never.
     pub merge_after_ms: u64,
     /// For how long a range is not used before it hibernates, in milliseconds; 0 for never.
@@ -112,6 +118,29 @@ const DEFINITIONS: &[Definition] = &[
         set: |values, text| text.parse().ok().map(|requests| values.load_split_requests = requests),
     },
     Definition {
+        name: "kv.range_split.load_cpu_threshold",
+        description: "above how much time a second, spent evaluating requests, a range is split: a duration, 0 for never",
+        expected: DURATION_EXPECTED,
+        show: |values| words_of_milliseconds(values.load_split_busy_ms),
+        set: |values, text| parse_milliseconds(text).map(|busy_ms| values.load_split_busy_ms = busy_ms),
+    },
+    Definition {
+        name: "kv.snapshot_rebalance.max_rate",
+        description: "how many bytes a second each node sends in snapshots, at most",
+        expected: "expected a number of bytes, at least 1MiB",
+        show: |values| words_of_bytes(values.snapshot_bytes_a_second),
+        set: |values, text| {
+            parse_bytes(text).filter(|rate| *rate >= 1 << 20).map(|rate| values.snapshot_bytes_a_second = rate)
+        },
+    },
+    Definition {
+        name: "kv.protected_timestamp.max_age",
+        description: "for how long a running transaction keeps old versions beyond gc.ttlseconds: a duration, 0 for not at all",
+        expected: DURATION_EXPECTED,
+        show: |values| words_of_milliseconds(values.protection_ms_max),
+        set: |values, text| parse_milliseconds(text).map(|age_ms| values.protection_ms_max = age_ms),
+    },
+    Definition {
         name: MERGE_AFTER,
         description: "for how long a small range serves little before it is merged: a duration, 0 for never",
         expected: DURATION_EXPECTED,
@@ -151,10 +180,19 @@ impl ClusterValues {
             check_interval_ms: settings.check_interval_ms,
             check_bytes_a_second: settings.check_bytes_a_second,
             load_split_requests: settings.load_split_requests,
+            load_split_busy_ms: settings.load_split_busy_ms,
+            snapshot_bytes_a_second: settings.snapshot_bytes_a_second,
+            protection_ms_max: settings.protection_ms_max,
             merge_after_ms: settings.merge_after_ms,
             hibernate_after_ms: settings.hibernate_after_ms,
             lease_rebalancing: settings.lease_rebalancing,
         }
+    }
+
+    /// How near a range is to being split for load, by its requests and its milliseconds of evaluation a second: above 1 it is.
+    pub fn heat(&self, requests: f64, busy_ms: f64) -> f64 {
+        let part = |load: f64, threshold: u64| if threshold == 0 { 0.0 } else { load / threshold as f64 };
+        part(requests, self.load_split_requests).max(part(busy_ms, self.load_split_busy_ms))
     }
 
     /// Changes the setting of this name.

@@ -178,29 +178,33 @@ impl State {
 
 impl Claims {
     /// A replica that was here before the store started.
-    ///
-    /// # Errors
-    /// When another one has its span: the words say which.
-    pub fn hold(&self, replica_id: u64, descriptor: &RangeDescriptor) -> Result<(), String> {
-        self.take_back(replica_id, descriptor, Stage::Live)
+    pub fn hold(&self, replica_id: u64, descriptor: &RangeDescriptor) {
+        self.take_back(replica_id, descriptor, Stage::Live);
     }
 
     /// A replica that was removed before the store started, and is still to be cleared.
-    ///
-    /// # Errors
-    /// As [`Claims::hold`].
-    pub fn resume_removal(&self, descriptor: &RangeDescriptor) -> Result<(), String> {
-        self.take_back(0, descriptor, Stage::Clearing)
+    pub fn resume_removal(&self, descriptor: &RangeDescriptor) {
+        self.take_back(0, descriptor, Stage::Clearing);
     }
 
-    fn take_back(&self, replica_id: u64, descriptor: &RangeDescriptor, stage: Stage) -> Result<(), String> {
-        let (range_id, spans) = (descriptor.range_id, span_of(descriptor));
-        let mut state = self.state.lock();
-        if let Some(words) = spans.iter().find_map(|span| state.in_the_way(range_id, span)) {
-            return Err(words);
+    fn take_back(&self, replica_id: u64, descriptor: &RangeDescriptor, stage: Stage) {
+        let claim = Claim { replica_id, stage, spans: span_of(descriptor), incoming: None };
+        self.state.lock().ranges.insert(descriptor.range_id, claim);
+    }
+
+    /// Checks all that was here before the store started.
+    ///
+    /// # Errors
+    /// When two ranges have the same keys: the words say which.
+    pub fn check_apart(&self) -> Result<(), String> {
+        let state = self.state.lock();
+        let held = state.ranges.iter().flat_map(|(range, claim)| claim.spans.iter().map(move |span| (range, span)));
+        let mut spans: Vec<_> = held.chain(&state.leftovers).collect();
+        spans.sort_by_key(|(_, span)| &span.start);
+        match spans.windows(2).find(|pair| pair[0].1.overlaps(pair[1].1)) {
+            Some(pair) => Err(format!("range {} overlaps range {}", pair[0].0, pair[1].0)),
+            None => Ok(()),
         }
-        state.ranges.insert(range_id, Claim { replica_id, stage, spans, incoming: None });
-        Ok(())
     }
 
     /// Takes a range's place for a replica that comes into being by a message. Not while anything else of the range is here,
@@ -261,6 +265,10 @@ impl Claims {
     pub fn split(&self, left: &RangeDescriptor, right: &RangeDescriptor, right_replica_id: u64) -> bool {
         let mut state = self.state.lock();
         if let Some(claim) = state.ranges.get_mut(&left.range_id) {
+            debug_assert!(
+                claim.overlaps(&KeySpan::of(right)),
+                "span_claimed: a split gives away what it has not: {claim:?}"
+            );
             claim.spans = vec![KeySpan::of(left)];
             // A snapshot of before the split has come too late: what it would replace is the right side's in part.
             claim.incoming.take_if(|incoming| incoming.span.overlaps(&KeySpan::of(right)));
@@ -278,7 +286,6 @@ impl Claims {
         } else {
             state.leftovers.insert(right.range_id, KeySpan::of(right));
         }
-        state.check(right.range_id);
         was_born
     }
 

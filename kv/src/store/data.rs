@@ -11,6 +11,7 @@ use clock::Tasks;
 
 use super::DiskGuard;
 use crate::engine::{Engine, EngineError, Reader, WriteBatch};
+use crate::keys;
 pub(super) use crate::replica::extent::{EngineSpan, id_span, is_own, key_spans};
 
 /// Keys deleted, or copied, in one batch.
@@ -83,7 +84,7 @@ impl Steps {
         self.run(|engine| engine.sync()).await
     }
 
-    /// Deletes everything in the spans, batch by batch, except what is the replica's own.
+    /// Deletes everything in the spans, whole tables first and then batch by batch, except what is the replica's own.
     ///
     /// # Errors
     /// When the engine fails; part may then be deleted.
@@ -101,6 +102,11 @@ impl Steps {
 
     async fn clear_pieces(&self, spans: &[EngineSpan], own: bool) -> Result<(), EngineError> {
         for (start, end) in spans {
+            // Those by range ID hold what is the replica's own.
+            if own || keys::decode_range_local(start).is_none() {
+                let (start, end) = (start.clone(), end.clone());
+                self.run(move |engine| engine.drop_tables(&start, &end)).await?;
+            }
             let mut next = Some(start.clone());
             while let Some(start) = next {
                 let end = end.clone();

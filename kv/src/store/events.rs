@@ -3,6 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use clock::mutation::{self, Mutant};
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
 use super::Store;
@@ -10,10 +12,11 @@ use super::chores::Chore;
 use super::data::EngineSpan;
 use super::lifecycle::Work;
 use super::local::{Condemned, Leftover, Tombstone};
+use super::sending::Outgoing;
 use super::snapshot::{InstallHost, RangeSink, RangeSource, Replaced, SinkState};
 use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
-use crate::engine::{EngineError, WriteBatch};
+use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::lease::Lease;
 use crate::replica::{Proposer, Replica, ReplicaEvents};
 
@@ -63,7 +66,17 @@ impl ReplicaEvents for Store {
         self.descriptor_changed(left, &left.descriptor());
     }
 
-    fn descriptor_changed(&self, _replica: &Arc<Replica>, descriptor: &RangeDescriptor) {
+    async fn clear(&self, _engine: &dyn Engine, start: Bytes, end: Bytes) -> Result<(), EngineError> {
+        self.steps().clear(&[(start, end)]).await
+    }
+
+    fn descriptor_changed(&self, replica: &Arc<Replica>, descriptor: &RangeDescriptor) {
+        if mutation::is(Mutant::RemovedWhileMoving)
+            && descriptor.replicas.iter().any(|new| new.replaces == replica.replica_id())
+        {
+            let (range_id, replica_id) = (replica.range_id(), replica.replica_id());
+            self.ask(Work::Destroy { range_id, replica_id, next_replica_id: descriptor.next_replica_id });
+        }
         self.parts.router.learn(descriptor);
         self.changed.notify_one();
     }
@@ -85,7 +98,13 @@ impl ReplicaEvents for Store {
     }
 
     fn open_snapshot(&self, replica: &Arc<Replica>) -> Result<Box<dyn SnapshotSource>, StateMachineError> {
-        Ok(Box::new(RangeSource::open(&*self.parts.engine, replica.range_id())?))
+        let (store, range_id) = (self.this.upgrade().expect("the replica holds its store"), replica.range_id());
+        Ok(Box::new(Outgoing {
+            store,
+            range_id,
+            source: RangeSource::open(&*self.parts.engine, range_id)?,
+            turn: None,
+        }))
     }
 
     async fn begin_install(

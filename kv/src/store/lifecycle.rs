@@ -13,10 +13,13 @@ use super::chores::Chore;
 use super::claims::Claims;
 use super::data::Steps;
 use super::failure::{Failure, WatchedEngine};
+use super::hibernation::Newborn;
 use super::local::{self, Condemned, Leftover, Tombstone};
 use super::log::{Log, LogState};
+use super::sending::Sending;
 use super::{Held, Lifecycle, Store, StoreParts};
 use super::{merge, snapshot};
+use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, EngineWriter, WriteBatch};
 use crate::keys::{self, RangeLocal};
@@ -35,6 +38,9 @@ pub enum StoreError {
     /// What it holds is not what other nodes hold.
     #[error("{0}")]
     Condemned(String),
+    /// Its recovery was interrupted.
+    #[error("a recovery plan was applied only in part: run `meridian debug recover apply-plan` again")]
+    HalfRecovered,
     /// A group did not start or stop.
     #[error("a group could not be started or stopped")]
     Group(#[from] raft_groups::GroupError),
@@ -67,6 +73,10 @@ impl Store {
         let store = Arc::new_cyclic(|this: &Weak<Store>| Store {
             chores: parts.tasks.scope(),
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
+            settings: Arc::new(parts.settings.clone()),
+            limits: Arc::new(CheckLimits::new(parts.cluster.clone())),
+            sending: Sending::new(),
+            newborn: Newborn::default(),
             parts,
             held: RwLock::new(BTreeMap::new()),
             awake: RwLock::default(),
@@ -81,17 +91,22 @@ impl Store {
         if let Some(condemned) = Condemned::load(&*engine.snapshot())? {
             return Err(StoreError::Condemned(condemned.in_words()));
         }
+        if engine.snapshot().get(local::RECOVERING_KEY)?.is_some() {
+            return Err(StoreError::HalfRecovered);
+        }
         let range_ids = local::range_ids(&*engine.snapshot())?;
         for range_id in &range_ids {
             snapshot::complete_marked(&store.steps(), *range_id).await?;
         }
         store.listen();
-        let mut present = Vec::new();
+        let (mut present, mut chores) = (Vec::new(), Vec::new());
         for range_id in range_ids {
-            if store.take_back(range_id)? {
+            if store.take_back(range_id, &mut chores)? {
                 present.push(range_id);
             }
         }
+        store.claims.check_apart().map_err(|words| EngineError::Corrupt(format!("range_tiling: {words}")))?;
+        chores.into_iter().for_each(|chore| store.begin_chore(chore));
         for range_id in present {
             store.start_replica(range_id).await?;
         }
@@ -123,23 +138,22 @@ impl Store {
         }));
     }
 
-    /// Claims what is here of a range, and goes on with what was to be cleared of it. Returns whether it has a replica.
-    fn take_back(&self, range_id: u64) -> Result<bool, StoreError> {
+    /// Claims what is here of a range, and notes what is still to be cleared of it. Returns whether it has a replica.
+    fn take_back(&self, range_id: u64, chores: &mut Vec<Chore>) -> Result<bool, StoreError> {
         let reader = self.parts.engine.snapshot();
-        let overlap = |words: String| EngineError::Corrupt(format!("range_tiling: {words}"));
         if let Some(Leftover { descriptor }) = Leftover::load(&*reader, range_id)? {
             self.claims.resume_leftover(&descriptor);
-            self.begin_chore(Chore::Leftover { range_id });
+            chores.push(Chore::Leftover { range_id });
         }
         let uncleared = Tombstone::load(&*reader, range_id)?.and_then(|tombstone| tombstone.uncleared);
         if let Some(descriptor) = uncleared {
-            self.claims.resume_removal(&descriptor).map_err(overlap)?;
-            self.begin_chore(Chore::Removal { range_id });
+            self.claims.resume_removal(&descriptor);
+            chores.push(Chore::Removal { range_id });
             return Ok(false);
         }
         let Some((record, _)) = RangeState::load(&*reader, range_id)? else { return Ok(false) };
         let descriptor = RangeDescriptor { range_id, ..record.descriptor };
-        self.claims.hold(record.replica_id, &descriptor).map_err(overlap)?;
+        self.claims.hold(record.replica_id, &descriptor);
         if merge::is_subsumed(&descriptor) {
             self.destroy_merged(range_id, record.replica_id);
         }
@@ -167,6 +181,11 @@ impl Store {
     /// Starts the replica that the engine holds of a range, and its group. REQUIRES: `lifecycle` is held, or the store is
     /// starting.
     async fn start_replica(&self, range_id: u64) -> Result<Held, StoreError> {
+        self.open_replica(range_id, false).await
+    }
+
+    /// The same, leaving the group to whoever needs it if the range `is_newborn`.
+    async fn open_replica(&self, range_id: u64, is_newborn: bool) -> Result<Held, StoreError> {
         let store = self.this.upgrade().expect("the store calls this, so it lives");
         let parts = &self.parts;
         let replica = Replica::open(ReplicaContext {
@@ -177,13 +196,14 @@ impl Store {
             hlc: parts.hlc.clone(),
             tasks: parts.tasks.clone(),
             random: parts.random.fork(&format!("replica {range_id} {}", parts.random.next_u64())),
-            settings: Arc::new(parts.settings.clone()),
+            settings: self.settings.clone(),
             sender: parts.router.clone(),
             events: store,
-            limits: parts.limits.clone(),
+            limits: self.limits.clone(),
         })?;
         let held = Held { replica, log: Arc::new(Log::new(range_id, self.work.clone())) };
-        if !self.was_hibernating(&held.replica)? {
+        if !is_newborn && !self.was_hibernating(&held.replica)? {
+            held.log.set_used(true);
             self.start_group(&held).await?;
         }
         held.replica.set_proposer(held.log.clone());
@@ -282,11 +302,17 @@ impl Store {
     /// The right side of a split: its state is in the engine. A replica without data, which came into being by a
     /// message, gives way; its votes stay in the log.
     async fn start_right(&self, range_id: u64, campaign: bool) -> Result<(), StoreError> {
-        if RangeState::load(&*self.parts.engine.snapshot(), range_id)?.is_none() {
-            return Ok(());
-        }
+        let Some((record, _)) = RangeState::load(&*self.parts.engine.snapshot(), range_id)? else { return Ok(()) };
+        let range = record.descriptor;
+        let may_hibernate =
+            self.parts.cluster.get().hibernate_after_ms > 0 && range.voters().count() == range.replicas.len();
         let held = match self.held(range_id) {
             Some(held) if held.is_initialized() => held,
+            None if range.is_sticky && may_hibernate => {
+                self.open_replica(range_id, true).await?;
+                self.newborn.add(range);
+                return Ok(());
+            }
             former => {
                 if former.is_some() {
                     self.stop_replica(range_id).await;

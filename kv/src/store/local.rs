@@ -4,6 +4,7 @@
 //!   \x01 s i                       StoreIdentity: the cluster, the node, the format
 //!   \x01 s h                       Hints: where the first range was, and who was there
 //!   \x01 s f                       Fencings: how often in a row the node's clock was fenced
+//!   \x01 s r                       that a recovery plan is applied only in part
 //!   \x01 s x                       Condemned: that the store is not to be trusted
 //!   \x01 i <range> t               Tombstone: which replica IDs are spent
 //!   \x01 i <range> u               Leftover: the right side of a split, to be cleared
@@ -30,6 +31,9 @@ const FENCINGS_KEY: &[u8] = b"\x01sf";
 
 /// Where a store keeps that it is not to be trusted.
 const CONDEMNED_KEY: &[u8] = b"\x01sx";
+
+/// There while a recovery plan is applied only in part: logs may name other voters than descriptors do.
+pub const RECOVERING_KEY: &[u8] = b"\x01sr";
 
 /// Whose store this is.
 #[derive(Clone, PartialEq, Message)]

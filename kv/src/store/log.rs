@@ -1,6 +1,7 @@
 //! A replica's way to its log, which can be taken away: the group holds the replica, so the replica must not hold the
 //! group for ever.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,6 +17,7 @@ use crate::replica::Proposer;
 pub struct Log {
     range_id: u64,
     state: RwLock<LogState>,
+    is_used: AtomicBool,
     /// Who starts the group again.
     worker: mpsc::UnboundedSender<Work>,
 }
@@ -33,7 +35,7 @@ pub(super) enum LogState {
 impl Log {
     /// The log of a group that does not run yet.
     pub(super) fn new(range_id: u64, worker: mpsc::UnboundedSender<Work>) -> Self {
-        Log { range_id, state: RwLock::new(LogState::Hibernating), worker }
+        Log { range_id, state: RwLock::new(LogState::Hibernating), is_used: AtomicBool::new(false), worker }
     }
 
     /// The group, while it runs.
@@ -44,6 +46,15 @@ impl Log {
     /// Whether the group is stopped until somebody needs it.
     pub fn is_hibernating(&self) -> bool {
         matches!(*self.state.read(), LogState::Hibernating | LogState::Waking)
+    }
+
+    /// False while no request has come since it last hibernated: if it runs, then only to be looked after.
+    pub fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_used(&self, is_used: bool) {
+        self.is_used.store(is_used, Ordering::Relaxed);
     }
 
     pub(super) fn set(&self, state: LogState) {

@@ -26,7 +26,7 @@ use crate::replica::RangeState;
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often it is looked whether the replicas have caught up.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(2);
+pub(super) const CATCH_UP_PAUSE: Duration = Duration::from_millis(2);
 
 /// Whether this is what is left of a replica that gave its data to its left neighbour.
 pub(super) fn is_subsumed(descriptor: &RangeDescriptor) -> bool {

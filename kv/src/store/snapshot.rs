@@ -5,9 +5,9 @@
 //!
 //!   sink     first chunk: the span is claimed
 //!            small: kept in memory ─────────────────────▶ one batch: old out, new in
-//!            large: \x01 i <range> z d <install> <key>   staged beside the live data
+//!            large: \x01 i <range> z d <install> <n>     staged beside the live data, as it came
 //!                   \x01 i <range> z m                   mark: from here on the switch rolls forward, crash or not
-//!                   old out, new in, batch by batch ─▶ record, mark removed ─▶ staging cleared
+//!                   old out, new ingested as sorted runs ─▶ record, mark removed ─▶ staging cleared
 //!            meanwhile the replica serves nothing, and then reads its bounds and threshold anew
 //! ```
 //!
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use prost::Message;
-use raft_groups::{AppliedState, SnapshotSink, SnapshotSource, StateMachineError};
+use raft_groups::{AppliedState, SnapshotSink, StateMachineError};
 
 use super::data::{self, EngineSpan, Steps};
 use crate::descriptor::RangeDescriptor;
@@ -32,6 +32,9 @@ use crate::replica::{RangeState, ReplicaRecord};
 
 #[cfg(test)]
 mod tests;
+
+/// How much is put into place as one sorted run.
+const RUN_BYTES: usize = 32 << 20;
 
 /// A piece of a snapshot.
 #[derive(Clone, PartialEq, Message)]
@@ -76,6 +79,7 @@ fn staged_span(range_id: u64, install_id: u64) -> EngineSpan {
 }
 
 /// A consistent view of a range, read chunk by chunk.
+#[derive(Clone)]
 pub(super) struct RangeSource {
     reader: Arc<dyn Reader>,
     state: RangeState,
@@ -98,15 +102,19 @@ impl RangeSource {
         spans.extend(data::key_spans(&state.descriptor));
         Ok(RangeSource { reader, state, spans, position: None })
     }
-}
 
-#[async_trait]
-impl SnapshotSource for RangeSource {
-    fn applied_state(&self) -> AppliedState {
+    /// What the view holds of the log.
+    pub fn applied_state(&self) -> AppliedState {
         self.state.applied.clone()
     }
 
-    async fn next_chunk(&mut self) -> Result<Option<Bytes>, StateMachineError> {
+    /// Bytes of the range's keys and values.
+    pub fn bytes(&self) -> usize {
+        usize::try_from(self.state.stats.total_bytes()).unwrap_or(0)
+    }
+
+    /// The next chunk, `None` after the last. Blocks.
+    pub fn next_chunk(&mut self) -> Result<Option<Bytes>, StateMachineError> {
         let is_first = self.position.is_none();
         let (mut span, mut start) = self.position.take().unwrap_or_else(|| (0, self.spans[0].0.clone()));
         let mut chunk = Chunk { descriptor: is_first.then(|| self.state.descriptor.clone()), ..Chunk::default() };
@@ -180,6 +188,8 @@ pub(super) struct SinkState {
     kept: WriteBatch,
     kept_bytes: usize,
     is_staged: bool,
+    /// How many pieces it was staged in.
+    pieces: u64,
     /// From here on there is no way back.
     is_switching: bool,
 }
@@ -189,16 +199,16 @@ impl RangeSink {
     async fn stage(&mut self) -> Result<(), EngineError> {
         self.state.is_staged = true;
         self.state.kept_bytes = 0;
+        self.state.pieces += 1;
         let (prefix, _) = staged_span(self.range_id, self.install_id);
-        let kept = std::mem::take(&mut self.state.kept);
+        let (key, kept) =
+            ([&prefix[..], &self.state.pieces.to_be_bytes()].concat(), std::mem::take(&mut self.state.kept));
         if kept.is_empty() {
             return Ok(());
         }
         let put_aside = move |engine: &dyn Engine| {
             let mut batch = WriteBatch::new();
-            for op in kept.ops {
-                batch.put([&prefix[..], &op.key[..]].concat(), op.value.unwrap_or_default());
-            }
+            batch.put(key, kept.encode_to_vec());
             engine.write(batch)
         };
         self.steps.run(put_aside).await
@@ -311,10 +321,8 @@ async fn roll_forward(steps: &Steps, mark: &InstallMark) -> Result<(), EngineErr
     while let Some(start) = next {
         let (prefix, end) = (prefix.clone(), end.clone());
         let put_into_place = move |engine: &dyn Engine| {
-            let (entries, next) = staged_page(&*engine.snapshot(), &start, &end)?;
-            let mut batch = WriteBatch::new();
-            entries.into_iter().for_each(|(key, value)| batch.put(key.slice(prefix.len()..), value));
-            engine.write(batch).map(|()| next)
+            let (batch, next) = staged_run(&*engine.snapshot(), prefix.len(), &start, &end)?;
+            engine.ingest(batch).map(|()| next)
         };
         next = steps.run(put_into_place).await?;
     }
@@ -333,21 +341,28 @@ pub fn is_half_installed(reader: &dyn Reader, range_id: u64) -> Result<bool, Eng
     Ok(reader.get(&mark_key(range_id))?.is_some())
 }
 
-/// As [`data::page`], of staged entries.
-fn staged_page(
+/// The entries of the staged pieces from `start` on, up to a run's worth; and where to go on, `None` at the end.
+fn staged_run(
     reader: &dyn Reader,
+    prefix_len: usize,
     start: &[u8],
     end: &[u8],
-) -> Result<(Vec<(Bytes, Bytes)>, Option<Bytes>), EngineError> {
-    let mut cursor = reader.cursor(start, end, false);
-    let mut entries = Vec::new();
+) -> Result<(WriteBatch, Option<Bytes>), EngineError> {
+    let (mut cursor, mut run, mut bytes) = (reader.cursor(start, end, false), WriteBatch::new(), 0);
     while cursor.advance()? {
-        if entries.len() >= 4_096 {
-            return Ok((entries, Some(Bytes::copy_from_slice(cursor.key()))));
+        if bytes >= RUN_BYTES {
+            return Ok((run, Some(Bytes::copy_from_slice(cursor.key()))));
         }
-        entries.push((Bytes::copy_from_slice(cursor.key()), cursor.value_bytes()));
+        bytes += cursor.value().len();
+        match &cursor.key()[prefix_len..] {
+            [0, ..] => run
+                .merge(cursor.value_bytes())
+                .map_err(|error| EngineError::Corrupt(format!("a staged piece: {error}")))?,
+            // An earlier version has staged each entry under its own key.
+            key => run.put(key.to_vec(), cursor.value_bytes()),
+        }
     }
-    Ok((entries, None))
+    Ok((run, None))
 }
 
 /// At start: completes the marked install of a range, if there is one, and clears what others left in staging.
@@ -355,6 +370,10 @@ fn staged_page(
 /// # Errors
 /// When the engine fails; the replica must not start then.
 pub(super) async fn complete_marked(steps: &Steps, range_id: u64) -> Result<(), EngineError> {
+    let staging = keys::range_local(range_id, RangeLocal::Staging);
+    if !steps.engine.snapshot().cursor(&staging, &keys::prefix_end(&staging), false).advance()? {
+        return Ok(());
+    }
     let marked = steps.engine.snapshot().get(&mark_key(range_id))?;
     if let Some(bytes) = marked {
         let mark = InstallMark::decode(bytes)

@@ -67,6 +67,11 @@ impl Constraints {
         })
     }
 
+    /// How many replicas the counts lack together, with some in these places.
+    pub fn lacking<'l>(&self, replicas: impl Iterator<Item = &'l Locality> + Clone) -> usize {
+        self.shortfalls(replicas).map(|(_, lacking)| lacking).sum()
+    }
+
     pub(super) fn counted_replicas(&self) -> usize {
         self.counted.iter().map(|(_, count)| usize::from(*count)).sum()
     }

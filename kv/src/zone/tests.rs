@@ -29,8 +29,9 @@ fn what_is_shown_can_be_set() {
 
 #[test]
 fn what_does_not_fit_is_refused_and_changes_nothing() {
-    let wrong: [(&str, &[&str]); 5] = [
-        (NUM_REPLICAS, &["0", "4", "11", ""]),
+    let wrong: [(&str, &[&str]); 6] = [
+        (NUM_REPLICAS, &["0", "33", ""]),
+        (NUM_VOTERS, &["0", "4", "11", ""]),
         (CONSTRAINTS, &["", "+a=b", "[a=b]", "[+ssd]", "[é=b]", "[+a=b,]", "[-a=b -c=d]", "{+a=b}", "{+a=b: 0}"]),
         (LEASE_PREFERENCES, &["[+a=b]", "[[]]", "[[+a=b][+a=c]]", "[[+a=b], x]"]),
         (GC_TTL_SECONDS, &["0", "-1", "1h"]),

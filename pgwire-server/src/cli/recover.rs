@@ -92,7 +92,7 @@ fn describe(plan: &Plan) {
             "The lost nodes can never rejoin, and must not be started: among themselves they would go on serving."
         );
     }
-    if plan.recovers_first_range() {
+    if plan.recovers_system() {
         println!("Range 1 holds the catalog: schema changes may be undone, and sequences may repeat values.");
     }
 }

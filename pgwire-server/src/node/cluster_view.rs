@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use clock::Timestamp;
 use kv::api::{Span, TxnId};
 use kv::node::{Admin, SessionLookup, SettingError};
 use kv::settings::InvalidSetting;
@@ -108,6 +109,16 @@ impl ClusterView for View {
             critical_localities: range.critical_localities.iter().map(ToString::to_string).collect(),
         };
         Ok(ranges.into_iter().map(view).collect())
+    }
+
+    fn protect(&self, from: Timestamp) {
+        if let Ok(admin) = self.admin() {
+            admin.protect(from);
+        }
+    }
+
+    async fn has_expired(&self, span: Span, below: Timestamp) -> Result<bool, SqlError> {
+        Ok(self.admin()?.has_expired(span, below).await.map_err(txn::Error::from)?)
     }
 
     fn base_zone(&self) -> Result<Zone, SqlError> {

@@ -157,8 +157,24 @@ pub struct IndexDescriptor {
     /// Over how many buckets it is hash-sharded, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket_count: Option<u32>,
+    /// Parts of it that can have zones of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partitions: Vec<PartitionDescriptor>,
     /// What its zone sets.
     #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    pub zone: ZoneOptions,
+}
+
+/// A named part of an index.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PartitionDescriptor {
+    /// Name, unique in the index.
+    pub name: String,
+    /// Its values, as SQL text.
+    pub values: String,
+    /// Its keys `[start, end)` behind the index's prefix; an empty end is that of the index.
+    pub spans: Vec<(Vec<u8>, Vec<u8>)>,
+    /// What its zone sets.
     pub zone: ZoneOptions,
 }
 

@@ -61,6 +61,22 @@ pub(crate) fn sequence_key(id: u32) -> Bytes {
     key(b'y', &id.to_be_bytes())
 }
 
+/// An index that was dropped: empty, or since when as big-endian nanoseconds.
+pub(crate) fn dropped_key(table_id: u32, index_id: u32) -> Bytes {
+    key(b'z', &[table_id.to_be_bytes(), index_id.to_be_bytes()].concat())
+}
+
+/// The table and the index of such a key.
+pub(crate) fn decode_dropped(dropped: &[u8]) -> Option<(u32, u32)> {
+    let (table, index) = dropped.strip_prefix(&key(b'z', &[])[..])?.split_first_chunk()?;
+    Some((u32::from_be_bytes(*table), u32::from_be_bytes(index.try_into().ok()?)))
+}
+
+/// The span of all of them, `[start, end)`.
+pub(crate) fn dropped_span() -> (Bytes, Bytes) {
+    (key(b'z', &[]), key(b'z' + 1, &[]))
+}
+
 /// What a key of the catalog is for.
 pub(crate) enum Kind {
     Version,

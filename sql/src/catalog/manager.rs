@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use txn::{LockStrength, Transaction, TxnId, TxnOptions};
+use txn::{LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::lease::Lease;
 use super::{Catalog, keys, store};
@@ -45,6 +45,8 @@ struct Pins {
 /// What a running transaction uses.
 struct Use {
     version: u64,
+    /// From when on it reads, once it has begun.
+    snapshot: Option<Timestamp>,
     tables: Vec<u32>,
     by: Arc<Activity>,
 }
@@ -90,6 +92,13 @@ pub(crate) struct Pin {
 }
 
 impl Pin {
+    /// Notes that the transaction reads at this timestamp, or later.
+    pub fn reads_from(&self, snapshot: Timestamp) {
+        if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
+            used.snapshot = Some(snapshot);
+        }
+    }
+
     /// Notes that the transaction uses a table. Returns whether it did not before.
     pub fn note(&mut self, table_id: u32) -> bool {
         if self.noted.contains(&table_id) {
@@ -168,8 +177,13 @@ impl CatalogManager {
         let catalog = self.current.load_full();
         let id = pins.next;
         pins.next += 1;
-        pins.open.insert(id, Use { version: catalog.version, tables: Vec::new(), by: by.clone() });
+        pins.open.insert(id, Use { version: catalog.version, snapshot: None, tables: Vec::new(), by: by.clone() });
         (catalog, Pin { manager: self.clone(), id, noted: Vec::new() })
+    }
+
+    /// The lowest timestamp at which a running transaction may read.
+    pub fn oldest_snapshot(&self) -> Option<Timestamp> {
+        self.pins.lock().open.values().filter_map(|used| used.snapshot).min()
     }
 
     /// Who runs a transaction on this node, and the statement it has come to: process ID and text.
@@ -182,7 +196,7 @@ impl CatalogManager {
         })
     }
 
-    /// The catalog as a transaction of the past sees it, but for indexes that were dropped since: nothing is left in them.
+    /// The catalog as a transaction of the past sees it, but for indexes that were dropped since: nothing may be left in them.
     ///
     /// # Errors
     /// What reading it meets; 55000 when there was none yet.

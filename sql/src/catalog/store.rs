@@ -102,8 +102,8 @@ pub(super) async fn read_counter(
     transaction.get(key, lock).await?.map(|value| decode_counter(&value)).transpose()
 }
 
-fn decode_counter(value: &[u8]) -> Result<u64, SqlError> {
-    let bytes = value.try_into().map_err(|_| SqlError::internal("the catalog version is corrupt"))?;
+pub(super) fn decode_counter(value: &[u8]) -> Result<u64, SqlError> {
+    let bytes = value.try_into().map_err(|_| SqlError::internal("a counter of the catalog is corrupt"))?;
     Ok(u64::from_be_bytes(bytes))
 }
 

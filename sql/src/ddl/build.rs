@@ -50,6 +50,7 @@ impl<'a> TableBuilder<'a> {
             unique: true,
             constraint: true,
             bucket_count: None,
+            partitions: Vec::new(),
             zone: Default::default(),
         };
         let table = TableDescriptor {
@@ -210,6 +211,7 @@ impl<'a> TableBuilder<'a> {
             unique: true,
             constraint: true,
             bucket_count,
+            partitions: Vec::new(),
             zone: Default::default(),
         };
         self.table.has_primary_key = true;
@@ -237,6 +239,7 @@ impl<'a> TableBuilder<'a> {
             unique,
             constraint,
             bucket_count,
+            partitions: Vec::new(),
             zone: Default::default(),
         };
         self.table.indexes.push(index.clone());

@@ -8,10 +8,10 @@ use datafusion::sql::sqlparser::ast::{Expr, ObjectName};
 
 use super::table_or_index;
 use crate::bind::{Binder, ParamTypes, Scope};
-use crate::catalog::readable_key;
+use crate::catalog::{IndexDescriptor, Table, readable_key};
 use crate::dml::codec::{check_size, put_key};
 use crate::error::SqlError;
-use crate::session::{Row, Session, Statement};
+use crate::session::{Row, Running, Session, Statement};
 use crate::types::Datum;
 
 impl Session {
@@ -36,14 +36,7 @@ impl Session {
                     index.columns.len()
                 )));
             }
-            let mut columns = Vec::new();
-            for ((expr, position), part) in row.iter().zip(&table.index_positions(index)).zip(&index.columns) {
-                let column = &table.columns[*position];
-                let (mut types, scope) = (ParamTypes::default(), Scope::default());
-                let mut binder = Binder::new(&running.catalog, &running.view, &scope, &statement.text, &mut types);
-                let value = binder.bind_assigned(expr, &column.name, column.ty, column.typmod)?;
-                put_key(&mut columns, &value.eval(&running.eval_context())?, column.ty, part)?;
-            }
+            let columns = key_of(&running, statement, &table, index, row)?;
             for mut key in table.keys(index).bucket_prefixes() {
                 key.extend_from_slice(&columns);
                 check_size(&key, &table, index)?;
@@ -68,4 +61,23 @@ impl Session {
         }
         Ok(changed.iter().map(|key| vec![Datum::Text(readable_key(&running.catalog, key))]).collect())
     }
+}
+
+/// Values of the first columns of an index as its keys have them, behind the prefix.
+pub(super) fn key_of(
+    running: &Running,
+    statement: &Statement,
+    table: &Table,
+    index: &IndexDescriptor,
+    row: &[Expr],
+) -> Result<Vec<u8>, SqlError> {
+    let mut columns = Vec::new();
+    for ((expr, position), part) in row.iter().zip(&table.index_positions(index)).zip(&index.columns) {
+        let column = &table.columns[*position];
+        let (mut types, scope) = (ParamTypes::default(), Scope::default());
+        let mut binder = Binder::new(&running.catalog, &running.view, &scope, &statement.text, &mut types);
+        let value = binder.bind_assigned(expr, &column.name, column.ty, column.typmod)?;
+        put_key(&mut columns, &value.eval(&running.eval_context())?, column.ty, part)?;
+    }
+    Ok(columns)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
-use txn::zone::{InvalidZone, NUM_REPLICAS, RANGE_MAX_BYTES, RANGE_MIN_BYTES, SYSTEM_REPLICAS, Zone, ZoneOptions};
+use txn::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
 
 use super::build::quoted;
 use super::table_or_index;
@@ -20,6 +20,8 @@ pub(crate) enum ZoneTarget {
     Database(Ident),
     /// A table or an index.
     Relation(ObjectName),
+    /// A partition of one.
+    Partition(Ident, ObjectName),
 }
 
 /// What becomes of it.
@@ -37,6 +39,8 @@ enum Owner {
     Database(Arc<DatabaseDescriptor>),
     Table(Arc<Table>),
     Index(Arc<Table>, IndexDescriptor),
+    /// By its position in the index.
+    Partition(Arc<Table>, IndexDescriptor, usize),
 }
 
 /// A zone as SQL names it, and what it sets.
@@ -51,7 +55,9 @@ impl Session {
         match self.zone_owner(target)? {
             Owner::Range(_) => self.begin_ddl_of(CatalogPart::Databases).await?,
             Owner::Database(database) => self.begin_ddl_of(CatalogPart::Database(database.id)).await?,
-            Owner::Table(table) | Owner::Index(table, _) => drop(self.table_to_change_by_id(table.id).await?),
+            Owner::Table(table) | Owner::Index(table, _) | Owner::Partition(table, ..) => {
+                drop(self.table_to_change_by_id(table.id).await?)
+            }
         }
         // Once more, now that nobody else changes it.
         let owner = self.zone_owner(target)?;
@@ -69,10 +75,9 @@ impl Session {
                 table.zone = zone;
                 self.put_table(table).await?;
             }
-            Owner::Index(table, index) => {
-                let mut table = table.descriptor().clone();
-                table.indexes.iter_mut().find(|own| own.id == index.id).unwrap_or(&mut table.primary).zone = zone;
-                self.put_table(table).await?;
+            Owner::Index(table, index) => self.change_index(&table, index.id, |index| index.zone = zone).await?,
+            Owner::Partition(table, index, at) => {
+                self.change_index(&table, index.id, |index| index.partitions[at].zone = zone).await?;
             }
         }
         done("CONFIGURE ZONE")
@@ -124,7 +129,10 @@ impl Session {
         owners.extend(catalog.databases().cloned().map(Owner::Database));
         for table in catalog.tables_of(view.database_id) {
             owners.push(Owner::Table(table.clone()));
-            owners.extend(table.all_indexes().map(|index| Owner::Index(table.clone(), index.clone())));
+            for index in table.all_indexes() {
+                owners.push(Owner::Index(table.clone(), index.clone()));
+                owners.extend((0..index.partitions.len()).map(|at| Owner::Partition(table.clone(), index.clone(), at)));
+            }
         }
         let mut rows = Vec::new();
         for owner in owners {
@@ -149,6 +157,13 @@ impl Session {
                     || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
                 Owner::Database(catalog.database(&name).cloned().ok_or_else(missing)?)
             }
+            ZoneTarget::Partition(name, relation) => {
+                let (name, (table, index)) = (normalize(name), table_or_index(&catalog, &view, relation)?);
+                let index = index.unwrap_or_else(|| table.primary.clone());
+                let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("partition \"{name}\" does not exist"));
+                let at = index.partitions.iter().position(|partition| partition.name == name).ok_or_else(missing)?;
+                Owner::Partition(table, index, at)
+            }
             ZoneTarget::Relation(name) => match table_or_index(&catalog, &view, name)? {
                 (table, Some(index)) => Owner::Index(table, index),
                 (table, None) => Owner::Table(table),
@@ -164,6 +179,7 @@ impl Session {
             Owner::Range(NamedZone::System) | Owner::Database(_) => Some(Owner::Range(NamedZone::Default)),
             Owner::Table(_) => catalog.database_by_id(view.database_id).cloned().map(Owner::Database),
             Owner::Index(table, _) => Some(Owner::Table(table.clone())),
+            Owner::Partition(table, index, _) => Some(Owner::Index(table.clone(), index.clone())),
         };
         let ancestors: Vec<Owner> = std::iter::successors(parent(owner), parent).collect();
         let mut levels = vec![self.zone_level(owner).await?];
@@ -187,24 +203,27 @@ impl Session {
             Owner::Database(database) => (format!("DATABASE {}", quoted(&database.name)), database.zone.clone()),
             Owner::Table(table) => (format!("TABLE {}", beside(table, &table.name)), table.zone.clone()),
             Owner::Index(table, index) => (format!("INDEX {}", beside(table, &index.name)), index.zone.clone()),
+            Owner::Partition(table, index, at) => {
+                let (partition, index) = (&index.partitions[*at], beside(table, &index.name));
+                (format!("PARTITION {} OF INDEX {index}", quoted(&partition.name)), partition.zone.clone())
+            }
         })
     }
 }
 
-/// What holds for an owner with these levels. The system's range is refused what would have no effect on it.
+/// What holds for an owner with these levels. The system's zone is refused what would have no effect on it.
 fn effective(mut zone: Zone, owner: &Owner, levels: &[Level]) -> Result<Zone, SqlError> {
     for (name, value) in levels.iter().rev().flat_map(|(_, options)| options) {
         zone.set(name, value)?;
     }
     if let (Owner::Range(NamedZone::System), [(_, own), ..]) = (owner, levels) {
-        if own.contains_key(RANGE_MIN_BYTES) || own.contains_key(RANGE_MAX_BYTES) {
-            return Err(SqlError::unsupported("splitting or merging RANGE system"));
-        }
-        if own.contains_key(NUM_REPLICAS) && zone.num_replicas < Some(SYSTEM_REPLICAS) {
+        let is_too_few = |name, count: Option<usize>| own.contains_key(name) && count < Some(SYSTEM_REPLICAS);
+        if is_too_few(NUM_REPLICAS, zone.num_replicas) || is_too_few(NUM_VOTERS, zone.num_voters) {
             let words = format!("RANGE system has at least {SYSTEM_REPLICAS} replicas where there are as many nodes");
             return Err(InvalidZone::Impossible(words).into());
         }
         zone.num_replicas = zone.num_replicas.max(Some(SYSTEM_REPLICAS));
+        zone.num_voters = zone.num_voters.map(|voters| voters.max(SYSTEM_REPLICAS));
     }
     Ok(zone)
 }

@@ -41,6 +41,7 @@ fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor 
         unique: false,
         constraint: false,
         bucket_count: None,
+        partitions: Vec::new(),
         zone: Default::default(),
     }
 }

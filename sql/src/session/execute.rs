@@ -466,7 +466,9 @@ impl Plan {
             Plan::Utility
                 if matches!(
                     &**statement.kind,
-                    StatementKind::SetClusterSetting { .. } | StatementKind::ConfigureZone { .. }
+                    StatementKind::SetClusterSetting { .. }
+                        | StatementKind::ConfigureZone { .. }
+                        | StatementKind::PartitionBy { .. }
                 ) =>
             {
                 true

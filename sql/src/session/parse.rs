@@ -78,6 +78,7 @@ fn measured(kind: &StatementKind, as_of: Option<&ast::Expr>) -> Result<usize, Sq
     match kind {
         StatementKind::Sql(statement) => levels::measured(statement),
         StatementKind::SplitAt { rows, .. } => levels::measured(rows),
+        StatementKind::PartitionBy { by, .. } => levels::measured(&by.values),
         _ => Ok(0),
     }
 }
@@ -232,13 +233,15 @@ fn statement(tokens: &mut Vec<TokenWithSpan>, text: &str, as_of: bool) -> Result
         ("show", "cluster") if cluster::is_setting(word(2)) => return cluster::show_settings(tokens, text),
         ("show", "all") if word(2) == "cluster" => return cluster::show_settings(tokens, text),
         ("show", "cluster") if word(2).is_empty() => return Ok(StatementKind::ShowCluster),
-        ("show", "zone" | "critical") if !matches!(word(2), "" | ".") => return ranges::show(tokens, text),
+        ("show", "zone" | "critical" | "partitions") if !matches!(word(2), "" | ".") => {
+            return ranges::show(tokens, text);
+        }
         ("show", "all") if word(2) == "zone" => return ranges::show(tokens, text),
         ("show", _) => return show(tokens, text, word(1)),
         ("check", "replicas") => return cluster::check_replicas(tokens, text),
         ("set" | "reset", "cluster") if cluster::is_setting(word(2)) => return cluster::set_setting(tokens, text),
         ("check", "table") => return cluster::check_table(tokens, text),
-        ("alter", "partition") => return Err(SqlError::unsupported("ALTER PARTITION")),
+        ("alter", "partition") => return ranges::alter(tokens, text),
         ("alter", "table" | "index" | "database" | "range") if ranges::is_alter(tokens) => {
             return ranges::alter(tokens, text);
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast;
 
-use crate::ddl::{ZoneChange, ZoneTarget};
+use crate::ddl::{Partitioning, ZoneChange, ZoneTarget};
 use crate::memory::Hold;
 use crate::stack::Deep;
 
@@ -40,6 +40,10 @@ pub(crate) enum StatementKind {
     Sql(ast::Statement),
     /// `ALTER {TABLE | INDEX} t [UN]SPLIT AT VALUES (…), …`; without rows `UNSPLIT ALL`.
     SplitAt { relation: ast::ObjectName, rows: Vec<Vec<ast::Expr>>, is_undone: bool },
+    /// `ALTER {TABLE | INDEX} t PARTITION BY …`.
+    PartitionBy { relation: ast::ObjectName, by: Partitioning },
+    /// `SHOW PARTITIONS FROM {TABLE | INDEX} t`.
+    ShowPartitions { relation: ast::ObjectName },
     /// `ALTER … CONFIGURE ZONE …`.
     ConfigureZone { target: ZoneTarget, change: ZoneChange },
     /// `SHOW ZONE CONFIGURATION FROM …`, `SHOW [ALL] ZONE CONFIGURATIONS`.

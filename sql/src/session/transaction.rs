@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use txn::{CommitOutcome, Transaction, TxnOptions};
+use txn::{CommitOutcome, Database, Timestamp, Transaction, TxnOptions};
 
 use super::as_of::AsOf;
 use super::savepoint::Savepoint;
 use super::table_locks::TableLocks;
 use super::{Running, Session, SessionView};
-use crate::catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, TableLock};
+use crate::catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, TableLock, dropped};
 use crate::error::{RetryScope, SqlError, code};
 use crate::memory::Hold;
 use crate::stack::{PANICKED, contained_async};
@@ -84,14 +84,14 @@ impl DdlState {
         DdlState { writer, created: BTreeSet::new(), fresh: BTreeSet::new(), stale: BTreeSet::new() }
     }
 
-    /// After the commit: the indexes (table, index) that nobody uses, those of statements that were repeated among them.
+    /// After the commit: the indexes (table, index) that nobody has ever seen, those of statements that were repeated among them.
     fn unused(mut self) -> BTreeSet<(u32, u32)> {
         let catalog = &self.writer.catalog;
         let is_used = |table: u32, index: u32| {
             catalog.table(table).is_some_and(|table| table.all_indexes().any(|used| used.index_id == index))
         };
-        self.stale.extend(self.fresh.iter().filter(|(table, index)| !is_used(*table, *index)));
-        self.stale
+        self.fresh.retain(|(table, index)| !is_used(*table, *index));
+        self.fresh
     }
 }
 
@@ -116,6 +116,7 @@ impl Session {
             };
             let transaction = self.shared.database.begin(options)?;
             self.activity.begins(transaction.id());
+            pin.reads_from(transaction.read_timestamp());
             if transaction.is_historical() {
                 catalog = self.shared.manager.catalog_of(&transaction, catalog).await?;
             }
@@ -145,7 +146,7 @@ impl Session {
         }
         let current = self.shared.manager.current();
         if handle.transaction.is_historical() {
-            let busy = still_there(&handle.catalog, &current, &new)?;
+            let busy = Box::pin(still_there(&self.shared.database, &handle.catalog, &current, &new)).await?;
             return match busy {
                 Some(table) => Err(self.restart_behind(&table).await?),
                 None => Ok(()),
@@ -263,6 +264,9 @@ impl Session {
                     ddl.writer.put(transaction, Descriptor::Table(Box::new(descriptor))).await?;
                 }
             }
+            for (table, index) in ddl.stale.difference(&ddl.fresh) {
+                dropped::record(transaction, &self.shared.manager.current(), *table, *index).await?;
+            }
             ddl.writer.seal(transaction).await?;
             transaction.commit().await?;
             Ok::<(), SqlError>(())
@@ -292,27 +296,22 @@ impl Session {
         }
     }
 
-    /// Removes the contents of indexes that nobody uses, and lets their ranges be merged, in the background.
+    /// Removes the contents of indexes that nobody has ever seen, and lets their ranges be merged, in the background.
     pub(super) fn clear(&self, indexes: BTreeSet<(u32, u32)>) {
         if indexes.is_empty() {
             return;
         }
-        let (database, cluster) = (self.shared.database.clone(), self.shared.cluster.clone());
-        self.shared.tasks.spawn("clear dropped indexes", async move {
+        let shared = self.shared.clone();
+        self.shared.tasks.spawn("clear abandoned indexes", async move {
             for (table, index) in indexes {
-                let (start, end) = crate::catalog::index_span(table, index);
                 let mut pause = CLEAR_PAUSE_MIN;
                 for attempt in 1..=CLEAR_ATTEMPTS {
-                    let cleared = async {
-                        database.clear_span(txn::Span { start: start.clone(), end: end.clone() }).await?;
-                        cluster.unsplit(start.clone(), end.clone()).await
-                    };
-                    match cleared.await {
+                    match shared.clear_index(table, index, Timestamp::MIN).await {
                         Ok(_) => break,
                         Err(error) if attempt < CLEAR_ATTEMPTS => {
-                            tracing::info!(%error, table, index, "a dropped index is not cleared yet");
+                            tracing::info!(%error, table, index, "an abandoned index is not cleared yet");
                         }
-                        Err(error) => tracing::warn!(%error, table, index, "a dropped index could not be cleared"),
+                        Err(error) => tracing::warn!(%error, table, index, "an abandoned index could not be cleared"),
                     }
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(CLEAR_PAUSE_MAX);
@@ -323,16 +322,24 @@ impl Session {
 }
 
 /// Whether what a transaction of the past is to read is still there: the rows of a table that was dropped, truncated or rewritten
-/// are cleared soon after, those of their time included. Gives a table that is being altered at the moment, for which to wait;
+/// are cleared once their time is over. Gives a table that is being altered at the moment, for which to wait;
 /// whoever wants to alter one from here on waits for the transaction.
-fn still_there(past: &Catalog, current: &Catalog, tables: &[u32]) -> Result<Option<Arc<Table>>, SqlError> {
+async fn still_there(
+    database: &Database,
+    past: &Catalog,
+    current: &Catalog,
+    tables: &[u32],
+) -> Result<Option<Arc<Table>>, SqlError> {
     for table in tables.iter().filter_map(|id| past.table(*id)) {
         let now = current.table(table.id);
         let has = |index_id| now.is_some_and(|now| now.all_indexes().any(|index| index.index_id == index_id));
         if !has(table.primary.index_id) {
+            if dropped::is_kept(database, table.id, table.primary.index_id).await? {
+                continue;
+            }
             let message = format!("the rows that relation \"{}\" had at that time are gone", table.name);
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .detail("It was dropped, truncated or rewritten since."));
+                .detail("It was dropped, truncated or rewritten since, longer ago than its gc.ttlseconds."));
         }
         // One that has lost an index is planned for anew, without it.
         if now.is_some_and(|now| now.lock.is_some()) || !table.all_indexes().all(|index| has(index.index_id)) {

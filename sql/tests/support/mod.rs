@@ -39,6 +39,10 @@ impl ClusterView for OneRange {
     async fn conformance(&self, _: Bytes, _: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
         Ok(Vec::new())
     }
+    fn protect(&self, _: txn::Timestamp) {}
+    async fn has_expired(&self, _: txn::Span, _: txn::Timestamp) -> Result<bool, SqlError> {
+        Ok(true)
+    }
     fn base_zone(&self) -> Result<Zone, SqlError> {
         Ok(Zone { num_replicas: Some(3), ..Zone::default() })
     }

@@ -1,4 +1,4 @@
-//! Once all is healed, every range gets what it should have: its full number of voters, all of which live and follow, no other copy,
+//! Once all is healed, every range gets what it should have: its full number of voters, all of which live and follow, no learner,
 //! and a lease under which somebody serves.
 //!
 //! ```text
@@ -78,11 +78,11 @@ fn check_range(cluster: &SimCluster, range: &RangeDescriptor, usable: &[u64]) ->
     let is_on = |node: &u64| range.replicas.iter().any(|copy| copy.node_id == *node);
     let has_spare = usable.iter().any(|node| !is_on(node));
     let settings = cluster.kv_settings();
-    let wanted = voters_wanted(settings.voters_of(id, settings.replication_target), usable.len());
+    let wanted = voters_wanted(settings.voters_of(range, settings.replication_target), usable.len());
     let (mut leader, mut sound): (Option<(u64, GroupStatus)>, Vec<u64>) = (None, Vec::new());
     let mut hibernating = Vec::new();
     for copy in &range.replicas {
-        if copy.role() != ReplicaRole::Voter {
+        if copy.role() == ReplicaRole::Learner {
             return Err(format!("range {id} has a learner on node {} that becomes no voter", copy.node_id));
         }
         let Some(held) = held_on(cluster, copy.node_id, id) else {
@@ -96,14 +96,17 @@ fn check_range(cluster: &SimCluster, range: &RangeDescriptor, usable: &[u64]) ->
             return Err(format!("node {} holds replica {other} of range {id}, not {}", copy.node_id, copy.replica_id));
         }
         sound.push(copy.replica_id);
-        hibernating.extend(held.log.is_hibernating().then(|| held.replica.applied_position()));
+        // A non-voter that runs by itself wakes nobody.
+        let rests = held.log.is_hibernating() || copy.role() == ReplicaRole::NonVoter;
+        hibernating.extend(rests.then(|| held.replica.applied_position()));
         let status = held.log.status();
         if status.is_leader && leader.as_ref().is_none_or(|(_, known)| known.term < status.term) {
             leader = Some((copy.replica_id, status));
         }
     }
-    if sound.len() < wanted {
-        return Err(format!("range {id} has {} voters of {wanted}: {:?}", sound.len(), range.replicas));
+    let voters = range.voters().filter(|voter| sound.contains(&voter.replica_id)).count();
+    if voters < wanted {
+        return Err(format!("range {id} has {voters} voters of {wanted}: {:?}", range.replicas));
     }
     if hibernating.len() == sound.len() && hibernating.windows(2).all(|pair| pair[0] == pair[1]) {
         return Ok(());
@@ -117,7 +120,8 @@ fn check_membership(range: &RangeDescriptor, status: &GroupStatus) -> Result<(),
     let members: Vec<u64> = status.voters.keys().map(|replica| replica.0).collect();
     let mut voters: Vec<u64> = range.voters().map(|copy| copy.replica_id).collect();
     voters.sort_unstable();
-    if status.is_joint || !status.learners.is_empty() || members != voters {
+    let non_voters = range.non_voters().map(|copy| ReplicaId(copy.replica_id));
+    if status.is_joint || !status.learners.keys().copied().eq(non_voters) || members != voters {
         let learners: Vec<u64> = status.learners.keys().map(|replica| replica.0).collect();
         return Err(format!(
             "the group of range {} has voters {members:?} and learners {learners:?} (joint: {}), its descriptor says {voters:?}",
@@ -156,9 +160,13 @@ fn held_on(cluster: &SimCluster, node_id: u64, range_id: u64) -> Option<Held> {
 pub async fn serves(cluster: &SimCluster) -> Result<(), String> {
     let senders: Vec<_> =
         (0..cluster.len()).filter_map(|index| cluster.node(index)).map(|node| node.sender()).collect();
-    let starts: Vec<_> =
-        Sample::take(cluster).newest().into_iter().map(|range| (range.range_id, range.start.clone())).collect();
-    for (number, (range_id, key)) in starts.into_iter().enumerate() {
+    // Not the first key itself, which may be an entry of a dropped index: nobody may read one, and it is cleared with its past.
+    let probes: Vec<_> = Sample::take(cluster)
+        .newest()
+        .into_iter()
+        .map(|range| (range.range_id, kv::keys::next(&range.start)))
+        .collect();
+    for (number, (range_id, key)) in probes.into_iter().enumerate() {
         let header = BatchHeader { timeout_ms: ANSWER_MS, ..BatchHeader::default() };
         let requests = vec![RequestKind::Get(Get { key, ..Get::default() }).into()];
         let asked = senders[number % senders.len()].send(BatchRequest { header, requests });

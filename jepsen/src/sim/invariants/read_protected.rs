@@ -33,8 +33,10 @@ impl Invariant for ReadProtected {
         for read in std::mem::take(&mut self.reads) {
             let Some((rows, checksum)) = read_again(sample, &read, read.at) else { continue };
             let answered = (read.rows, read.checksum);
-            // Its own transaction may have committed at the very timestamp it read at, and nobody else.
-            if (rows, checksum) != answered && read_again(sample, &read, before(read.at)) != Some(answered) {
+            // Its own transaction may have committed at the very timestamp it read at, and nobody else. What was before is
+            // gone if the threshold has come to that very timestamp, which the transaction protected.
+            let differs = |again| again != answered;
+            if differs((rows, checksum)) && read_again(sample, &read, before(read.at)).is_some_and(differs) {
                 return Err(format!(
                     "node {} answered a read of {}..{} in range {} at {} with {} rows; read again it has {rows} rows, \
                      or others",

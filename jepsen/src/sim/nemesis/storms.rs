@@ -10,10 +10,11 @@ use kv::zone::{SpanConfig, SpanConfigs};
 
 use super::super::cluster::SimCluster;
 
-/// Splits at keys in use, and lets all ranges be merged again.
+/// Splits at keys in use, and the directory at their entries, and lets all ranges be merged again.
 pub(super) async fn merges(cluster: &SimCluster, choice: u64, hold: Duration) {
     repeat(choice, hold, 1_200, |random| {
         let Some((key, admin)) = super::somewhere(cluster, random.next_u64()) else { return };
+        let key = if random.chance(0.15) { keys::meta(&key) } else { key };
         cluster.spawn("split and unsplit", async move {
             let _ = admin.split_at(key).await;
             let _ = admin.unsplit(Span { start: keys::MIN.into(), end: keys::MAX.into() }).await;
@@ -22,7 +23,7 @@ pub(super) async fn merges(cluster: &SimCluster, choice: u64, hold: Duration) {
     .await;
 }
 
-/// Gives the rows from some key on five replicas, or has their replicas or leases keep to some node's place.
+/// Gives the rows from some key on five replicas, of which two may not vote, or has their replicas or leases keep to some node's place.
 pub(super) async fn zones(cluster: &SimCluster, choice: u64, hold: Duration) {
     repeat(choice, hold, 6_000, |random| {
         let Some((start, admin)) = super::somewhere(cluster, random.next_u64()) else { return };
@@ -32,6 +33,8 @@ pub(super) async fn zones(cluster: &SimCluster, choice: u64, hold: Duration) {
         let place = format!("+{}={}", tier.name, tier.value);
         let options = [
             ("num_replicas", "5".to_owned()),
+            ("num_voters", "3".to_owned()),
+            ("voter_constraints", format!("{{{place}: 1}}")),
             ("constraints", format!("{{{place}: 2}}")),
             ("lease_preferences", format!("[[{place}]]")),
         ];

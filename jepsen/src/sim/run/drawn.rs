@@ -91,6 +91,10 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
         settings.kv.gc_interval_ms = 250;
         settings.kv.gc_garbage_bytes_min = 0;
     }
+    if random("protection").chance(0.75) {
+        // So that transactions outlive what they read.
+        settings.kv.protection_ms_max = 0;
+    }
     let death = random("death");
     if death.chance(0.4) {
         settings.kv.node_dead_after_ms = death.range(settings.kv.node_suspect_after_ms + 1_000, DEAD_AFTER_MS_MAX);

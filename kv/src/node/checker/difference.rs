@@ -12,11 +12,12 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{ANSWER_TIMEOUT, FROM_THE_START, Shared, UNKNOWN_PATIENCE};
-use crate::consistency::{Entry, Piece, Verdict, describe_key, differing, now};
+use crate::consistency::{Entry, Piece, Verdict, describe_key, differing};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::keys;
 use crate::mvcc::key;
 use crate::node::message::{AskCheck, NodeAnswerKind, NodeRequestKind, ReadChecked};
+use crate::pace::now;
 use crate::replica::CheckAnswer;
 use crate::store::Held;
 

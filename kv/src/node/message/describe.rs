@@ -43,6 +43,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::SetMembership(set) => format!("node {} is {}", set.node_id, set.membership().word()),
         NodeRequestKind::PrepareMerge(right) => format!("get ready to merge range {}", right.range_id),
         NodeRequestKind::Hibernate(at) => format!("range {} hibernates at {}", at.range_id, at.index),
+        NodeRequestKind::AwaitReplicas(wanted) => format!("have you replicas of {:?}?", wanted.range_ids),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
         NodeRequestKind::FindSession(txn) => format!("who runs {txn}?"),
         NodeRequestKind::Explain(explain) => format!("why is range {} where it is?", explain.range_id),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 
-use super::cluster::{Cluster, row, simulate};
+use super::cluster::{Cluster, all_rows, pass, row, simulate};
 use crate::api::*;
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
@@ -104,7 +104,7 @@ fn a_range_is_found_by_its_id_in_one_read() {
         for split in 0..40 {
             rights.push(admin.split_at(row(&format!("k{split:02}"))).await.expect("split"));
         }
-        super::cluster::pass(1).await;
+        pass(1).await;
         let counted =
             Counted { sender: cluster.node(1).sender(), batches: AtomicUsize::new(0), rows: AtomicUsize::new(0) };
         // The first and the last of the directory, and one between that was split since it was entered first.
@@ -132,5 +132,40 @@ fn a_late_entry_under_a_former_end_does_not_replace_the_newer_one_by_id() {
         directory::repair(&*sender, &late, 0).await.expect("entered");
         let found = directory::find(&*sender, directory::DATA_RANGE_ID, 0).await.expect("read").expect("entered");
         assert_eq!((found.generation, found.end), (7, row("m")));
+    });
+}
+
+#[test]
+fn the_directory_splits_and_merges_like_any_range() {
+    simulate(133, async {
+        let mut cluster = Cluster::new(133);
+        (cluster.settings.range_split_bytes, cluster.settings.merge_after_ms) = (2 << 10, 2_000);
+        (cluster.settings.gc_ttl_ms, cluster.settings.gc_interval_ms) = (2_000, 1_000);
+        cluster.settings.gc_garbage_bytes_min = 0;
+        cluster.add("").await;
+        let rows: Vec<String> = (0..100).map(|at| format!("k{at:02}")).collect();
+        for key in rows.iter().rev() {
+            cluster.node(1).admin().split_at(row(key)).await.expect("split");
+        }
+        for key in rows.iter().step_by(10) {
+            cluster.put(1, key, key).await.expect("written");
+        }
+        pass(5).await;
+        let directory = Span { start: keys::MIN.into(), end: keys::meta_end() };
+        let parts =
+            async |cluster: &Cluster| cluster.node(1).admin().ranges(directory.clone()).await.expect("listed").len();
+        let split = parts(&cluster).await;
+        assert!(split >= 4, "the directory is in {split} ranges");
+        // A second node gets no replicas, and knows only the first range.
+        cluster.add("").await;
+        for key in rows.iter().step_by(10) {
+            assert_eq!(cluster.get(2, key).await.expect("found").as_ref(), Some(key));
+        }
+        assert!(cluster.node(2).admin().split_at(keys::meta(&[keys::SYSTEM])).await.is_err(), "the root stays whole");
+        cluster.node(2).admin().unsplit(all_rows()).await.expect("unsplit");
+        pass(90).await;
+        let entries = directory::lookup(&*cluster.node(2).sender(), keys::meta_scan_start(&row("")), 0).await;
+        assert_eq!(entries.expect("looked up").len(), 1, "no entry of a merged range is left");
+        assert!(parts(&cluster).await < split);
     });
 }

@@ -110,3 +110,22 @@ fn a_scan_has_its_time_for_each_range_that_it_wakes() {
         assert_eq!(cluster.send_batch(2, batch).await.expect("scanned").ranges.len(), 104);
     });
 }
+
+#[test]
+fn a_range_that_is_split_off_by_hand_starts_no_group_unless_a_node_misses_it() {
+    simulate(505, async {
+        let mut cluster = hibernating(505).await;
+        let right = cluster.node(1).admin().split_at(row("x")).await.expect("split");
+        check_hibernation(&cluster).await;
+        let held = cluster.node(2).store().held(right).expect("held");
+        assert_eq!(held.replica.applied_position().map(|applied| applied.index), Some(0), "nobody was elected");
+        assert_eq!(cluster.ranges().await.len(), 5);
+        cluster.kill(3).await;
+        let missed = cluster.node(1).admin().split_at(row("v")).await.expect("split");
+        pass(10).await;
+        assert!(!cluster.node(2).store().held(missed).expect("held").log.is_hibernating());
+        cluster.start(3).await;
+        assert!(cluster.node(3).store().held(right).expect("held").log.is_hibernating());
+        check_hibernation(&cluster).await;
+    });
+}

@@ -142,7 +142,7 @@ fn a_hot_range_is_split_and_merged_again_once_it_is_cold() {
         let ranges = cluster.ranges().await;
         assert!(ranges.len() == 2 && (row("k35")..row("k65")).contains(&ranges[0].descriptor.end), "{ranges:?}");
         assert_eq!(ranges[1].descriptor.range_id, 3, "it was not merged and split again under load");
-        pass(15).await;
+        pass(30).await;
         check_whole(&cluster, 1, 0).await;
     });
 }

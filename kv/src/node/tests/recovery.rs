@@ -93,12 +93,36 @@ fn a_recovered_range_outranks_what_the_directory_has_heard_of_it_since() {
         cluster.node(holders[1]).admin().split_at(row("m")).await.expect("split");
         pass(3).await;
         let survivors: Vec<u64> = (1..=5).filter(|node| !holders[1..].contains(node)).collect();
-        assert!(!recover(&mut cluster, &survivors).await.recovers_first_range());
+        assert!(!recover(&mut cluster, &survivors).await.recovers_system());
         for node in survivors {
             assert_eq!(cluster.get(node, "z").await.expect("read").as_deref(), Some("kept"));
         }
         pass(60).await;
         let ranges = cluster.ranges().await;
         assert!(matches!(&ranges[..], [whole] if whole.live_voters.as_ref().map(Vec::len) == Some(3)), "{ranges:?}");
+    });
+}
+
+#[test]
+fn a_node_does_not_start_on_a_plan_that_is_applied_in_part() {
+    simulate(712, async {
+        let mut cluster = Cluster::of(712, 3).await;
+        cluster.put(1, "z", "kept").await.expect("written");
+        cluster.replicated(3).await;
+        for node in cluster.running() {
+            cluster.kill(node).await;
+        }
+        pass(1).await;
+        let now = cluster.now(1);
+        let failing = cluster.offline(1, async |engine, wal| {
+            let plan = Plan::make(&[recovery::survey(engine, wal).expect("surveyed")], 77).expect("planned");
+            wal.close().await;
+            recovery::apply(&plan, engine, wal, &[], now).await
+        });
+        failing.await.expect_err("its log takes nothing");
+        let refusal = cluster.try_to_start(1).await.expect_err("it does not start");
+        assert!(format!("{refusal:?}").contains("HalfRecovered"), "{refusal:?}");
+        recover(&mut cluster, &[1]).await;
+        assert_eq!(cluster.get(1, "z").await.expect("read").as_deref(), Some("kept"));
     });
 }

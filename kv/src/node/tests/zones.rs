@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
 use crate::api::{BatchHeader, BatchRequest, Get, KvError, RequestKind};
+use crate::descriptor::ReplicaRole;
 use crate::liveness::Membership;
 
 /// Nodes 1 to 3 in eu, 4 and 5 in us, 6 in asia, and a row at "m".
@@ -94,10 +95,82 @@ fn old_versions_go_as_soon_as_their_own_zone_says() {
         pass(5).await;
         placed(&cluster, &[("gc.ttlseconds", "5")]).await;
         for (key, is_gone) in [("a", false), ("m", true), ("z", false)] {
-            let header = BatchHeader { read_timestamp: past, historical: true, ..BatchHeader::default() };
-            let requests = vec![RequestKind::Get(Get { key: row(key), ..Get::default() }).into()];
-            let read = cluster.send_batch(1, BatchRequest { header, requests }).await;
-            assert_eq!(matches!(read, Err(KvError::BelowGcThreshold(_))), is_gone, "{key}: {read:?}");
+            assert_eq!(is_collected(&cluster, key, past).await, is_gone, "{key}");
         }
     });
+}
+
+#[test]
+fn non_voters_hold_copies_far_away_and_vote_once_they_are_needed() {
+    simulate(304, async {
+        let mut cluster = three_regions(304).await;
+        let zone = |voters| {
+            [
+                ("num_replicas", "4"),
+                ("num_voters", "3"),
+                ("constraints", "{+region=asia: 1}"),
+                ("voter_constraints", voters),
+            ]
+        };
+        assert_eq!(placed(&cluster, &zone("[+region=eu]")).await, [1, 2, 3, 6]);
+        let far = async |cluster: &Cluster| *cluster.ranges().await[1].descriptor.replica_on(6).expect("it is there");
+        let before = far(&cluster).await;
+        assert_eq!(before.role(), ReplicaRole::NonVoter);
+        assert_eq!(violations(&cluster).await, [""; 0]);
+
+        // Two of four are a quorum.
+        cluster.kill(6).await;
+        cluster.kill(3).await;
+        cluster.put(1, "n", "2").await.expect("written");
+        cluster.start(6).await;
+        cluster.start(3).await;
+
+        let admin = cluster.node(1).admin();
+        admin.set_setting("kv.range_hibernation.idle_after", Some("1s")).await.expect("set");
+        admin.set_setting("kv.range_merge.cold_after", Some("2s")).await.expect("set");
+        let right = admin.split_at(row("n")).await.expect("split");
+        pass(15).await;
+        assert!(cluster.node(6).store().held(right).expect("held").log.is_hibernating());
+        assert_eq!(cluster.get(6, "n").await.expect("read").as_deref(), Some("2"));
+        admin.unsplit(all_rows()).await.expect("unsplit");
+        placed(&cluster, &zone("[+region=eu]")).await;
+        cluster.check_replica_equality().await;
+
+        assert_eq!(placed(&cluster, &zone("{+region=asia: 1}")).await.len(), 4);
+        let after = far(&cluster).await;
+        assert_eq!((after.replica_id, after.role()), (before.replica_id, ReplicaRole::Voter));
+        assert_eq!(placed(&cluster, &[("gc.ttlseconds", "60")]).await.len(), 3);
+    });
+}
+
+#[test]
+fn what_another_node_still_reads_is_kept_until_it_is_through_or_too_old() {
+    simulate(305, async {
+        let cluster = three_regions(305).await;
+        cluster.configure("k", "p", &[("gc.ttlseconds", "1"), ("constraints", "[+region=eu]")]).await;
+        let admin = cluster.node(6).admin();
+        for is_through in [true, false] {
+            let past = cluster.now(6);
+            admin.protect(past);
+            pass(3).await;
+            cluster.put(1, "m", "2").await.expect("written");
+            pass(20).await;
+            assert!(!is_collected(&cluster, "m", past).await);
+            match is_through {
+                true => admin.protect(cluster.now(6)),
+                false => admin.set_setting("kv.protected_timestamp.max_age", Some("5s")).await.expect("set"),
+            }
+            pass(10).await;
+            assert!(is_collected(&cluster, "m", past).await);
+        }
+    });
+}
+
+async fn is_collected(cluster: &Cluster, key: &str, past: clock::Timestamp) -> bool {
+    let header = BatchHeader { read_timestamp: past, historical: true, ..BatchHeader::default() };
+    let requests = vec![RequestKind::Get(Get { key: row(key), ..Get::default() }).into()];
+    match cluster.send_batch(1, BatchRequest { header, requests }).await {
+        Err(KvError::BelowGcThreshold(_)) => true,
+        read => read.map(|_| false).expect("read"),
+    }
 }

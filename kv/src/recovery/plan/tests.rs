@@ -59,5 +59,5 @@ fn surveys_that_do_not_belong_together_are_refused() {
     let stranger = Survey { identity: StoreIdentity::new(9, 2, 0), ..own.clone() };
     assert_eq!(Plan::make(&[own.clone(), stranger], 8), Err(PlanError::DifferentClusters));
     assert_eq!(Plan::make(&[own.clone(), own], 8), Err(PlanError::Twice(1)));
-    assert_eq!(Plan::make(&[survey(1, &[])], 8), Err(PlanError::NoFirstRange));
+    assert_eq!(Plan::make(&[survey(1, &[])], 8), Err(PlanError::NoSystemRange));
 }

@@ -31,7 +31,7 @@ fn birth(claims: &Claims, range_id: u64, replica_id: u64) -> Option<bool> {
 /// A store with a replica of `[a, z)`, and one of range 5 that waits for its first snapshot.
 fn claims() -> Claims {
     let claims = Claims::default();
-    claims.hold(1, &descriptor(2, "a", "z")).expect("nothing is in the way");
+    claims.hold(1, &descriptor(2, "a", "z"));
     start(&claims, 5, 1);
     claims
 }
@@ -119,7 +119,7 @@ fn a_replica_that_a_split_makes_is_left_alone_meanwhile() {
 #[test]
 fn a_later_replica_is_not_replaced_by_an_earlier_split() {
     let claims = Claims::default();
-    claims.hold(1, &descriptor(2, "a", "z")).expect("nothing is in the way");
+    claims.hold(1, &descriptor(2, "a", "z"));
     start(&claims, 5, 4);
     assert_eq!(birth(&claims, 5, 3), Some(false));
     assert_eq!(birth(&claims, 5, 4), Some(true));
@@ -128,7 +128,7 @@ fn a_later_replica_is_not_replaced_by_an_earlier_split() {
 #[test]
 fn a_split_waits_for_a_right_side_that_is_coming_into_being() {
     let claims = Claims::default();
-    claims.hold(1, &descriptor(2, "a", "z")).expect("nothing is in the way");
+    claims.hold(1, &descriptor(2, "a", "z"));
     let starting = claims.start(5, 1).expect("the range has nothing here");
     let mut waiting = Box::pin(claims.begin_birth(5, 1));
     assert_eq!(waiting.as_mut().now_or_never(), None, "its data would be left over");
@@ -142,7 +142,7 @@ fn a_split_waits_for_a_right_side_that_is_coming_into_being() {
 #[test]
 fn a_split_goes_on_when_its_right_side_does_not_come_into_being() {
     let claims = Claims::default();
-    claims.hold(1, &descriptor(2, "a", "z")).expect("nothing is in the way");
+    claims.hold(1, &descriptor(2, "a", "z"));
     let starting = claims.start(5, 1).expect("the range has nothing here");
     let mut waiting = Box::pin(claims.begin_birth(5, 1));
     assert_eq!(waiting.as_mut().now_or_never(), None);
@@ -156,6 +156,10 @@ fn a_split_goes_on_when_its_right_side_does_not_come_into_being() {
 #[test]
 fn a_store_whose_ranges_overlap_does_not_start() {
     let claims = claims();
-    assert!(claims.hold(1, &descriptor(8, "y", "")).is_err());
-    assert!(claims.resume_removal(&descriptor(9, "", "b")).is_err());
+    claims.hold(1, &descriptor(8, "y", ""));
+    assert!(claims.check_apart().is_err());
+    claims.cleared(8);
+    assert_eq!(claims.check_apart(), Ok(()));
+    claims.resume_removal(&descriptor(9, "", "b"));
+    assert!(claims.check_apart().is_err());
 }

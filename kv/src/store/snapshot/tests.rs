@@ -101,7 +101,7 @@ fn sink<H: InstallHost>(engine: &Arc<dyn Engine>, host: &Arc<H>, batch_bytes: us
 
 async fn carry(from: &dyn Engine, mut to: Box<RangeSink>) -> Result<(), StateMachineError> {
     let mut source = RangeSource::open(from, 2)?;
-    while let Some(chunk) = source.next_chunk().await? {
+    while let Some(chunk) = source.next_chunk()? {
         to.write_chunk(chunk).await?;
     }
     to.prepare().await?;
@@ -161,7 +161,7 @@ async fn install_rolls_forward() {
         let before = contents(&*target, &older);
         let mut sink = sink(&target, &host(older.clone()), 1 << 10);
         let mut source_view = RangeSource::open(&source, 2).expect("there");
-        while let Some(chunk) = source_view.next_chunk().await.expect("readable") {
+        while let Some(chunk) = source_view.next_chunk().expect("readable") {
             sink.write_chunk(chunk).await.expect("staged");
         }
         sink.install_staged(&newer, Replaced { former: older.clone(), ..Replaced::default() }).await.expect("switched");

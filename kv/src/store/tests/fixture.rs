@@ -12,7 +12,6 @@ use raft_groups::{
 };
 
 use crate::Settings;
-use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::engine::{Engine, MemoryEngine, WriteBatch};
 use crate::keys;
@@ -20,9 +19,9 @@ use crate::liveness::Registry;
 use crate::mvcc;
 use crate::replica::{RangeState, ReplicaEvents};
 use crate::router::Router;
+use crate::settings::ClusterSettings;
 use crate::store::snapshot::RangeSource;
 use crate::store::{DiskGuard, Store, StoreParts};
-use raft_groups::SnapshotSource;
 
 /// Runs a test on one thread in virtual time.
 pub fn simulate<T>(test: impl Future<Output = T>) -> T {
@@ -55,7 +54,7 @@ pub async fn open(engine: Arc<dyn Engine>) -> Arc<Store> {
         tasks,
         random,
         disk: Arc::new(DiskGuard::new(disk, &settings)),
-        limits: Arc::new(CheckLimits::of(&settings)),
+        cluster: Arc::new(ClusterSettings::new(&settings)),
         settings,
     };
     Store::start(parts).await.expect("the store starts")
@@ -106,7 +105,7 @@ pub async fn receive(store: &Arc<Store>, from: &dyn Engine, range_id: u64) -> Re
     let held = store.held(range_id).ok_or_else(|| StateMachineError::refused("no replica runs"))?;
     let mut source = RangeSource::open(from, range_id)?;
     let mut sink: Box<dyn SnapshotSink> = store.begin_install(&held.replica, source.applied_state()).await?;
-    while let Some(chunk) = source.next_chunk().await? {
+    while let Some(chunk) = source.next_chunk()? {
         sink.write_chunk(chunk).await?;
     }
     sink.prepare().await?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_groups::{SnapshotSink, SnapshotSource};
+use raft_groups::SnapshotSink;
 
 use super::fixture::{count, descriptor, open, peer, receive, simulate};
 use crate::engine::{Engine, MemoryEngine};
@@ -29,7 +29,7 @@ fn of_two_snapshots_that_overlap_one_is_refused_at_its_beginning() {
             let mut sink: Box<dyn SnapshotSink> =
                 store.begin_install(&held.replica, source.applied_state()).await.expect("there is room");
             let mut taken = true;
-            while let Some(chunk) = source.next_chunk().await.expect("readable") {
+            while let Some(chunk) = source.next_chunk().expect("readable") {
                 taken &= taken && sink.write_chunk(chunk).await.is_ok();
             }
             if taken {

@@ -2,13 +2,17 @@
 //!
 //! ```text
 //!   ALTER {TABLE | INDEX} t {SPLIT | UNSPLIT} AT VALUES (…), …           ALTER {TABLE | INDEX} t UNSPLIT ALL
+//!   ALTER {TABLE | INDEX} t PARTITION BY LIST (c, …) (PARTITION p VALUES IN (…), …)
+//!                         | RANGE (c, …) (PARTITION p VALUES FROM (… | MINVALUE) TO (… | MAXVALUE), …) | NOTHING
+//!   SHOW PARTITIONS FROM {TABLE | INDEX} t
 //!   ALTER target CONFIGURE ZONE {USING a = {value | DEFAULT}, … | USING DEFAULT | DISCARD}
 //!   SHOW ZONE CONFIGURATION {FROM | FOR} target                          SHOW [ALL] ZONE CONFIGURATIONS
 //!   SHOW ZONE VIOLATIONS                                                 SHOW CRITICAL LOCALITIES
 //!
-//!   target: RANGE {default | system} | DATABASE d | TABLE t | INDEX i
+//!   target: RANGE {default | system} | DATABASE d | TABLE t | INDEX i | PARTITION p OF {TABLE t | INDEX i}
 //! ```
 
+use datafusion::sql::sqlparser::ast::{Expr, ObjectName};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -16,7 +20,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::cluster::{is_word, parsed, setting_name, setting_value, words};
 use super::{StatementKind, is_blank};
 use crate::catalog::NamedZone;
-use crate::ddl::{ZoneChange, ZoneTarget};
+use crate::ddl::{Partitioning, ZoneChange, ZoneTarget};
 use crate::error::SqlError;
 
 /// Whether an ALTER is one of these, by the word behind the name.
@@ -25,7 +29,7 @@ pub(super) fn is_alter(tokens: &[TokenWithSpan]) -> bool {
     let is_only =
         tokens.iter().filter(|token| !is_blank(&token.token)).nth(2).is_some_and(|token| is_word(token, "only"));
     let behind = behind_parts.find(|token| token.token != Token::Period).filter(|_| !is_only);
-    behind.is_some_and(|token| ["split", "unsplit", "configure"].iter().any(|word| is_word(token, word)))
+    behind.is_some_and(|token| ["split", "unsplit", "configure", "partition"].iter().any(|word| is_word(token, word)))
 }
 
 /// `ALTER …`.
@@ -36,16 +40,15 @@ pub(super) fn alter(tokens: &mut Vec<TokenWithSpan>, text: &str) -> Result<State
             ZoneTarget::Relation(relation) if !is_word(&parser.peek_token(), "configure") => relation,
             target => return zone_change(parser).map(|change| StatementKind::ConfigureZone { target, change }),
         };
+        if takes(parser, "partition") {
+            return partitioning(parser).map(|by| StatementKind::PartitionBy { relation, by });
+        }
         let is_undone = is_word(&parser.next_token(), "unsplit");
         if is_undone && takes(parser, "all") {
             return Ok(StatementKind::SplitAt { relation, rows: Vec::new(), is_undone });
         }
         words(parser, &["at", "values"])?;
-        let rows = parser.parse_comma_separated(|parser| {
-            parser.expect_token(&Token::LParen)?;
-            let row = parser.parse_comma_separated(Parser::parse_expr)?;
-            parser.expect_token(&Token::RParen).map(|_| row)
-        })?;
+        let rows = parser.parse_comma_separated(|parser| list(parser, Parser::parse_expr))?;
         Ok(StatementKind::SplitAt { relation, rows, is_undone })
     })
 }
@@ -56,6 +59,10 @@ pub(super) fn show(tokens: &mut Vec<TokenWithSpan>, text: &str) -> Result<Statem
         words(parser, &["show"])?;
         if takes(parser, "critical") {
             return words(parser, &["localities"]).map(|()| StatementKind::ShowCriticalLocalities);
+        }
+        if takes(parser, "partitions") {
+            words(parser, &["from"])?;
+            return relation(parser).map(|relation| StatementKind::ShowPartitions { relation });
         }
         takes(parser, "all");
         words(parser, &["zone"])?;
@@ -80,7 +87,58 @@ pub(super) fn in_locality(parser: &mut Parser<'_>) -> Result<Option<String>, Par
     parser.parse_literal_string().map(Some)
 }
 
+/// `(item, …)`.
+fn list<'p, T>(
+    parser: &mut Parser<'p>,
+    item: impl FnMut(&mut Parser<'p>) -> Result<T, ParserError>,
+) -> Result<Vec<T>, ParserError> {
+    parser.expect_token(&Token::LParen)?;
+    let items = parser.parse_comma_separated(item)?;
+    parser.expect_token(&Token::RParen).map(|_| items)
+}
+
+fn partitioning(parser: &mut Parser<'_>) -> Result<Partitioning, ParserError> {
+    words(parser, &["by"])?;
+    let is_range = match parser.expect_one_of_keywords(&[Keyword::LIST, Keyword::RANGE, Keyword::NOTHING])? {
+        Keyword::NOTHING => return Ok(Partitioning::default()),
+        kind => kind == Keyword::RANGE,
+    };
+    let columns = list(parser, Parser::parse_identifier)?;
+    let partitions = list(parser, |parser| {
+        words(parser, &["partition"])?;
+        let name = parser.parse_identifier()?;
+        words(parser, &["values"])?;
+        if is_range {
+            return Ok((name, vec![bound(parser, "from", "minvalue")?, bound(parser, "to", "maxvalue")?]));
+        }
+        words(parser, &["in"])?;
+        let row = |member| if let Expr::Tuple(row) = member { row } else { vec![member] };
+        Ok((name, list(parser, Parser::parse_expr)?.into_iter().map(row).collect()))
+    })?;
+    let (names, values) = partitions.into_iter().unzip();
+    Ok(Partitioning { is_range, columns, names, values })
+}
+
+/// `FROM (…)` or `TO (…)`; empty where it is open.
+fn bound(parser: &mut Parser<'_>, word: &str, open: &str) -> Result<Vec<Expr>, ParserError> {
+    words(parser, &[word])?;
+    if is_word(&parser.peek_nth_token(1), open) {
+        return list(parser, |parser| words(parser, &[open])).map(|_| Vec::new());
+    }
+    list(parser, Parser::parse_expr)
+}
+
+fn relation(parser: &mut Parser<'_>) -> Result<ObjectName, ParserError> {
+    parser.expect_one_of_keywords(&[Keyword::TABLE, Keyword::INDEX])?;
+    parser.parse_object_name(false)
+}
+
 fn target(parser: &mut Parser<'_>) -> Result<ZoneTarget, ParserError> {
+    if takes(parser, "partition") {
+        let name = parser.parse_identifier()?;
+        words(parser, &["of"])?;
+        return relation(parser).map(|relation| ZoneTarget::Partition(name, relation));
+    }
     match parser.expect_one_of_keywords(&[Keyword::RANGE, Keyword::DATABASE, Keyword::TABLE, Keyword::INDEX])? {
         Keyword::RANGE if takes(parser, "default") => Ok(ZoneTarget::Range(NamedZone::Default)),
         Keyword::RANGE if takes(parser, "system") => Ok(ZoneTarget::Range(NamedZone::System)),

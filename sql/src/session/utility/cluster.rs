@@ -21,6 +21,9 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
         StatementKind::SplitAt { .. } => Some(Arc::from([text("key")])),
         StatementKind::ShowZones { target: Some(_) } => Some(["variable", "value", "source"].map(text).into()),
         StatementKind::ShowZones { target: None } => Some(["target", "raw_config_sql"].map(text).into()),
+        StatementKind::ShowPartitions { .. } => {
+            Some(["index_name", "partition_name", "partition_values"].map(text).into())
+        }
         StatementKind::ShowZoneViolations => {
             Some(Arc::from([number("range_id"), text("start_key"), text("end_key"), text("violation")]))
         }
@@ -57,6 +60,8 @@ impl Session {
             StatementKind::SplitAt { relation, rows, is_undone } => {
                 (self.split_at(*is_undone, statement, relation, rows, params).await?, "ALTER TABLE")
             }
+            StatementKind::PartitionBy { relation, by } => return self.partition_by(statement, relation, by).await,
+            StatementKind::ShowPartitions { relation } => (self.show_partitions(relation)?, "SHOW"),
             StatementKind::ConfigureZone { target, change } => return self.configure_zone(target, change).await,
             StatementKind::ShowZones { target: Some(target) } => (self.show_zone(target).await?, "SHOW"),
             StatementKind::ShowZones { target: None } => (self.show_zones().await?, "SHOW"),
