@@ -21,7 +21,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use tokio_postgres::{Client, NoTls};
 
 pub use ground::Confinement;
@@ -40,6 +40,8 @@ use node::NodeSpec;
 pub struct ClusterConfig {
     /// How many nodes.
     pub nodes: usize,
+    /// How many of them, the last ones, wait for [`Cluster::add_node`].
+    pub later: usize,
     /// Over how many regions they are spread.
     pub regions: usize,
     /// Round trip between two regions.
@@ -70,6 +72,7 @@ impl ClusterConfig {
     pub fn in_directory(directory: impl Into<PathBuf>) -> Result<Self> {
         Ok(ClusterConfig {
             nodes: 3,
+            later: 0,
             regions: 3,
             latency: Duration::ZERO,
             directory: directory.into(),
@@ -108,6 +111,8 @@ pub struct Cluster {
     config: ClusterConfig,
     // Nodes go before the network they are in.
     nodes: Vec<Node>,
+    /// Those that have not joined yet.
+    later: Vec<Node>,
     /// The IDs the nodes were given when they joined.
     node_ids: Vec<u64>,
     links: Links,
@@ -155,7 +160,8 @@ impl Cluster {
             })?);
         }
         let links = Links::new(ground, config.nodes);
-        let mut cluster = Cluster { config, nodes, node_ids: Vec::new(), links };
+        let later = nodes.split_off(config.nodes - config.later);
+        let mut cluster = Cluster { config, nodes, later, node_ids: Vec::new(), links };
         for node in &mut cluster.nodes {
             node.start().await?;
         }
@@ -241,6 +247,19 @@ impl Cluster {
         self.set_hooks(index).await
     }
 
+    /// Starts the next of the nodes that are to join later, and waits until it answers.
+    ///
+    /// # Errors
+    /// When there is none, or it does not answer in time.
+    pub async fn add_node(&mut self) -> Result<()> {
+        ensure!(!self.later.is_empty(), "all nodes have joined");
+        let mut node = self.later.remove(0);
+        node.start().await?;
+        self.nodes.push(node);
+        self.wait_until_node_ready(self.len() - 1).await?;
+        self.learn_node_ids().await
+    }
+
     /// Starts a node anew, without its data: the cluster takes it for another one, on the same addresses.
     ///
     /// # Errors
@@ -284,8 +303,8 @@ impl Cluster {
         let copies: usize = factor.and_then(|copies| copies.parse().ok()).unwrap_or(3);
         let ranges = self.connect(0).await?.query("SHOW RANGES", &[]).await?;
         let is_whole = |range: &tokio_postgres::Row| {
-            // The first range, by which all others are found, has more.
-            let most = if range.get::<_, i64>("range_id") == 1 { copies.max(5) } else { copies };
+            // Those by which all others are found have more.
+            let most = if range.get::<_, &str>("start_key").starts_with("/Table") { copies } else { copies.max(5) };
             // An even number of voters is never aimed at.
             let wanted = [9, 7, 5, 3, 1].into_iter().find(|odd| *odd <= most.min(self.len())).unwrap_or(1);
             let voters: String = range.get("voting_replicas");

@@ -13,6 +13,7 @@
 mod books;
 mod tool;
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -154,7 +155,7 @@ pub(crate) async fn initialise(cluster: &Cluster, scale: u32) -> Result<Duration
 /// Runs pgbench once on tables that are there, and checks what came of it. Returns what to tell people.
 pub(crate) async fn once(cluster: &mut Cluster, settings: Settings, directory: &Path) -> Result<String> {
     let ranges = books::wait_for_ranges(cluster, settings.ranges).await?;
-    let before = books::read(cluster).await?;
+    let before = books::read(cluster, cluster.len() - 1).await?;
     before.check().context("before the run")?;
     let holder = books::leaseholder(cluster).await?;
     let gateway = match settings.blow {
@@ -173,13 +174,45 @@ pub(crate) async fn once(cluster: &mut Cluster, settings: Settings, directory: &
     struck?;
     let figures = figures?;
     cluster.wait_until_ready().await?;
-    let after = books::read(cluster).await?;
+    let after = books::read(cluster, cluster.len() - 1).await?;
     after.check()?;
     judge(&figures, after.transactions - before.transactions, settings)?;
     Ok(format!(
         "{:?}, --max-tries={}, {} clients, {} ranges of accounts, fault {:?}: {figures}",
         settings.mode, settings.max_tries, settings.clients, ranges, settings.blow
     ))
+}
+
+/// Runs pgbench on fresh tables, two clients through each of the first nodes, for as long as something else goes on. No transaction may
+/// fail. Returns what came of the other thing, and what to tell people.
+pub(crate) async fn beside<T>(
+    cluster: &mut Cluster,
+    gateways: usize,
+    other: impl AsyncFnOnce(&mut Cluster) -> Result<T>,
+) -> Result<(T, String)> {
+    let (directory, is_done) = (cluster.config().directory.clone(), Cell::new(false));
+    let through = async |port| {
+        let time = Duration::from_secs(10);
+        let mut runs = Vec::new();
+        while !is_done.get() {
+            let figures =
+                tool::run(Run { port, mode: Mode::Prepared, clients: 2, time, max_tries: 10, directory: &directory })
+                    .await?;
+            ensure!(figures.failed + figures.given_up == 0, "{figures}:\n{}", figures.complaints);
+            runs.push(figures);
+        }
+        Ok(runs)
+    };
+    let runs = futures::future::try_join_all(
+        (0..gateways).map(|node| through(cluster.node(node).ports().sql)).collect::<Vec<_>>(),
+    );
+    let (done, runs) = tokio::try_join!(async { other(cluster).await.inspect(|_| is_done.set(true)) }, runs)?;
+    let (books, runs) = (books::read(cluster, 0).await?, runs.concat());
+    books.check()?;
+    let (processed, retried) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.processed, sum.1 + run.retried));
+    ensure!(books.transactions == processed, "{processed} transactions were acknowledged: {books:?}");
+    let gap = runs.iter().map(|run| run.longest_gap).max().unwrap_or_default();
+    Ok((done, format!("{processed} transactions, {retried} retried, 0 failed, longest gap at a gateway {gap:.1?}")))
 }
 
 /// Hits the process in the middle of the run, or one after the other, and lets it come back.

@@ -9,15 +9,18 @@ mod differential;
 mod disk;
 mod drivers;
 mod faults;
+mod garbage;
 mod hibernation;
 mod hostile;
 mod limits;
 mod load;
 mod losses;
 mod memory;
+mod rebalance;
 mod recovery;
 mod rust_driver;
 mod sequential_keys;
+mod snapshots;
 mod splits;
 mod storm;
 mod tools;
@@ -50,7 +53,7 @@ pub struct SuiteArguments {
     /// How many fresh clusters are split at once.
     #[arg(long, default_value_t = 3)]
     clusters: usize,
-    /// How much the check `load` loads, in mebibytes.
+    /// How much the checks `load` and `snapshots` load, in mebibytes.
     #[arg(long, default_value_t = 128)]
     load_mib: u64,
     /// Into how many ranges the check `ranges hibernate` splits a table.
@@ -91,6 +94,9 @@ const CHECKS: &[(&str, Check)] = &[
     ("any two of five nodes are lost", |_, _| Box::pin(losses::any_two())),
     ("nodes leave", |_, _| Box::pin(departures::check())),
     ("zones", |_, _| Box::pin(zones::check())),
+    ("old versions and dropped tables", |_, _| Box::pin(garbage::check())),
+    ("snapshots", |_, arguments| Box::pin(snapshots::check(arguments.load_mib))),
+    ("rebalancing", |_, _| Box::pin(rebalance::check())),
     ("ranges hibernate", |_, arguments| Box::pin(hibernation::check(arguments.ranges))),
     ("sequential keys", |_, _| Box::pin(sequential_keys::check())),
     ("a lost quorum is recovered", |_, _| Box::pin(recovery::check())),

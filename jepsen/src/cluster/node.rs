@@ -266,9 +266,7 @@ impl Node {
     /// When there is no such part.
     pub fn data_bytes(&self, part: &str) -> Result<u64> {
         let path = self.data().join(part);
-        let entries = std::fs::read_dir(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        // One that was removed meanwhile takes nothing.
-        Ok(entries.flatten().filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum())
+        bytes_under(&path).with_context(|| format!("cannot read {}", path.display()))
     }
 
     /// The ID the node was given when it joined.
@@ -328,4 +326,13 @@ impl Node {
         }
         Ok(body.to_owned())
     }
+}
+
+/// Of all files in a directory, at any depth. One that is removed meanwhile takes nothing.
+fn bytes_under(directory: &Path) -> std::io::Result<u64> {
+    let bytes_of = |entry: std::fs::DirEntry| match entry.metadata()? {
+        metadata if metadata.is_dir() => bytes_under(&entry.path()),
+        metadata => Ok(metadata.len()),
+    };
+    Ok(std::fs::read_dir(directory)?.flatten().flat_map(bytes_of).sum())
 }

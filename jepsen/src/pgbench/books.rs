@@ -29,9 +29,9 @@ impl Books {
     }
 }
 
-/// Reads the books through the last node.
-pub(super) async fn read(cluster: &Cluster) -> Result<Books> {
-    let mut client = cluster.connect(cluster.len() - 1).await?;
+/// Reads the books through a node.
+pub(super) async fn read(cluster: &Cluster, node: usize) -> Result<Books> {
+    let mut client = cluster.connect(node).await?;
     let transaction = client.transaction().await?;
     let mut sums = [0i64; 4];
     let columns = [("abalance", "accounts"), ("tbalance", "tellers"), ("bbalance", "branches"), ("delta", "history")];

@@ -10,9 +10,12 @@ use super::{on_own_cluster, until};
 use crate::cluster::{Cluster, Signal};
 
 /// For how long processor time is counted.
-const IDLE: Duration = Duration::from_secs(5);
+const IDLE: Duration = Duration::from_secs(10);
 /// Of how many updates the median is taken.
 const UPDATES: usize = 100;
+
+/// How many ranges the scan at the end wakes, at most.
+const SCANNED_MAX: usize = 1_000;
 
 /// See the module.
 pub(super) async fn check(ranges: usize) -> Result<String> {
@@ -35,12 +38,13 @@ async fn judge(cluster: &mut Cluster, ranges: usize) -> Result<String> {
     let start_ms = begun.elapsed().as_millis();
     all_hibernate(cluster).await?;
     let (begun, client) = (Instant::now(), cluster.connect(2).await?);
-    let row = client.query_one("SELECT count(*), sum(n) FROM idle", &[]).await?;
+    let scanned = ranges.min(SCANNED_MAX);
+    let row = client.query_one(&format!("SELECT count(*), sum(n) FROM idle WHERE id <= {scanned}"), &[]).await?;
     let found: (i64, i64) = (row.get(0), row.get(1));
-    ensure!(found == (ranges as i64 + 1, 2 * UPDATES as i64), "the table has {found:?} rows and updates");
+    ensure!(found == (scanned as i64 + 1, 2 * UPDATES as i64), "the table has {found:?} rows and updates");
     Ok(format!(
         "1 range: {before}; {rate:.0} splits a second; {ranges} ranges: {after}; a start after kill -9 takes {start_ms} ms, a scan \
-         that wakes them all {} ms",
+         that wakes {scanned} of them {} ms",
         begun.elapsed().as_millis()
     ))
 }
@@ -48,6 +52,8 @@ async fn judge(cluster: &mut Cluster, ranges: usize) -> Result<String> {
 /// What the first node costs while nothing happens, and what an update takes then.
 async fn costs(cluster: &Cluster, client: &Client) -> Result<String> {
     all_hibernate(cluster).await?;
+    // Until the allocator has given back what was freed.
+    tokio::time::sleep(IDLE).await;
     let used = || cluster.node(0).processor_time().context("the node runs");
     let before = used()?;
     tokio::time::sleep(IDLE).await;

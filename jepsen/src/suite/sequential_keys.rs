@@ -1,11 +1,12 @@
-//! Many clients insert rising keys: into a plain table, and into a hash-sharded one. Rows and ranges are judged, rates only printed.
+//! Many clients insert rising keys: into a plain table, and into a hash-sharded one. Then they read the plain one all over, until it is
+//! split for the time that takes. Rows and ranges are judged, rates only printed.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::on_own_cluster;
+use super::{on_own_cluster, until};
 use crate::cluster::Cluster;
 
 const CLIENTS: usize = 32;
@@ -18,7 +19,7 @@ pub(super) async fn check() -> Result<String> {
         let plain = insert(cluster, "plain", "", 1).await?;
         let sharded =
             insert(cluster, "sharded", &format!("USING HASH WITH (bucket_count = {BUCKETS})"), BUCKETS).await?;
-        Ok(format!("{CLIENTS} clients, 3 synced replicas: {plain}; {sharded}"))
+        Ok(format!("{CLIENTS} clients, 3 synced replicas: {plain}; {sharded}; {}", split_by_load(cluster).await?))
     })
     .await
 }
@@ -42,4 +43,35 @@ async fn insert(cluster: &Cluster, table: &str, sharding: &str, least_ranges: us
     let ranges = client.query(&format!("SHOW RANGES FROM TABLE {table}"), &[]).await?.len();
     ensure!(ranges >= least_ranges, "{table} is in {ranges} ranges");
     Ok(format!("{table} {:.0} inserts a second in {ranges} ranges", count as f64 / took.as_secs_f64()))
+}
+
+async fn split_by_load(cluster: &Cluster) -> Result<String> {
+    let client = cluster.connect(0).await?;
+    let rows: i64 = client.query_one("SELECT count(*) FROM plain", &[]).await?.get(0);
+    client.batch_execute("SET CLUSTER SETTING kv.range_split.load_qps_threshold = 0").await?;
+    let reads = AtomicI64::new(0);
+    let work = async |number: usize| -> Result<()> {
+        let client = cluster.connect(number % cluster.len()).await?;
+        let read = client.prepare("SELECT id FROM plain WHERE id = $1").await?;
+        loop {
+            client.query_one(&read, &[&(reads.fetch_add(1, Ordering::Relaxed) * 7_919 % rows)]).await?;
+        }
+    };
+    let ranges = async || anyhow::Ok(client.query("SHOW RANGES FROM TABLE plain", &[]).await?.len());
+    let rate = async || {
+        let (before, ranges) = (reads.load(Ordering::Relaxed), ranges().await?);
+        tokio::time::sleep(TIME / 2).await;
+        let rate = (reads.load(Ordering::Relaxed) - before) as f64 / (TIME / 2).as_secs_f64();
+        anyhow::Ok(format!("{rate:.0} reads a second in {ranges} ranges"))
+    };
+    let watch = async {
+        let before = rate().await?;
+        client.batch_execute("SET CLUSTER SETTING kv.range_split.load_cpu_threshold = '2ms'").await?;
+        let took = until("it is split by load", async || Ok(ranges().await? >= 4)).await?;
+        Ok(format!("plain {before}, and {took:.0?} later {}", rate().await?))
+    };
+    tokio::select! {
+        Err(error) = futures::future::try_join_all((0..CLIENTS).map(&work)) => Err(error),
+        said = watch => said,
+    }
 }

@@ -1,4 +1,4 @@
-//! A table is moved to one region, split, and merged again by SQL, while a client writes to it and meets no error.
+//! A table is moved to one region, split, merged again, and partitioned by SQL, while a client writes to it and meets no error.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -49,5 +49,15 @@ async fn operate(cluster: &Cluster, client: &Client) -> Result<String> {
     client.batch_execute("SET CLUSTER SETTING kv.range_merge.cold_after = '1s'").await?;
     client.batch_execute("ALTER TABLE placed UNSPLIT ALL").await?;
     let merged = until("the table is one range", async || has_rows("SHOW RANGES FROM TABLE placed", 1).await).await?;
+    let partitioned = format!(
+        "ALTER TABLE placed PARTITION BY RANGE (id) (PARTITION far VALUES FROM (10) TO (30));
+         ALTER PARTITION far OF TABLE placed CONFIGURE ZONE
+         USING num_replicas = 4, num_voters = 3, constraints = '[]', voter_constraints = '[+region={home}]'"
+    );
+    client.batch_execute(&partitioned).await?;
+    until("the partition has its non-voter", async || has_rows("SHOW ZONE VIOLATIONS", 0).await).await?;
+    let far = client.query_one(&ranges_abroad, &[]).await?;
+    let (start, end): (&str, &str) = (far.get("start_key"), far.get("end_key"));
+    ensure!(start.ends_with("/10") && end.ends_with("/30"), "the replica in {abroad} is of {start} to {end}");
     Ok(format!("five ranges moved in {moved:.1?}, and merged in {merged:.1?}"))
 }
