@@ -21,6 +21,10 @@ const FOLLOWED_TO_NODE_MIN: f64 = 5.0;
 /// By which part measured rates go up and down. A move must be worth it even so.
 const JITTER: f64 = 0.5;
 
+/// A lease under which a node serves more than this part of its requests is not the one to give away: that would disturb the most
+/// clients, and only make another node the busy one.
+const DOMINANT: f64 = 0.75;
+
 /// A lease that the zone prefers elsewhere.
 pub(super) fn prefer(look: &Look<'_>) -> Option<Decision> {
     let here = rank(look, look.view_of(look.range.leader)?);
@@ -36,7 +40,8 @@ fn rank(look: &Look<'_>, node: &NodeView) -> usize {
 
 /// A lease that would be better elsewhere, though all is well as it is.
 pub(super) fn balance(look: &Look<'_>) -> Option<Decision> {
-    let load = known_load(look)?;
+    // The next leader would begin anew to find out whether a learner gets anywhere.
+    let load = known_load(look).filter(|_| look.learners.iter().all(|id| look.is_ready(*id)))?;
     let here = look.view_of(look.range.leader)?;
     let heirs = heirs(look);
     follow(load, here, &heirs).or_else(|| even_out(look, load, here, &heirs))
@@ -101,6 +106,9 @@ fn follow(load: &RangeLoad, here: &NodeView, heirs: &[&NodeView]) -> Option<Deci
 
 /// To a node that holds fewer leases or serves fewer requests, and is as near.
 fn even_out(look: &Look<'_>, load: &RangeLoad, here: &NodeView, heirs: &[&NodeView]) -> Option<Decision> {
+    if load.requests >= FOLLOWED_MIN && load.requests > DOMINANT * here.requests as f64 {
+        return None;
+    }
     let worth = |node: &NodeView| worth(look, load, here, node);
     let may = |node: &&&NodeView| look.range.openings.leases.contains(&node.node_id) && is_as_near(load, here, node);
     let best = heirs.iter().filter(may).max_by(|one, other| worth(one).total_cmp(&worth(other)))?;

@@ -134,6 +134,26 @@ fn a_lease_goes_to_where_there_are_fewer_requests() {
 }
 
 #[test]
+fn the_busiest_lease_is_not_the_one_that_evens_out_the_counts() {
+    let mut nodes = live(&[1, 2, 3]);
+    (nodes[0].leases, nodes[0].requests) = (7, 55);
+    let mut view = led(&[("", 1.0)]);
+    assert_eq!(action(&view, &nodes), Action::Nothing);
+    view.load.as_mut().expect("known").requests = 2.0;
+    assert!(matches!(action(&view, &nodes), Action::TransferLease { .. }));
+}
+
+#[test]
+fn a_lease_stays_while_a_learner_catches_up() {
+    let mut nodes = live(&[1, 2, 3, 4]);
+    (nodes[0].leases, nodes[0].requests) = (10, 500);
+    let plain = led(&[("", 1.0)]);
+    assert!(matches!(action(&plain, &nodes), Action::TransferLease { .. }));
+    let growing = RangeView { load: plain.load, openings: plain.openings, target: 5, ..range(&[1, 2, 3], &[4]) };
+    assert_eq!(action(&growing, &nodes), Action::Wait);
+}
+
+#[test]
 fn a_lease_follows_its_requests() {
     let nodes = in_regions();
     assert_eq!(action(&led(&[("region=a", 0.6), ("region=b", 0.4)]), &nodes), Action::Nothing);
@@ -141,7 +161,7 @@ fn a_lease_follows_its_requests() {
     assert_eq!(action(&mostly, &nodes), Action::TransferLease { node: 2, follows: true });
     // It does not leave the place again so that the nodes hold as many.
     let mut nodes = nodes;
-    nodes[0].leases = 30;
+    (nodes[0].leases, nodes[0].requests) = (30, 150);
     assert_eq!(action(&led(&[("region=a", 0.9), ("region=b", 0.1)]), &nodes), Action::Nothing);
     let evenly = led(&[("region=a", 0.34), ("region=b", 0.33), ("region=c", 0.33)]);
     assert_eq!(action(&evenly, &nodes), Action::TransferLease { node: 3, follows: false });
@@ -157,6 +177,7 @@ fn a_lease_follows_its_requests() {
 fn a_lease_stays_with_its_gateway() {
     let mut nodes = live(&[1, 2, 3]);
     (nodes[0].leases, nodes[1].leases, nodes[2].leases) = (20, 1, 1);
+    nodes[0].requests = 100;
     let through = |parts: [f64; 3]| {
         let mut view = led(&[]);
         let origins = (1..).zip(parts).map(|(node_id, part)| Origin { node_id, locality: Default::default(), part });
@@ -172,6 +193,7 @@ fn a_lease_stays_with_its_gateway() {
 fn a_lease_goes_to_no_node_that_is_to_be_emptied() {
     let mut nodes = live(&[1, 2, 3]);
     (nodes[0].leases, nodes[1].leases, nodes[2].leases) = (10, 0, 0);
+    nodes[0].requests = 100;
     (nodes[1].is_leaving, nodes[2].health) = (true, NodeHealth::Draining);
     assert_eq!(action(&led(&[("", 1.0)]), &nodes), Action::Nothing);
 }
