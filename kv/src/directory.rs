@@ -39,6 +39,9 @@ pub const ROOT_END: &[u8] = &[keys::META, keys::TABLE, 0];
 /// How many entries a lookup brings along.
 const LOOKUP_ENTRIES: u64 = 16;
 
+/// How often a lookup is tried whose timestamp is collected under it.
+const LOOKUP_ATTEMPTS: u32 = 8;
+
 /// The first entry at or above `start` (see [`keys::meta_scan_start`] and [`keys::meta`]), and some that follow.
 ///
 /// # Errors
@@ -49,10 +52,11 @@ pub async fn lookup(sender: &dyn Sender, start: Bytes, timeout_ms: u64) -> Resul
     let scan = Scan { start, end, ..Scan::default() };
     let header = BatchHeader { max_rows: LOOKUP_ENTRIES, timeout_ms, ..BatchHeader::default() };
     let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
+    let mut attempts = 1..LOOKUP_ATTEMPTS;
     let response = loop {
         match sender.send(batch.clone()).await {
             // A scan over several ranges has waited for so long that its timestamp is gone.
-            Err(KvError::BelowGcThreshold(_)) => {}
+            Err(KvError::BelowGcThreshold(_)) if attempts.next().is_some() => {}
             answer => break answer?,
         }
     };

@@ -33,7 +33,7 @@ const DEAD_AFTER: u64 = 300;
 const REST_PERIODS: u64 = 1;
 
 /// It must be by then, in seconds.
-const BOUND: u64 = 8 * 3_600;
+const BOUND: u64 = 4 * 3_600;
 
 /// How large a cluster is, and what its numbers follow from.
 #[derive(Clone, Copy, Debug)]

@@ -338,6 +338,7 @@ impl Store {
         }
         tracing::info!(range = range_id, replica = held.replica.replica_id(), "replica removed");
         self.stop_replica(range_id).await;
+        self.take_snapshot_delay(range_id);
         // Only now: until its group had stopped, a split or a snapshot may have changed its bounds. What a split gave to
         // another range is not this one's to clear.
         let reader = self.parts.engine.snapshot();
