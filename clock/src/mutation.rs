@@ -118,6 +118,10 @@ mutants! {
     RemovedWhileMoving = "removed-while-moving",
     /// ALTER waits for no other node to know of a change before it goes on.
     AlterWaitsForNobody = "alter-waits-for-nobody",
+    /// A transaction commits by tables as it knew them, though its node's lease on the catalog has run out.
+    CommitOutlivesLease = "commit-outlives-lease",
+    /// ALTER within a transaction reads the table as of its lock, without what those whom it waited for have committed since.
+    AlterAtOldSnapshot = "alter-at-old-snapshot",
 }
 
 /// Whether this process is the mutant.

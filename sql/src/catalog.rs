@@ -18,8 +18,9 @@
 //! Invariants:
 //! - `two_versions`: no transaction uses a table's version while another uses one that is not its neighbour; between neighbours
 //!   stands the lock, under which nobody but its holder uses the table at all.
-//! - `lease_bounds_use`: no statement starts on a node whose lease has run out, and a change waits for the lease of a silent node to run out,
-//!   with a margin. A dead node blocks nobody for longer than that.
+//! - `lease_bounds_use`: a transaction commits at a timestamp that its node's lease has covered without a gap, or else shows that its
+//!   tables are unchanged ([`txn::LeasedReads`]). A change waits for the lease of a silent node to run out, and no longer.
+//! - `alter_sees_all`: a change reads the table at a snapshot taken after all who used it have ended.
 //! - A transaction never uses a table that is newer than its snapshot.
 //! - `parts_change_alone`: a transaction that changes a database depends on nothing of the catalog but that database, so that what
 //!   happens in another one neither waits for it nor aborts it.

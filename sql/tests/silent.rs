@@ -16,7 +16,7 @@ use tokio::sync::watch;
 /// Far less than a statement that minds no timeout waits, far more than any of these needs.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Keeps whatever is sent until it is to be heard.
+/// Keeps whatever the first node sends until it is to be heard.
 struct Silence {
     range: Arc<dyn Sender>,
     silent: watch::Receiver<bool>,
@@ -26,7 +26,8 @@ struct Silence {
 impl Sender for Silence {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // When the test is over, nobody hears anything any more.
-        if self.silent.clone().wait_for(|silent| !silent).await.is_err() {
+        let is_heard = batch.header.txn.as_ref().is_some_and(|txn| txn.gateway != 1);
+        if !is_heard && self.silent.clone().wait_for(|silent| !silent).await.is_err() {
             std::future::pending::<()>().await;
         }
         self.range.send(batch).await
@@ -34,11 +35,16 @@ impl Sender for Silence {
 }
 
 async fn node() -> (SqlNode, watch::Sender<bool>) {
+    let (mut nodes, silence) = nodes(1).await;
+    (nodes.remove(0), silence)
+}
+
+async fn nodes(count: u64) -> (Vec<SqlNode>, watch::Sender<bool>) {
     let (silence, silent) = watch::channel(false);
     let settings = SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, ..SqlSettings::default() };
     let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
     let between = |range| -> Arc<dyn Sender> { Arc::new(Silence { range, silent }) };
-    (nodes_behind(1, 41, settings, tasks.clone(), tasks, between).await.remove(0), silence)
+    (nodes_behind(count, 41, settings, tasks.clone(), tasks, between).await, silence)
 }
 
 async fn in_time(session: &mut Session, text: &str) -> Result<(), SqlError> {
@@ -125,4 +131,39 @@ fn a_rollback_does_not_wait_for_those_that_do_not_answer() {
         in_time(&mut c, "UPDATE t SET n = 4 WHERE id = 1").await.expect("nothing of it stays locked");
         in_time(&mut c, "INSERT INTO u VALUES (1)").await.expect("nor does the table");
     });
+}
+
+/// What becomes of an insert into `t` whose node is cut off while another one builds an index on a table.
+async fn commit_beyond_the_lease(indexed: &str, is_on_its_way: bool) -> Result<(), &'static str> {
+    let (nodes, silence) = nodes(2).await;
+    let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
+    // Without a primary key an insert reads nothing, so that the range may move its commit.
+    run(&mut a, "CREATE TABLE t (n int); CREATE TABLE u (n int)").await.expect("made");
+    run(&mut a, "BEGIN; INSERT INTO t VALUES (1)").await.expect("inserted");
+    silence.send_replace(true);
+    let index = async {
+        run(&mut b, &format!("CREATE INDEX ON {indexed} (n)")).await.expect("the lease runs out");
+        run(&mut b, "SELECT * FROM t").await.expect("read");
+        silence.send_replace(false);
+    };
+    let committed = if is_on_its_way {
+        tokio::join!(run(&mut a, "COMMIT"), index).0
+    } else {
+        index.await;
+        run(&mut session(&nodes[0]).await, "SELECT 1").await.expect("the node has a lease again");
+        run(&mut a, "COMMIT").await
+    };
+    assert_eq!(run(&mut b, "CHECK TABLE t").await.expect("checked").len(), 0);
+    assert_eq!(run(&mut b, "SELECT * FROM t").await.expect("read").len(), usize::from(committed.is_ok()));
+    committed.map(drop).map_err(|error| error.code)
+}
+
+#[test]
+fn a_transaction_outlives_the_lease_of_its_node_only_if_its_tables_are_unchanged() {
+    for is_on_its_way in [false, true] {
+        in_runtime(async {
+            assert_eq!(commit_beyond_the_lease("t", is_on_its_way).await, Err("40001"));
+            assert_eq!(commit_beyond_the_lease("u", is_on_its_way).await, Ok(()));
+        });
+    }
 }

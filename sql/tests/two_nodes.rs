@@ -61,6 +61,33 @@ fn a_table_in_use_is_not_altered_under_its_user() {
 }
 
 #[test]
+fn a_change_within_a_transaction_sees_the_rows_of_those_it_waited_for() {
+    for (change, code) in [
+        ("CREATE UNIQUE INDEX ON t (n)", "23505"),
+        ("ALTER TABLE t ADD CHECK (id < 2)", "23514"),
+        ("ALTER TABLE t ALTER COLUMN m SET NOT NULL", "23502"),
+    ] {
+        in_runtime(async {
+            let (one, two) = nodes().await;
+            let (mut a, mut b, mut c) = (session(&one).await, session(&two).await, session(&two).await);
+            let tables =
+                "CREATE TABLE t (id int PRIMARY KEY, n int, m int); CREATE TABLE u (id int PRIMARY KEY, n int)";
+            run(&mut a, tables).await.expect("created");
+            run(&mut b, "INSERT INTO t VALUES (1, 1, 1); INSERT INTO u VALUES (1, 1)").await.expect("inserted");
+            run(&mut b, "BEGIN; INSERT INTO t VALUES (2, 1, NULL)").await.expect("inserted");
+            run(&mut a, "BEGIN; SELECT 1").await.expect("begun");
+            let commit_above_the_lock = async {
+                tokio::time::sleep(Duration::from_millis(200)).await;
+                run(&mut c, "UPDATE u SET n = 2 WHERE id = 1").await.expect("updated");
+                run(&mut b, "UPDATE u SET n = 3 WHERE id = 1; COMMIT").await.expect("committed");
+            };
+            let (changed, ()) = tokio::join!(run(&mut a, change), commit_above_the_lock);
+            assert_eq!(changed.expect_err(change).code, code);
+        });
+    }
+}
+
+#[test]
 fn a_dead_node_blocks_nobody_for_long() {
     in_runtime(async {
         let (one, two) = nodes().await;
@@ -107,7 +134,9 @@ fn a_table_whose_past_is_read_is_not_cleared_under_its_reader() {
         let (_, rows) = tokio::join!(truncate, read_on);
         assert_eq!(rows.len(), 2, "the rows are there for as long as they are read");
         // Here their time is over at once. Until they are gone they are read whole.
+        let mut looks = 0..10_000;
         let error = loop {
+            looks.next().expect("the rows are cleared in the end");
             match run(&mut c, "SELECT id FROM t").await {
                 Ok(rows) => assert_eq!(rows.len(), 2),
                 Err(error) => break error,

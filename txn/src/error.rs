@@ -148,6 +148,7 @@ impl Conflict {
             RetryReason::Aborted => "it was aborted",
             RetryReason::Deadlock => "it waited in a circle",
             RetryReason::LockLost => "another took a lock that it had held until the range's lease or bounds changed",
+            RetryReason::LeaseExpired => "its node's lease ran out, and a definition that it used has changed",
             RetryReason::Outdated => "its snapshot is older than what is kept of the past",
         };
         if self.message.is_empty() { what.to_owned() } else { format!("{what} ({})", self.message) }

@@ -29,7 +29,8 @@ pub use database::{Database, TxnOptions};
 pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
-    CommitOutcome, OwnWrites, Page, ReadOn, Savepoint, ScanRequest, StatementMark, StillHeld, Transaction,
+    COMMIT_WINDOW, CommitOutcome, Expiration, LeasedReads, OwnWrites, Page, ReadOn, Savepoint, ScanRequest,
+    StatementMark, StillHeld, Transaction,
 };
 
 pub use clock::Timestamp;

@@ -25,6 +25,7 @@
 mod bulk;
 mod commit;
 mod finish;
+mod leased;
 mod read;
 mod refresh;
 mod savepoint;
@@ -39,6 +40,7 @@ use kv::api::{BatchHeader, BatchResponse, LockStrength, Span, TxnId, TxnMeta};
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
+pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use read::{OwnWrites, Page, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
@@ -79,6 +81,8 @@ struct State {
     reads: SpanSet,
     /// What the statement in hand has read.
     statement_reads: SpanSet,
+    /// What it took from a cache.
+    leased: Option<LeasedReads>,
     /// Earlier statements that may still read; see [`ReadOn`].
     reading_on: u32,
     /// Counts statements.
@@ -152,6 +156,7 @@ impl Transaction {
             spills: 0,
             reads: SpanSet::default(),
             statement_reads: SpanSet::default(),
+            leased: None,
             reading_on: 0,
             statement: 0,
             statement_sequence: 0,

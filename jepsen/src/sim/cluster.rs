@@ -43,6 +43,8 @@ pub struct SimSettings {
     pub groups: raft_groups::GroupConfig,
     /// The numbers of the coordinators.
     pub transactions: txn::Settings,
+    /// The numbers of the SQL layer.
+    pub sql: sql::SqlSettings,
     /// Transactions that clients begin a simulated second, all together; `None` for as many as they can.
     pub rate: Option<u64>,
     /// How long clients think, at most, before they go on with a transaction.
@@ -61,6 +63,7 @@ impl Default for SimSettings {
             kv: kv::Settings::default(),
             groups: raft_groups::GroupConfig::default(),
             transactions: txn::Settings::default(),
+            sql: sql::SqlSettings::default(),
             rate: Some(20),
             thinking: Duration::ZERO,
             prelude: None,

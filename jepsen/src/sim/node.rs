@@ -113,7 +113,7 @@ pub(super) async fn start_sql(parts: &Parts, node: &Arc<Node>) -> Result<SqlNode
             tasks: parts.tasks.clone(),
             query_tasks: parts.tasks.clone(),
             random: parts.random.fork("sql"),
-            settings: SqlSettings { query_memory_bytes: QUERY_MEMORY_BYTES, ..SqlSettings::default() },
+            settings: SqlSettings { query_memory_bytes: QUERY_MEMORY_BYTES, ..parts.settings.sql.clone() },
         });
         match sql.await {
             Ok(sql) => return Ok(sql),

@@ -1,12 +1,15 @@
 //! Columns and indexes are added while rows are inserted and updated: no row misses a default or an index entry.
 //!
 //! ```text
-//!   one client:   ADD COLUMN c1 DEFAULT 1 ─▶ CREATE INDEX ─▶ ADD COLUMN c2 DEFAULT 2 ─▶ DROP INDEX ─▶ …
+//!   one client:   ADD COLUMN c1 DEFAULT 1 ─▶ CREATE INDEX ─▶ CHECK TABLE ─▶ DROP INDEX ─▶ …
 //!   the others:   INSERT (id, a)    UPDATE a    and, at the end, every row by its key, and by the index
 //! ```
 //!
 //! Inserts name only the columns that were there from the beginning, so that each added column must have its default in every row,
 //! whether the row was there before the column, came after it, or came between.
+//!
+//! Some changes come second in a transaction, as a migration's do. Some inserts go on to count themselves in a row that other clients
+//! keep updating, and so commit later than they began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,10 +18,10 @@ use async_trait::async_trait;
 use clock::Random;
 use serde_json::{Value, json};
 
-use super::clients::{self, Clients, Done, FinalRead, Step, Trouble, number};
+use super::clients::{self, Clients, Done, FinalRead, Step, Transaction, Trouble, number};
 use super::{Load, Workload};
 use crate::checker::Verdict;
-use crate::client::{Client, Database, Failure, Rows, run_anywhere};
+use crate::client::{Client, Database, Dialect, Failure, Rows, run_anywhere};
 use crate::history::{History, Kind, Recorder};
 
 /// A table whose schema changes.
@@ -30,6 +33,8 @@ const CLASSES: u64 = 5;
 /// At most so many columns are added.
 const COLUMNS_MAX: u64 = 20;
 
+const TALLY: &str = "UPDATE tally SET n = n + 1 WHERE id = 1";
+
 #[async_trait]
 impl Workload for SchemaChange {
     fn name(&self) -> &'static str {
@@ -40,11 +45,14 @@ impl Workload for SchemaChange {
         run_anywhere(database, "DROP TABLE IF EXISTS changing").await?;
         run_anywhere(database, "CREATE TABLE IF NOT EXISTS changing (id bigint PRIMARY KEY, a bigint NOT NULL)")
             .await?;
+        run_anywhere(database, "CREATE TABLE IF NOT EXISTS tally (id bigint PRIMARY KEY, n bigint)").await?;
+        run_anywhere(database, "INSERT INTO tally VALUES (1, 0) ON CONFLICT DO NOTHING").await?;
         Ok(())
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        let changers = Changers { next_row: AtomicU64::new(0), next_change: AtomicU64::new(0) };
+        let can_check = database.dialect() == Dialect::Meridian;
+        let changers = Changers { can_check, next_row: AtomicU64::new(0), next_change: AtomicU64::new(0) };
         clients::work(&changers, database, load, recorder).await;
     }
 
@@ -65,6 +73,7 @@ impl Workload for SchemaChange {
 
     fn check(&self, history: &History) -> Verdict {
         let mut verdict = Verdict::on(history);
+        check_findings(history, &mut verdict);
         if let Some(rows) = clients::require_final_read(history, &mut verdict) {
             check_rows(history, rows, &mut verdict);
             check_index(history, rows, &mut verdict);
@@ -79,6 +88,7 @@ fn everything(rows: &Rows) -> Value {
 }
 
 struct Changers {
+    can_check: bool,
     next_row: AtomicU64,
     next_change: AtomicU64,
 }
@@ -89,33 +99,59 @@ impl Clients for Changers {
     fn next(&self, number: usize, random: &Random) -> Step {
         if number == 0 {
             let change = self.next_change.fetch_add(1, Ordering::Relaxed);
-            let column = change / 3 % COLUMNS_MAX + 1;
-            let sql = match change % 3 {
+            let column = change / 4 % COLUMNS_MAX + 1;
+            let sql = match change % 4 {
                 0 => {
                     format!("ALTER TABLE changing ADD COLUMN IF NOT EXISTS c{column} bigint NOT NULL DEFAULT {column}")
                 }
                 1 => "CREATE INDEX IF NOT EXISTS changing_a ON changing (a)".to_owned(),
+                2 if self.can_check => return Step { f: "check", value: Value::Null },
                 _ => "DROP INDEX IF EXISTS changing_a".to_owned(),
             };
-            return Step { f: "schema", value: json!(sql) };
+            return Step { f: if random.chance(0.5) { "schema" } else { "migrate" }, value: json!(sql) };
+        }
+        if number == 1 {
+            return Step { f: "tally", value: Value::Null };
         }
         let rows = self.next_row.load(Ordering::Relaxed);
         let class = random.range(0, CLASSES);
         if rows > 0 && random.chance(0.3) {
             return Step { f: "update", value: json!([random.range(0, rows), class]) };
         }
-        Step { f: "insert", value: json!([self.next_row.fetch_add(1, Ordering::Relaxed), class]) }
+        let f = if random.chance(0.5) { "insert" } else { "insert-and-tally" };
+        Step { f, value: json!([self.next_row.fetch_add(1, Ordering::Relaxed), class]) }
     }
 
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
         let (id, a) = (&step.value[0], &step.value[1]);
         let sql = match step.f {
-            "insert" => format!("INSERT INTO changing (id, a) VALUES ({id}, {a})"),
+            "check" => return Ok(Done::Ok(json!(client.run("CHECK TABLE changing").await?))),
+            "tally" => TALLY.to_owned(),
+            "insert" | "insert-and-tally" => format!("INSERT INTO changing (id, a) VALUES ({id}, {a})"),
             "update" => format!("UPDATE changing SET a = {a} WHERE id = {id}"),
             _ => step.value.as_str().expect("a change of schema is its SQL").to_owned(),
         };
-        client.run(&sql).await?;
+        let statements = match step.f {
+            "migrate" => ["SELECT 1", &sql],
+            "insert-and-tally" => [&sql, TALLY],
+            _ => return Ok(client.run(&sql).await.map(|_| Done::Ok(step.value.clone()))?),
+        };
+        let mut transaction = Transaction::begin(client).await?;
+        for statement in statements {
+            transaction.run(statement).await?;
+        }
+        transaction.commit().await?;
         Ok(Done::Ok(step.value.clone()))
+    }
+}
+
+/// `CHECK TABLE` has found nothing.
+fn check_findings(history: &History, verdict: &mut Verdict) {
+    for operation in history.operations().iter().filter(|operation| operation.invoked.f == "check") {
+        let event = operation.last_event();
+        if let Some(first) = event.value.get(0).filter(|_| event.kind == Kind::Ok) {
+            verdict.found("index differs", format!("CHECK TABLE says {first}"), vec![event.index]);
+        }
     }
 }
 
@@ -136,7 +172,7 @@ fn check_rows(history: &History, rows: &Value, verdict: &mut Verdict) {
             }
         }
     }
-    for operation in history.operations().iter().filter(|operation| operation.invoked.f == "insert") {
+    for operation in history.operations().iter().filter(|operation| operation.invoked.f.starts_with("insert")) {
         let Some(id) = operation.invoked.value[0].as_u64() else { continue };
         let event = operation.last_event().index;
         match operation.outcome() {

@@ -144,6 +144,8 @@ pub enum RetryReason {
     Outdated,
     /// Another transaction has a lock that this one was granted.
     LockLost,
+    /// It outlived the lease on something that it took from a cache, and that has changed.
+    LeaseExpired,
 }
 
 /// The contents of the variants of [`KvError`].

@@ -216,6 +216,9 @@ pub struct EndTxn {
     /// transaction.
     #[prost(bool, tag = "5")]
     pub all_written: bool,
+    /// The highest timestamp at which it may commit; above it the answer is `CommitPushed`.
+    #[prost(message, optional, tag = "6")]
+    pub deadline: Option<Timestamp>,
 }
 
 /// A key span `[start, end)`; an empty `end` means the one key `start`.

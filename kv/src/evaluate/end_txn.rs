@@ -104,7 +104,9 @@ impl Evaluation<'_> {
             return Err(Refusal::Error(KvError::NotOnePhase(error_detail::Ended { message, other: None })));
         }
         let commit_timestamp = self.stand.write;
-        if end.commit && commit_timestamp > self.stand.read && !end.can_forward_timestamp {
+        let is_unrefreshed = commit_timestamp > self.stand.read && !end.can_forward_timestamp;
+        let is_late = end.deadline.is_some_and(|deadline| commit_timestamp > deadline);
+        if end.commit && (is_unrefreshed || is_late) {
             let conflict = error_detail::Conflict { key: txn.anchor.clone(), actual: commit_timestamp, other: None };
             return Err(Refusal::Error(KvError::CommitPushed(conflict)));
         }

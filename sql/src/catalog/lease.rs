@@ -8,7 +8,7 @@ use crate::error::SqlError;
 /// A node's lease on the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lease {
-    /// Which life of the node it is.
+    /// Which life of the node it is: when that began, in nanoseconds since the Unix epoch.
     pub incarnation: u64,
     /// It uses this version, and newer ones.
     pub version: u64,

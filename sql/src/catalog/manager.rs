@@ -4,13 +4,12 @@ mod locks;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use txn::{LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
+use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::lease::Lease;
 use super::{Catalog, keys, store};
@@ -28,8 +27,6 @@ pub(crate) struct CatalogManager {
     changed: watch::Sender<u64>,
     /// What running transactions use.
     pins: Mutex<Pins>,
-    /// The lease in force ends here, in nanoseconds; 0 before there is one.
-    lease_expiration_ns: AtomicU64,
     /// The lease as last written; also makes reloads and renewals take turns.
     written: tokio::sync::Mutex<Lease>,
     /// What the last attempt to read the catalog or to renew the lease met, unless it went well.
@@ -40,6 +37,10 @@ pub(crate) struct CatalogManager {
 struct Pins {
     next: u64,
     open: BTreeMap<u64, Use>,
+    /// When the catalog in force was last seen to be the newest.
+    read_at: Timestamp,
+    /// The end of the lease in force. One that was renewed too late is another lease: those who began under the former keep that.
+    expiration: Expiration,
 }
 
 /// What a running transaction uses.
@@ -89,9 +90,17 @@ pub(crate) struct Pin {
     id: u64,
     /// The tables noted already, so that the shared list is not locked again for them.
     noted: Vec<u32>,
+    read_at: Timestamp,
+    expiration: Expiration,
 }
 
 impl Pin {
+    /// The descriptors of the tables in use, but for those that the transaction has read itself, and how long they hold.
+    pub fn leased_reads(&self, is_read: impl Fn(u32) -> bool) -> LeasedReads {
+        let keys = self.noted.iter().copied().filter(|id| !is_read(*id)).map(keys::descriptor_key).collect();
+        LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
+    }
+
     /// Notes that the transaction reads at this timestamp, or later.
     pub fn reads_from(&self, snapshot: Timestamp) {
         if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
@@ -135,7 +144,6 @@ impl CatalogManager {
             current: ArcSwap::from_pointee(Catalog::default()),
             changed: watch::Sender::new(0),
             pins: Mutex::default(),
-            lease_expiration_ns: AtomicU64::new(0),
             written: tokio::sync::Mutex::default(),
             obstacle: Mutex::default(),
         });
@@ -178,7 +186,8 @@ impl CatalogManager {
         let id = pins.next;
         pins.next += 1;
         pins.open.insert(id, Use { version: catalog.version, snapshot: None, tables: Vec::new(), by: by.clone() });
-        (catalog, Pin { manager: self.clone(), id, noted: Vec::new() })
+        let (read_at, expiration) = (pins.read_at, pins.expiration.clone());
+        (catalog, Pin { manager: self.clone(), id, noted: Vec::new(), read_at, expiration })
     }
 
     /// The lowest timestamp at which a running transaction may read.
@@ -218,7 +227,7 @@ impl CatalogManager {
     /// 58000 when it could not be renewed in time.
     pub async fn ensure_lease(&self) -> Result<(), SqlError> {
         let margin_ns = self.settings.catalog_lease_ms * 1_000_000 / 5;
-        if self.database.now()?.wall_ns + margin_ns < self.lease_expiration_ns.load(Ordering::Acquire) {
+        if self.database.now()?.wall_ns + margin_ns < self.pins.lock().expiration.get().wall_ns {
             return Ok(());
         }
         let bound = Duration::from_millis(self.settings.ddl_wait_ms);
@@ -248,36 +257,58 @@ impl CatalogManager {
 
     async fn read_and_renew(&self) -> Result<(), SqlError> {
         let mut written = self.written.lock().await;
-        let now_ns = self.database.now()?.wall_ns;
-        let transaction = self.database.begin(TxnOptions::default())?;
-        let version = store::read_counter(&transaction, keys::version_key(), LockStrength::None).await?.unwrap_or(0);
-        let known = self.current();
-        if version != known.version {
-            let loaded = store::load(&transaction, &known).await?;
-            let loaded = loaded.ok_or_else(|| SqlError::internal("the catalog has disappeared"))?;
-            let pins = self.pins.lock();
-            self.current.store(Arc::new(loaded));
-            drop(pins);
-            self.changed.send_replace(version);
-        }
-        transaction.commit().await?;
-        let lease_ns = self.settings.catalog_lease_ms * 1_000_000;
+        let version = self.reload().await?;
+        let (now, lease_ns) = (self.database.now()?, self.settings.catalog_lease_ms * 1_000_000);
         let wanted = Lease {
             incarnation: self.incarnation,
             version,
-            expiration_ns: now_ns + lease_ns,
+            expiration_ns: now.wall_ns + lease_ns,
             pins: self.older_pins(version),
         };
-        let fresh = written.expiration_ns > now_ns + lease_ns / 2;
+        let fresh = written.expiration_ns > now.wall_ns + lease_ns / 2;
         if fresh && written.version == wanted.version && written.pins == wanted.pins {
             return Ok(());
         }
-        let transaction = self.database.begin(TxnOptions::default())?;
-        transaction.put(keys::lease_key(self.node), wanted.encode()?).await?;
-        transaction.commit().await?;
-        self.lease_expiration_ns.store(wanted.expiration_ns, Ordering::Release);
+        let (transaction, key) = (self.database.begin(TxnOptions::default())?, keys::lease_key(self.node));
+        transaction.put(key.clone(), wanted.encode()?).await?;
+        // A write that was given up for lost may land over a newer one. It then shortens the lease by no more than the others' margin.
+        let expiration = Expiration::at(now.wall_ns + self.lease_margin_ns());
+        transaction.rely_on(LeasedReads { keys: vec![key], read_at: now, expiration });
+        let renewed_at = transaction.commit().await?.commit_timestamp;
+        let former = self.pins.lock().expiration.clone();
+        if renewed_at <= former.get() {
+            former.extend(wanted.expiration_ns);
+        } else {
+            // Until just now nobody had to wait for this node: a table may have been locked since the catalog was read.
+            self.reload().await?;
+            self.pins.lock().expiration = Expiration::at(wanted.expiration_ns);
+        }
         *written = wanted;
         Ok(())
+    }
+
+    /// Puts the newest catalog in force. Returns its version.
+    async fn reload(&self) -> Result<u64, SqlError> {
+        let transaction = self.database.begin(TxnOptions::default())?;
+        let version = store::read_counter(&transaction, keys::version_key(), LockStrength::None).await?.unwrap_or(0);
+        let mut catalog = self.current();
+        if version != catalog.version {
+            let loaded = store::load(&transaction, &catalog).await?;
+            catalog = Arc::new(loaded.ok_or_else(|| SqlError::internal("the catalog has disappeared"))?);
+        }
+        {
+            let mut pins = self.pins.lock();
+            self.current.store(catalog);
+            pins.read_at = transaction.read_timestamp();
+        }
+        self.changed.send_if_modified(|told| std::mem::replace(told, version) != version);
+        transaction.commit().await?;
+        Ok(version)
+    }
+
+    /// How long others wait beyond the end of a lease.
+    fn lease_margin_ns(&self) -> u64 {
+        self.settings.catalog_lease_ms * 1_000_000 / 2
     }
 
     /// Tables that running transactions use as of versions older than `version`: table and oldest version.

@@ -17,7 +17,7 @@ use super::as_of::AsOf;
 use super::savepoint::Savepoint;
 use super::table_locks::TableLocks;
 use super::{Running, Session, SessionView};
-use crate::catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, TableLock, dropped};
+use crate::catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, dropped};
 use crate::error::{RetryScope, SqlError, code};
 use crate::memory::Hold;
 use crate::stack::{PANICKED, contained_async};
@@ -213,6 +213,7 @@ impl Session {
         self.settings.end_transaction(!failed, &mut self.parameter_changes);
         let Some(mut handle) = handle else { return Ok(None) };
         let ddl = handle.ddl.take();
+        handle.transaction.rely_on(handle.pin.leased_reads(|table| locked.contains(table)));
         if ddl.is_none() && locked.is_empty() {
             let result = contained_commit(async { Ok(handle.transaction.commit().await?) }).await;
             drop(handle);
@@ -398,9 +399,8 @@ impl Session {
         let ddl = handle.ddl.as_mut().ok_or_else(|| SqlError::internal("the catalog is changed unprepared"))?;
         // It may be set later than the transaction began.
         handle.transaction.set_lock_timeout(self.settings.timeouts().lock);
-        let is_own = |lock: &TableLock| locked.holds(table, lock);
-        let Some(lock) = ddl.writer.take_in(&handle.transaction, table, is_own).await? else { return Ok(()) };
-        if lock.as_ref().is_some_and(is_own) {
+        let Some(lock) = ddl.writer.take_in(&handle.transaction, table).await? else { return Ok(()) };
+        if lock.is_some_and(|lock| locked.holds(table, &lock)) {
             return Ok(());
         }
         let message = "restart transaction: the lock on a relation that it changes was lost";

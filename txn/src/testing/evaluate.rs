@@ -266,7 +266,8 @@ impl Ranges {
         }
         let (mut status, at) = (TxnStatus::Aborted, progress.write_timestamp);
         if end.commit {
-            if at > txn.read_timestamp && !end.can_forward_timestamp {
+            let is_late = end.deadline.is_some_and(|deadline| at > deadline);
+            if is_late || (at > txn.read_timestamp && !end.can_forward_timestamp) {
                 return Err(KvError::CommitPushed(conflict(&txn.anchor, at, None)));
             }
             status = TxnStatus::Committed;

@@ -116,6 +116,7 @@ impl Transaction {
             (spilled || !state.buffer.is_empty(), spilled)
         };
         if !wrote {
+            self.deadline().await?;
             return Ok(self.commit_reads());
         }
         self.catch_up().await?;
@@ -160,6 +161,7 @@ impl Transaction {
     async fn one_phase(&self) -> Result<Option<Committed>, Error> {
         let mut attempts = Attempts::default();
         for _ in 0..PUSHED_COMMITS_MAX {
+            let deadline = self.deadline().await?;
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
                 state.settle_anchor();
@@ -171,6 +173,7 @@ impl Transaction {
                     can_forward_timestamp: state.has_read_nothing(),
                     one_phase: true,
                     all_written: false,
+                    deadline,
                 };
                 requests.push(RequestKind::EndTxn(end).into());
                 (self.header(&state), requests, state.moves)
@@ -194,6 +197,7 @@ impl Transaction {
         loop {
             // An intent may lie above the snapshot: what was read must hold there too.
             self.catch_up().await?;
+            let deadline = self.deadline().await?;
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
                 state.has_record = true;
@@ -203,6 +207,7 @@ impl Transaction {
                     can_forward_timestamp: state.has_read_nothing(),
                     one_phase: false,
                     all_written: state.all_written,
+                    deadline,
                 };
                 let header = self.core.header(Some(state.meta.clone()));
                 (header, vec![Request::from(RequestKind::EndTxn(end))], state.moves)
@@ -286,13 +291,13 @@ impl Transaction {
         }
     }
 
-    /// Commit wait.
+    /// Commit wait. Having found nothing is an answer too, which a fenced clock must not give.
     pub(super) async fn wait_for_effect(&self) -> Result<(), HlcError> {
         let (effect, relaxed) = {
             let state = self.state.lock();
             (state.observed, state.meta.relaxed)
         };
-        if !relaxed && !effect.is_min() && !mutation::is(Mutant::NoCommitWait) {
+        if !relaxed && !mutation::is(Mutant::NoCommitWait) {
             self.core.hlc.wait_until_past(effect).await?;
         }
         Ok(())

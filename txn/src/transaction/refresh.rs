@@ -70,6 +70,22 @@ impl Transaction {
         self.state.lock().lock_timeout.is_none_or(|limit| waited < limit)
     }
 
+    /// Moves the snapshot to the present: from here on it sees every commit that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// [`Error::StatementRetry`] or [`Error::Retry`] when something that it has read was written since; as any read.
+    pub async fn refresh_to_now(&self) -> Result<(), Error> {
+        if self.historical {
+            return Err(Error::ReadOnly);
+        }
+        let moves = {
+            let state = self.state.lock();
+            state.check_active()?;
+            state.moves
+        };
+        self.advance(Conflict::pushed(self.core.hlc.now()?), moves).await
+    }
+
     /// Moves the snapshot up to the write timestamp, before a commit.
     pub(super) async fn catch_up(&self) -> Result<(), Error> {
         let (behind, moves) = {
@@ -89,7 +105,7 @@ impl Transaction {
         loop {
             let Some(planned) = self.state.lock().plan_move(&conflict, moves) else { return Ok(()) };
             let all = planned.earlier.iter().chain(&planned.statement);
-            match self.refresh(&planned, all).await {
+            match self.refresh(&planned.meta, planned.from, all).await {
                 Ok(()) => {
                     if self.state.lock().move_to(&planned) {
                         return Ok(());
@@ -98,7 +114,7 @@ impl Transaction {
                 Err(KvError::RefreshFailed(found)) => {
                     conflict.blame(found);
                     if planned.may_retry_statement {
-                        match self.refresh(&planned, planned.earlier.iter()).await {
+                        match self.refresh(&planned.meta, planned.from, planned.earlier.iter()).await {
                             Ok(()) => return Err(self.state.lock().retry_statement(&planned, conflict)),
                             Err(KvError::RefreshFailed(found)) => conflict.blame(found),
                             Err(other) => return Err(self.fail(other.into())),
@@ -111,16 +127,21 @@ impl Transaction {
         }
     }
 
-    async fn refresh<'a>(&self, planned: &Move, spans: impl Iterator<Item = &'a Span>) -> Result<(), KvError> {
-        let refresh =
-            |span: &Span| Request::from(RequestKind::Refresh(Refresh { span: span.clone(), from: planned.from }));
+    /// Verifies that nothing was written in the spans between `from` and the snapshot of `meta`.
+    pub(super) async fn refresh<'a>(
+        &self,
+        meta: &TxnMeta,
+        from: Timestamp,
+        spans: impl Iterator<Item = &'a Span>,
+    ) -> Result<(), KvError> {
+        let refresh = |span: &Span| Request::from(RequestKind::Refresh(Refresh { span: span.clone(), from }));
         let requests: Vec<Request> = spans.map(refresh).collect();
         if requests.is_empty() || mutation::is(Mutant::RefreshSkipped) {
             return Ok(());
         }
         let mut lost = 0;
         loop {
-            match self.core.send(self.core.header(Some(planned.meta.clone())), requests.clone()).await {
+            match self.core.send(self.core.header(Some(meta.clone())), requests.clone()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     return Ok(());

@@ -157,6 +157,11 @@ fn make_smaller(options: &RunOptions, settings: &mut SimSettings) {
         settings.kv.node_suspect_after_ms = 1_800;
         settings.kv.node_dead_after_ms = dead_after_ms;
     }
+    let catalog = Random::from_seed(options.seed).fork("catalog");
+    if options.workload == "ddl" && catalog.chance(0.6) {
+        // A fault of a second or two outlasts it.
+        settings.sql.catalog_lease_ms = catalog.range(300, 1_200);
+    }
     let bounds = Random::from_seed(options.seed).fork("bounds of ranges");
     if has_merges(options.seed) {
         settings.kv.merge_after_ms = bounds.range(10, 1_500);

@@ -70,6 +70,8 @@ impl Runner {
         let sequence = args.take_key("sequence").map_or(Ok(1), str::parse)?;
         let one_phase = args.take_key("one_phase").is_some();
         let forward = args.take_key("forward").is_some();
+        // When the named transaction began.
+        let deadline = args.take_key("deadline").map(|txn| self.txns[txn].begin_timestamp);
         let all_written = args.take_key("all_written").is_some();
         let intents = args.take_key("intents").map(|keys| keys.split('/').map(key).collect::<Vec<_>>());
         let words: Vec<String> = std::iter::from_fn(|| args.next_pos()).map(str::to_owned).collect();
@@ -125,6 +127,7 @@ impl Runner {
                 can_forward_timestamp: forward,
                 one_phase,
                 all_written,
+                deadline,
             }));
         }
         Ok(kinds.into_iter().map(Request::from).collect())

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
-use txn::{LockStrength, ScanRequest, Transaction, TxnOptions};
+use txn::{COMMIT_WINDOW, LockStrength, ScanRequest, Transaction, TxnOptions};
 
 use super::super::lease::Lease;
 use super::super::{Descriptor, Table, TableLock, keys, store};
@@ -39,7 +39,7 @@ enum Attempt {
 enum Behind {
     /// A transaction that uses the table as it was.
     User,
-    /// A node that has not heard of the lock yet.
+    /// A node that has not heard of the lock yet, or has just restarted: a commit of its former life may be on its way.
     Node,
 }
 
@@ -227,9 +227,9 @@ impl CatalogManager {
         Ok(lease.incarnation == lock.incarnation && !self.has_run_out(&lease, transaction.read_timestamp()))
     }
 
-    /// Whether a lease has certainly run out, whatever its holder's clock says.
+    /// Whether a lease has certainly run out.
     fn has_run_out(&self, lease: &Lease, now: Timestamp) -> bool {
-        now.wall_ns > lease.expiration_ns + self.settings.catalog_lease_ms * 1_000_000 / 2
+        now.wall_ns > lease.expiration_ns + self.lease_margin_ns()
     }
 
     /// Who may still use the table as it was before `version`.
@@ -253,9 +253,12 @@ impl CatalogManager {
         let now = transaction.read_timestamp();
         transaction.rollback().await;
         let own_key = keys::lease_key(self.node);
-        for row in page.rows.iter().filter(|row| row.key != own_key) {
+        for row in &page.rows {
             let lease = Lease::decode(&row.value)?;
-            if !self.has_run_out(&lease, now) && !lease.has_reached(version, &[table_id]) {
+            if now <= Timestamp::new(lease.incarnation, 0).plus(COMMIT_WINDOW) {
+                return Ok(Some(Behind::Node));
+            }
+            if row.key != own_key && !self.has_run_out(&lease, now) && !lease.has_reached(version, &[table_id]) {
                 tracing::debug!(node = self.node, version, table_id, ?lease, "another node uses an older catalog");
                 return Ok(Some(if lease.version >= version { Behind::User } else { Behind::Node }));
             }
