@@ -1,92 +1,111 @@
-//! Names and literals settled: from the parser's expressions to [`Scalar`](crate::scalar::Scalar)s with types.
+//! The binder: names, overloads and types resolved by PostgreSQL's rules, from a syntax tree to the typed trees of [`crate::tree`].
 //!
-//! Types follow PostgreSQL's rules as far as one row's expressions need them: a string literal, a NULL and a parameter without
-//! a type take the type of what they meet; numbers compare across types; everything else must match or cast implicitly.
+//! ```text
+//!   query ─▶ with ─▶ select ─▶ from ─▶ scope          expression ─▶ operator, call, conditional, subquery ─▶ coerce
+//!                       └▶ grouping, window, order
+//! ```
 //!
-//! What is not known here is [`BindError::Elsewhere`]: the statement then goes to the planner of queries.
+//! A string literal, a NULL and a parameter have the type `unknown` until they meet something, so parameters are typed in the one pass
+//! there is. What follows from constants is computed at once, and fails at once, unless constants say that it is never reached.
 //!
-//! Sources: PostgreSQL 15 manual, chapter 10 (type conversion).
+//! It is a pure function of the statement, the catalog and the session's settings. What it does not know it refuses by name (0A000).
+//!
+//! Source: PostgreSQL 15 manual, chapters 4.2 (value expressions), 7 (queries) and 10 (type conversion).
 
+mod aggregate;
 mod call;
+mod coerce;
+mod column_name;
 mod conditional;
 mod expression;
+mod from;
+mod grouping;
 mod literal;
 mod names;
-mod operators;
+mod operator;
+mod order;
 mod params;
+mod query;
 mod scope;
+mod select;
+mod subquery;
+mod window;
+mod with;
 
-pub(crate) use expression::Bound;
-pub(crate) use names::{check_collation, name_parts, normalize};
-pub(crate) use params::ParamTypes;
-pub(crate) use scope::{Scope, ScopeColumn, missing_from_entry};
+pub(crate) use names::{check_collation, find_table, name_parts, normalize};
+pub(crate) use query::{Output, Query, is_bare};
+pub(crate) use scope::{Clause, ColumnInfo};
 
-use crate::catalog::Catalog;
+use std::collections::BTreeSet;
+
+use sqlparser::tokenizer::Location;
+
 use crate::error::SqlError;
-use crate::session::SessionView;
+use crate::functions::FunctionContext;
+use crate::types::PgType;
+use params::ParamTypes;
+use scope::Scope;
 
-/// Why an expression was not bound.
-#[derive(Debug)]
-pub(crate) enum BindError {
-    /// It is beyond what is evaluated row by row; the planner of queries may know it.
-    Elsewhere(String),
-    /// No relation of that name is stored; it may still be one of the system's, or be defined by the query.
-    UnknownRelation(String),
-    /// It is wrong.
-    Sql(SqlError),
-}
+type Result<T, E = SqlError> = std::result::Result<T, E>;
 
-impl From<SqlError> for BindError {
-    fn from(error: SqlError) -> Self {
-        BindError::Sql(error)
-    }
-}
-
-impl From<BindError> for SqlError {
-    /// For places where no planner of queries can help: defaults, checks, COPY.
-    fn from(error: BindError) -> Self {
-        match error {
-            BindError::Elsewhere(what) => SqlError::unsupported(format!("{what} in this place")),
-            BindError::UnknownRelation(name) => {
-                SqlError::new(crate::error::code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
-            }
-            BindError::Sql(error) => error,
-        }
-    }
-}
-
-pub(crate) type BindResult<T> = Result<T, BindError>;
-
-/// Binds expressions of one statement.
+/// Binds one statement.
 pub(crate) struct Binder<'a> {
-    /// The tables.
-    pub catalog: &'a Catalog,
-    /// The session.
-    pub view: &'a SessionView,
-    /// The columns that names refer to.
-    pub scope: &'a Scope,
-    /// The statement's whole text, for error positions.
-    pub text: &'a str,
-    /// What is known of the parameters.
-    pub params: &'a mut ParamTypes,
-    /// In how many places this stands that constants before it say are never reached: a constant that fails fails nobody there.
+    pub context: FunctionContext<'a>,
+    /// The statement's whole text, for the positions of errors.
+    text: &'a str,
+    pub params: ParamTypes,
+    /// All columns so far, by ID.
+    pub columns: Vec<ColumnInfo>,
+    /// The tables that were named, by ID.
+    pub tables: BTreeSet<u32>,
+    /// A function that was called and moves sequences.
+    pub moves_sequences: Option<&'static str>,
+    /// The queries that enclose what is being bound, the innermost last. Never empty.
+    scopes: Vec<Scope>,
+    /// The WITH queries that can be named, the innermost last.
+    named: Vec<with::Named>,
+    /// How many subqueries and WITH queries there were.
+    subplans: usize,
+    /// Within how many places this stands that constants say are never reached.
     unreached: u32,
 }
 
 impl<'a> Binder<'a> {
-    /// For a statement of that text, where names refer to those columns.
-    pub fn new(
-        catalog: &'a Catalog,
-        view: &'a SessionView,
-        scope: &'a Scope,
-        text: &'a str,
-        params: &'a mut ParamTypes,
-    ) -> Self {
-        Binder { catalog, view, scope, text, params, unreached: 0 }
+    /// For a statement of that text, whose client has fixed these types of parameters.
+    pub fn new(context: FunctionContext<'a>, text: &'a str, given: &[Option<PgType>]) -> Self {
+        Binder {
+            context,
+            text,
+            params: ParamTypes::given(given),
+            columns: Vec::new(),
+            tables: BTreeSet::new(),
+            moves_sequences: None,
+            scopes: vec![Scope::default()],
+            named: Vec::new(),
+            subplans: 0,
+            unreached: 0,
+        }
     }
 
-    /// The same, where names refer to other columns.
-    pub fn within<'b>(&'b mut self, scope: &'b Scope) -> Binder<'b> {
-        Binder { scope, params: self.params, ..*self }
+    /// Gives an error a place in the text, unless it has one.
+    fn placed(&self, error: SqlError, location: Location) -> SqlError {
+        match crate::session::position_of(self.text, location) {
+            Some(position) if error.position.is_none() => error.position(position),
+            _ => error,
+        }
     }
+
+    fn next_subplan(&mut self) -> usize {
+        self.subplans += 1;
+        self.subplans
+    }
+}
+
+/// Refuses the first of these clauses that is there.
+fn refuse_any(clauses: &[(bool, &str)]) -> Result<()> {
+    clauses.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, name)| Err(SqlError::unsupported(name)))
+}
+
+fn fail<T>(code: &'static str, message: impl Into<String>) -> Result<T> {
+    Err(SqlError::new(code, message))
 }

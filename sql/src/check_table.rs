@@ -15,8 +15,8 @@ use crate::catalog::{IndexDescriptor, Table, readable_key};
 use crate::dml::codec::{decode_row, index_entry, row_key, row_key_of_entry};
 use crate::dml::rules::Rules;
 use crate::error::SqlError;
-use crate::scalar::EvalContext;
 use crate::session::{Row, Running};
+use crate::tree::EvalContext;
 use crate::types::Datum;
 
 /// How much is read at a time.
@@ -34,7 +34,7 @@ pub(crate) async fn check_table(running: &Running, table: &Table) -> Result<Vec<
     // Older rows may break a constraint that is NOT VALID.
     let mut valid = table.descriptor().clone();
     valid.checks.retain(|check| !check.not_valid);
-    let rules = Rules::bind(&Table::new(valid, table.valid_from), &running.catalog, &running.view)?;
+    let rules = Rules::bind(&Table::new(valid, table.valid_from).into(), &running.catalog, &running.view)?;
     let mut check = Check { running, table, rules, problems: Vec::new(), slice: TimeSlice::begin() };
     for index in table.all_indexes() {
         let (start, end) = table.index_span(index);

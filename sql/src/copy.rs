@@ -21,12 +21,13 @@ mod tests;
 pub use input::CopyIn;
 pub use options::CopyFormat;
 
-use datafusion::sql::sqlparser::ast::{self, CopySource, CopyTarget};
+use sqlparser::ast::{self, CopySource, CopyTarget};
 
+use crate::bind::find_table;
 use crate::bind::{name_parts, normalize};
-use crate::dml::insert::find_column;
+use crate::dml::clauses::find_column;
 use crate::error::{SqlError, code};
-use crate::session::{Outcome, Session, Statement, find_table};
+use crate::session::{Outcome, Session, Statement};
 use options::CopyOptions;
 
 impl Session {

@@ -27,7 +27,7 @@ mod zone;
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 pub(crate) use describe::create_statement;
 pub(crate) use partition::Partitioning;
@@ -119,7 +119,7 @@ impl Session {
             self.handle().await?;
             self.ddl()
         };
-        let table = crate::session::find_table(&catalog, &view, parts)?;
+        let table = crate::bind::find_table(&catalog, &view, parts)?;
         self.lock_for_ddl(&table).await?;
         let (_, catalog, _) = self.ddl();
         catalog
@@ -233,7 +233,7 @@ fn resolve(
 /// The table of a name, or the index of that name with its table.
 ///
 /// # Errors
-/// As [`crate::session::find_table`].
+/// As [`crate::bind::find_table`].
 pub(crate) fn table_or_index(
     catalog: &Catalog,
     view: &SessionView,
@@ -244,7 +244,7 @@ pub(crate) fn table_or_index(
     {
         return Ok((table.clone(), table.all_indexes().find(|known| known.id == index).cloned()));
     }
-    Ok((crate::session::find_table(catalog, view, &name_parts(name)?)?, None))
+    Ok((crate::bind::find_table(catalog, view, &name_parts(name)?)?, None))
 }
 
 /// The role of this name.

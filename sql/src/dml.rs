@@ -12,10 +12,10 @@
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
 pub(crate) mod change;
+pub(crate) mod clauses;
 pub(crate) mod codec;
 pub(crate) mod foreign;
 pub(crate) mod insert;
-pub(crate) mod joined;
 pub(crate) mod rules;
-pub(crate) mod values;
+mod upsert;
 pub(crate) mod writer;

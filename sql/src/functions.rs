@@ -1,42 +1,41 @@
-//! PostgreSQL's functions and aggregates, over datums, and as functions of the query engine.
+//! PostgreSQL's functions, operators and aggregates, over datums: the one registry.
 //!
 //! ```text
-//!   name, argument types ──resolve──▶ Resolved {casts, result type, body} ──call──▶ Datum
-//!                                        └── PgFunction: one ScalarUDF per name, resolving per call site
-//!   aggregates: PgAggregate: sum, avg, min, max, string_agg, … with PostgreSQL's result types
+//!   name, argument types ─ resolve ─▶ Resolved {casts, result type, volatility, body} ─ call ─▶ Datum
+//!                                     AggregateFunction ─▶ Accumulator
 //! ```
 //!
 //! A function is a row of a table: name, arguments, result, body. Operators that are not arithmetic or comparison are functions named by
-//! their symbol (`->`, `@>`, `||`). Arguments are cast as PostgreSQL casts them implicitly; literals of no type yet become what the
-//! function wants.
+//! their symbol (`->`, `@>`, `||`). The binder casts the arguments as [`resolve()`] says.
 //!
-//! Knows nothing of plans and the catalog: the session's part is in [`FunctionContext`].
+//! Knows nothing of plans and of DataFusion.
 //!
-//! Sources: PostgreSQL 15 manual, chapter 9 (functions and operators) and 10.3 (function type resolution).
+//! Source: PostgreSQL 15 manual, chapter 9 (functions and operators).
 
 mod aggregate;
 mod arrays;
+mod digest;
 mod format;
 mod from_char;
 mod json;
 mod json_build;
+mod like;
 mod make;
 mod math;
 mod moments;
+mod ordered_set;
 mod regexp;
 mod registry;
+mod resolve;
 mod series;
-mod sleep;
 mod strings;
 mod system;
 mod to_char;
-mod udf;
 
-pub use aggregate::{aggregate, aggregate_names, aggregates};
-pub use regexp::translated as translated_pattern;
-pub use registry::{Call, FunctionContext, Resolved, Volatile, exists, no_function, resolve};
-pub use sleep::sleep;
-pub use udf::{function, functions, is_absent, missing, name_of};
+pub(crate) use aggregate::{Accumulator, AggregateFunction, is_aggregate};
+pub(crate) use like::like_prefix;
+pub(crate) use registry::{FunctionContext, Resolved, Rows, Volatility};
+pub(crate) use resolve::{exists, is_absent, no_function, not_unique, resolve};
 
 #[cfg(test)]
 mod tests;

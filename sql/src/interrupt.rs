@@ -18,9 +18,7 @@ use std::cell::RefCell;
 use std::future::Future;
 use std::sync::Arc;
 
-use datafusion::error::DataFusionError;
-
-use crate::error::{SqlError, code};
+use crate::error::SqlError;
 use crate::memory::Account;
 use crate::session::CancelToken;
 
@@ -83,7 +81,7 @@ pub(crate) fn check() -> Result<(), SqlError> {
         if work.token.is_cancelled() {
             return Err(SqlError::cancelled());
         }
-        work.account.as_ref().map_or(Ok(()), |account| account.settle()).map_err(refused)
+        work.account.as_ref().map_or(Ok(()), |account| account.settle()).map_err(SqlError::from)
     })
 }
 
@@ -105,13 +103,8 @@ pub(crate) fn check_at(parts: usize) -> Result<(), SqlError> {
 pub(crate) fn room_for(bytes: usize) -> Result<(), SqlError> {
     CURRENT.with_borrow(|work| {
         let account = work.as_ref().and_then(|work| work.account.as_ref());
-        account.map_or(Ok(()), |account| account.room_for(bytes)).map_err(refused)
+        account.map_or(Ok(()), |account| account.room_for(bytes)).map_err(SqlError::from)
     })
-}
-
-fn refused(error: DataFusionError) -> SqlError {
-    let said = error.to_string();
-    SqlError::new(code::OUT_OF_MEMORY, "out of memory").detail(said.lines().next().unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Text to rows.
 
 mod apart;
-pub mod arrow;
 mod bind;
 pub mod catalog;
 mod check_table;
@@ -9,20 +8,18 @@ pub mod copy;
 mod ddl;
 mod dml;
 pub mod error;
-mod explain;
-mod fastpath;
-pub mod functions;
+mod execute;
+mod functions;
 mod index_scan;
 mod interrupt;
 mod memory;
 pub mod node;
 pub mod pg_catalog;
-pub mod query;
+mod plan;
 pub mod rowcodec;
-mod scalar;
-pub mod select;
 pub mod session;
 mod stack;
+mod tree;
 pub mod types;
 
 pub use copy::{CopyFormat, CopyIn};
@@ -32,8 +29,6 @@ pub use node::{
     CheckView, ClusterView, ConformanceView, DEFAULT_QUERY_MEMORY_BYTES, DecisionView, NodeView, RangeView,
     SettingView, SqlNode, SqlNodeConfig, SqlSettings,
 };
-pub use query::{ExplainOptions, QueryContext, QueryPlan, QueryPlanner};
-pub use select::Planner;
 pub use session::{
     CancelToken, Column, CopyChunk, CopyStream, ExecuteOptions, Notice, Outcome, Prepared, Row, RowStream, RowsTag,
     Session, SessionParams, SessionView, Statement, Timeouts, TransactionStatus,

@@ -170,14 +170,14 @@ impl Account {
         Ok(())
     }
 
-    /// Does some work whose allocations are somebody else's, but for what the value is made of: so many bytes.
-    pub fn aside<T>(&self, work: impl FnOnce() -> T, own_bytes: impl FnOnce(&T) -> usize) -> T {
+    /// Does some work whose allocations are somebody else's.
+    pub fn aside<T>(&self, work: impl FnOnce() -> T) -> T {
         let before = held_by_thread();
         let value = work();
         if let (Some(before), Some(after)) = (before, held_by_thread()) {
             let mut rest = self.rest.lock();
             if rest.thread == std::thread::current().id() {
-                let others = after - before - i64::try_from(own_bytes(&value)).unwrap_or(0);
+                let others = after - before;
                 rest.before += others;
                 self.seen.fetch_add(others, Ordering::Relaxed);
             }

@@ -15,9 +15,8 @@ use txn::{SessionLookup, Span, Timestamp, TxnId};
 use crate::apart::Apart;
 use crate::catalog::{CatalogManager, TableLock};
 use crate::error::SqlError;
+use crate::execute::Engine;
 use crate::memory::ClientMemory;
-use crate::query::QueryPlanner;
-use crate::select::Planner;
 use crate::session::{RowIds, Session, SessionParams, session_in_words};
 use sequences::NodeSequences;
 pub(crate) use sequences::SessionSequences;
@@ -257,7 +256,7 @@ pub(crate) struct Shared {
     pub random: clock::Random,
     pub row_ids: Arc<RowIds>,
     pub sequences: Arc<NodeSequences>,
-    pub planner: Arc<dyn QueryPlanner>,
+    pub engine: Engine,
     pub apart: Apart,
     pub memory: Arc<dyn MemoryPool>,
     next_session: AtomicU64,
@@ -291,7 +290,7 @@ impl SqlNode {
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
         let apart = Apart::new(query_tasks);
         let memory: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(settings.query_memory_bytes));
-        let planner: Arc<dyn QueryPlanner> = Arc::new(Planner::new(memory.clone(), apart.clone())?);
+        let engine = Engine::new(memory.clone())?;
         let shared = Shared {
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
             database,
@@ -300,7 +299,7 @@ impl SqlNode {
             tasks,
             random,
             row_ids,
-            planner,
+            engine,
             apart,
             memory,
             next_session: AtomicU64::new(1),

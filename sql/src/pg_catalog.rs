@@ -1,8 +1,8 @@
 //! PostgreSQL 15's system catalogs and its `information_schema`, told from Meridian's own catalog.
 //!
 //! ```text
-//!   table("pg_catalog", "pg_class") ─▶ SystemTable {columns, rows(context)} ─▶ an in-memory provider per query
-//!   functions(context)              ─▶ pg_table_is_visible, pg_get_indexdef, format_type, … as DataFusion functions
+//!   table("pg_catalog", "pg_class") ─▶ SystemTable {columns, rows(context)}
+//!   functions()                     ─▶ pg_table_is_visible, pg_get_indexdef, format_type, … for the registry
 //! ```
 //!
 //! Every table that PostgreSQL has is here with PostgreSQL's columns. Those that Meridian has nothing to say about
@@ -22,12 +22,10 @@ mod define;
 mod functions;
 mod layout;
 mod rows;
-mod simplify;
 
 pub use context::{Context, ROLES, SUPERUSER_OID, role_id};
-pub use functions::{function, functions};
+pub(crate) use functions::functions;
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
-pub use simplify::simplify;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -19,6 +19,7 @@ mod value;
 
 pub use key::{KeyColumn, decode_key, encode_key, is_key_type, key_keeps_value};
 pub use value::{RowCodec, StoredColumn};
+pub(crate) use value::{integer_datum, pack, unpack};
 
 #[cfg(test)]
 mod tests;

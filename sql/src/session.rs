@@ -43,10 +43,9 @@ pub use statement::Statement;
 pub use timeouts::Timeouts;
 pub use view::{AskedSettings, RowIds, SessionBase, SessionView};
 
-pub(crate) use outcome::{Batch, KeptRows, rows_in_piece};
-pub(crate) use parse::{check_kept, levels_of, parse_expression, position_of, tree_of};
-pub(crate) use plan::find_table;
-pub(crate) use running::{Running, Source};
+pub(crate) use outcome::{Batch, KeptRows};
+pub(crate) use parse::{check_kept, parse_expression, position_of};
+pub(crate) use running::Running;
 pub(crate) use timeouts::{Deadline, timed_out};
 pub(crate) use transaction::{DdlState, Handle};
 pub(crate) use utility::done;
@@ -54,9 +53,8 @@ pub(crate) use utility::done;
 use crate::catalog::Activity;
 use crate::error::{SqlError, code};
 use crate::memory::{ClientMemory, Hold};
-use crate::node::Shared;
+use crate::node::{SessionSequences, Shared};
 use crate::pg_catalog;
-use crate::scalar::Sequences;
 use crate::types::PgType;
 use settings::{Settings, Severity};
 use transaction::Open;
@@ -133,7 +131,7 @@ pub struct Session {
     memory: ClientMemory,
     /// The settings'.
     settings_hold: Hold,
-    sequences: Arc<Sequences>,
+    sequences: Arc<SessionSequences>,
     notices: Vec<Notice>,
     parameter_changes: Vec<(String, String)>,
 }
@@ -159,6 +157,7 @@ impl Session {
         };
         let settings = Settings::new(&params, database.id, &shared)?;
         let memory = ClientMemory::new(&shared.memory);
+        let sequences = SessionSequences::new(&shared.sequences);
         Ok(Session {
             shared,
             id,
@@ -168,7 +167,7 @@ impl Session {
             prepared: BTreeMap::new(),
             settings_hold: memory.nothing(),
             memory,
-            sequences: Arc::default(),
+            sequences,
             notices: Vec::new(),
             parameter_changes: Vec::new(),
         })

@@ -60,6 +60,11 @@ pub(crate) fn level<T>(work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(RED_ZONE_BYTES, SEGMENT_BYTES, work)
 }
 
+/// The same for work that waits.
+pub(crate) fn level_async<F: Future + Unpin>(mut work: F) -> impl Future<Output = F::Output> {
+    std::future::poll_fn(move |context| level(|| Pin::new(&mut work).poll(context)))
+}
+
 /// Does work on trees of so many levels where there is room for it; a panic is an error.
 pub(crate) fn contained<T>(levels: usize, work: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
     let done = catch_unwind(AssertUnwindSafe(|| with_room(levels, work)));

@@ -33,11 +33,14 @@ pub mod interval;
 pub mod json;
 pub mod numeric;
 mod pg_type;
+mod record;
 mod settings;
 mod sql_name;
 mod text;
 
-pub use arithmetic::{BinaryOperator, add_interval, add_interval_in_zone, arithmetic, negate, result_type};
+pub use arithmetic::{
+    BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
+};
 pub use binary::{decode, decode_binary, encode_binary};
 pub use cast::{CastContext, cast, cast_context};
 pub use compare::{compare, compare_sql};
@@ -45,6 +48,7 @@ pub(crate) use datum::row_bytes;
 pub use datum::{ArrayValue, Datum, Interval};
 pub use numeric::Numeric;
 pub use pg_type::PgType;
+pub use record::{Field, RecordValue, Type, common_type};
 pub use settings::{Names, TimeZone, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser};
 pub use text::{format_text, parse_text, to_text};

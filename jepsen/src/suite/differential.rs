@@ -1,6 +1,6 @@
 //! The same statements on Meridian and on PostgreSQL: every difference must be one that is meant.
 //!
-//! The statements, and why some of their answers differ, are in `jepsen/differential`.
+//! The statements, and why some of their answers differ, are in `jepsen/differential`. Random ones follow, none of whose answers may differ.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,6 +13,10 @@ use crate::cluster::Cluster;
 
 /// For how long the comparison may take.
 const BOUND: Duration = Duration::from_secs(300);
+
+/// Which random statements, and how many.
+const SEED: u64 = 1;
+const RANDOM_STATEMENTS: u64 = 1_500;
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let bin =
@@ -29,7 +33,13 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
         bail!("there are no statements in {}", scripts.display());
     }
     let ports = [cluster.node(1).ports().sql.to_string(), server.port().to_string()];
-    let said = run("differential.py", ports.into_iter().chain(paths), BOUND).await;
+    let said = run("differential.py", ports.iter().cloned().chain(paths), BOUND).await;
+    let random = run(
+        "random_queries.py",
+        ports.into_iter().chain([SEED, RANDOM_STATEMENTS].map(|number| number.to_string())),
+        BOUND,
+    )
+    .await;
     server.stop().await;
-    said
+    Ok(format!("{}; {}", said?, random?))
 }

@@ -1,139 +1,269 @@
-//! Function calls.
+//! Calls of functions, and the syntax that stands for calls.
 
-use datafusion::sql::sqlparser::ast::{self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
+use std::sync::Arc;
 
-use super::{BindError, BindResult, Binder, Bound, name_parts};
-use crate::scalar::{Function, Scalar};
-use crate::types::{Datum, PgType};
+use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField};
+
+use super::coerce::check_comparable;
+use super::expression::row;
+use super::literal::{integer, string};
+use super::{Binder, Clause, Result, fail, name_parts, normalize, refuse_any};
+use crate::error::{SqlError, code};
+use crate::functions::{self, no_function};
+use crate::tree::{Effect, Expr, Op, SubqueryKind};
+use crate::types::{CastContext, Datum, PgType, Type, cast_context};
+
+/// A call as it is written.
+#[derive(Default)]
+pub(super) struct CallSyntax<'s> {
+    pub name: String,
+    pub args: &'s [FunctionArg],
+    pub is_star: bool,
+    pub is_distinct: bool,
+    pub order: &'s [ast::OrderByExpr],
+    pub within_group: &'s [ast::OrderByExpr],
+    pub filter: Option<&'s Ast>,
+}
+
+/// The functions that the executor computes itself: name, arguments, result.
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 8] = [
+    ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
+    ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
+    ("currval", &[PgType::Regclass], PgType::Int8, Effect::CurrVal),
+    ("lastval", &[], PgType::Int8, Effect::LastVal),
+    ("setval", &[PgType::Regclass, PgType::Int8], PgType::Int8, Effect::SetVal),
+    ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
+    ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
+    ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
+];
 
 impl Binder<'_> {
-    pub(super) fn function(&mut self, function: &ast::Function) -> BindResult<Bound> {
-        let elsewhere = || BindError::Elsewhere(format!("the function {}", function.name));
-        if function.over.is_some() || function.filter.is_some() || !function.within_group.is_empty() {
-            return Err(elsewhere());
-        }
-        let parts = name_parts(&function.name)?;
-        let name = match parts.as_slice() {
-            [name] => name.as_str(),
-            [schema, name] if schema == "pg_catalog" => name.as_str(),
-            _ => return Err(elsewhere()),
-        };
-        let arguments = plain_arguments(&function.args).ok_or_else(elsewhere)?;
-        match (name, arguments.as_slice()) {
-            ("now" | "transaction_timestamp" | "statement_timestamp" | "current_timestamp", []) => {
-                Ok(nullary(Function::Now, PgType::TimestampTz))
+    pub(super) fn function(&mut self, function: &ast::Function) -> Result<Expr> {
+        let (name, filter) = (function_name(&function.name)?, function.filter.as_deref());
+        let mut call = CallSyntax { name, filter, within_group: &function.within_group, ..CallSyntax::default() };
+        refuse_any(&[(function.null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS")])?;
+        match &function.args {
+            FunctionArguments::None => {}
+            FunctionArguments::Subquery(query) if call.name == "array" => {
+                return self.subquery(SubqueryKind::Array, query);
             }
-            ("current_date", []) => Ok(nullary(Function::CurrentDate, PgType::Date)),
-            ("localtimestamp", []) => Ok(nullary(Function::LocalTimestamp, PgType::Timestamp)),
-            ("random", []) => Ok(nullary(Function::Random, PgType::Float8)),
-            ("gen_random_uuid" | "uuid_generate_v4", []) => Ok(nullary(Function::RandomUuid, PgType::Uuid)),
-            ("unique_rowid", []) => Ok(nullary(Function::RowId, PgType::Int8)),
-            ("current_user" | "session_user" | "user", []) => Ok(nullary(Function::CurrentUser, PgType::Name)),
-            ("current_database" | "current_catalog", []) => Ok(nullary(Function::CurrentDatabase, PgType::Name)),
-            ("current_schema", []) => Ok(nullary(Function::CurrentSchema, PgType::Name)),
-            ("version", []) => Ok(nullary(Function::Version, PgType::Text)),
-            ("pg_backend_pid", []) => Ok(nullary(Function::BackendPid, PgType::Int4)),
-            ("lastval", []) => Ok(nullary(Function::LastVal, PgType::Int8)),
-            ("nextval", [sequence]) => Ok(Bound::new(Scalar::NextVal(self.sequence(sequence)?), PgType::Int8)),
-            ("setval", [sequence, value]) => self.set_value(sequence, value, true),
-            ("setval", [sequence, value, given]) => match self.bind(given)?.scalar {
-                Scalar::Const(Datum::Bool(given)) => self.set_value(sequence, value, given),
-                _ => Err(elsewhere()),
-            },
-            ("currval", [sequence]) => {
-                let id = Scalar::Const(Datum::Int8(i64::from(self.sequence(sequence)?)));
-                Ok(Bound::new(Scalar::Call(Function::CurrVal, vec![id]), PgType::Int8))
-            }
-            ("lower", [text]) => self.text_function(Function::Lower, text, PgType::Text),
-            ("upper", [text]) => self.text_function(Function::Upper, text, PgType::Text),
-            ("length" | "char_length" | "character_length", [text]) => {
-                self.text_function(Function::Length, text, PgType::Int4)
-            }
-            ("abs", [value]) => {
-                let value = self.bind(value)?;
-                if !value.ty.is_number() {
-                    return Err(elsewhere());
+            FunctionArguments::Subquery(_) => return fail(code::SYNTAX_ERROR, "syntax error at or near \"SELECT\""),
+            FunctionArguments::List(list) => {
+                call.is_star = matches!(list.args[..], [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]);
+                call.args = if call.is_star { &[] } else { &list.args };
+                call.is_distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct);
+                for clause in &list.clauses {
+                    let ast::FunctionArgumentClause::OrderBy(order) = clause else {
+                        return Err(SqlError::unsupported(format!("{clause} among the arguments of a function")));
+                    };
+                    call.order = order;
                 }
-                Ok(Bound::new(Scalar::Call(Function::Abs, vec![value.scalar]), value.ty))
             }
-            ("nullif", [left, right]) => {
-                let (left, right) = (self.bind(left)?, self.bind(right)?);
-                let ty = if left.ty == PgType::Unknown { PgType::Text } else { left.ty };
-                let (left, right) = self.compared(left, right)?;
-                Ok(Bound::new(Scalar::Call(Function::NullIf, vec![left, right]), ty))
-            }
-            ("coalesce", [_, ..]) => self.coalesce(&arguments),
-            ("greatest", [_, ..]) => {
-                let (parts, ty) = self.unified(&arguments)?;
-                Ok(Bound::new(Scalar::Call(Function::Greatest, parts), ty))
-            }
-            ("least", [_, ..]) => {
-                let (parts, ty) = self.unified(&arguments)?;
-                Ok(Bound::new(Scalar::Call(Function::Least, parts), ty))
-            }
-            _ => Err(elsewhere()),
         }
-    }
-
-    fn text_function(&mut self, function: Function, argument: &Expr, ty: PgType) -> BindResult<Bound> {
-        let bound = self.bind(argument)?;
-        let bound = self.settle(bound)?;
-        if !bound.ty.is_string() {
-            return Err(BindError::Elsewhere("a function of text on another type".into()));
-        }
-        Ok(Bound::new(Scalar::Call(function, vec![bound.scalar]), ty))
-    }
-
-    fn unified(&mut self, arguments: &[&Expr]) -> BindResult<(Vec<Scalar>, PgType)> {
-        let bound = arguments.iter().map(|argument| self.bind(argument)).collect::<BindResult<Vec<_>>>()?;
-        self.unify(bound)
-    }
-
-    fn set_value(&mut self, sequence: &Expr, value: &Expr, given: bool) -> BindResult<Bound> {
-        let id = self.sequence(sequence)?;
-        let value = self.bind(value)?;
-        match value.scalar {
-            Scalar::Const(value) => match value.as_i64() {
-                Some(value) => Ok(Bound::new(Scalar::SetVal(id, value, given), PgType::Int8)),
-                None => Err(BindError::Elsewhere("setval to something that is no integer".into())),
-            },
-            _ => Err(BindError::Elsewhere("setval to a computed value".into())),
-        }
-    }
-
-    /// The sequence an argument of `nextval` names: a literal, perhaps cast to regclass.
-    fn sequence(&mut self, argument: &Expr) -> BindResult<u32> {
-        let mut argument = argument;
-        while let Expr::Cast { expr, .. } | Expr::Nested(expr) = argument {
-            argument = expr;
-        }
-        let Expr::Value(value) = argument else {
-            return Err(BindError::Elsewhere("a sequence named by an expression".into()));
+        let bound = match &function.over {
+            Some(over) => self.window_call(&call, over),
+            None if functions::is_aggregate(&call.name) => self.aggregate_call(&call),
+            None => call.check_plain().and_then(|()| self.plain_call(&call.name, call.args)),
         };
-        let Some(name) = value.value.clone().into_string() else {
-            return Err(BindError::Elsewhere("a sequence named by an expression".into()));
+        let bound = bound.map_err(|error| match (error.code, function.name.0[0].as_ident()) {
+            (code::UNDEFINED_FUNCTION | code::GROUPING_ERROR, Some(first)) => self.placed(error, first.span.start),
+            _ => error,
+        })?;
+        if !matches!(&bound.op, Op::Call(function) if function.returns_set()) {
+            return Ok(bound);
+        }
+        match self.scope().clause {
+            Clause::Output | Clause::Sets(_) => {
+                let (ty, is_volatile) = (bound.ty.clone(), bound.is_volatile());
+                Ok(self.intern(self.depth(), |scope| &mut scope.set_functions, bound, ty, is_volatile))
+            }
+            other => fail(
+                code::FEATURE_NOT_SUPPORTED,
+                format!("set-returning functions are not allowed in {}", other.name()),
+            ),
+        }
+    }
+
+    /// A call that is neither an aggregate nor a window function.
+    pub(super) fn plain_call(&mut self, name: &str, args: &[FunctionArg]) -> Result<Expr> {
+        match name {
+            "row" => return self.row_constructor(args),
+            "grouping" => return self.grouping_call(args),
+            "coalesce" if !args.is_empty() => {
+                return self.coalesce(&args.iter().map(positional).collect::<Result<Vec<_>>>()?);
+            }
+            _ => {}
+        }
+        let mut args = self.arguments(name, args)?;
+        match (name, &args[..]) {
+            ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
+            ("greatest" | "least", [_, ..]) => {
+                let (args, ty) = self.unify(args, &name.to_uppercase())?;
+                check_comparable(&ty, "ordering")?;
+                self.call(name, args)
+            }
+            (
+                "current_timestamp" | "localtimestamp" | "localtime",
+                [Expr { op: Op::Const(Datum::Int4(digits)), .. }],
+            ) => {
+                let now = self.call(name, Vec::new())?;
+                let ty = Type::new(now.ty.base, (*digits).min(6));
+                self.cast(now, &ty, CastContext::Explicit)
+            }
+            (_, [only])
+                if !functions::exists(name)
+                    && let Some(ty) = PgType::from_typname(name)
+                    && cast_context(only.ty.base, ty).is_some() =>
+            {
+                self.coerce(args.remove(0), ty)
+            }
+            _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
+            _ => self.call(name, args),
+        }
+    }
+
+    /// The arguments in their order. Those of `make_interval` may be given by name.
+    pub(super) fn arguments(&mut self, function: &str, args: &[FunctionArg]) -> Result<Vec<Expr>> {
+        const PARTS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+        let mut bound = Vec::with_capacity(args.len());
+        for arg in args {
+            match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => bound.push(self.row_named(name)?),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } if function == "make_interval" => {
+                    let Some(place) = PARTS.iter().position(|part| *part == normalize(name)) else {
+                        return fail(code::UNDEFINED_FUNCTION, format!("make_interval has no part {name}"));
+                    };
+                    bound.resize(bound.len().max(place + 1), integer(0));
+                    bound[place] = self.bind(expr)?;
+                }
+                other => bound.push(self.bind(positional(other)?)?),
+            }
+        }
+        Ok(bound)
+    }
+
+    fn row_constructor(&mut self, args: &[FunctionArg]) -> Result<Expr> {
+        let mut fields = Vec::new();
+        for arg in args {
+            match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
+                    fields.extend(self.columns_of(name)?.into_iter().map(|column| column.expr));
+                }
+                other => fields.push(self.bind(positional(other)?)?),
+            }
+        }
+        Ok(row(fields))
+    }
+
+    /// A function or an operator of the registry.
+    pub fn call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        let function = functions::resolve(name, &types_of(&args))?;
+        let args = self.coerce_all(args, function.argument_types())?;
+        let ty = function.result.clone();
+        self.make(Op::Call(Arc::new(function)), args, ty)
+    }
+
+    pub(super) fn coerce_all(&mut self, args: Vec<Expr>, types: &[PgType]) -> Result<Vec<Expr>> {
+        args.into_iter().zip(types).map(|(arg, ty)| self.coerce(arg, *ty)).collect()
+    }
+
+    fn effect(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
+        let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
+        let fits = |wanted: &[PgType]| {
+            wanted.len() == given.len()
+                && given.iter().zip(wanted).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit))
         };
-        Ok(self.catalog.sequence_named(self.view.database_id, &self.view.search_path, &name)?.id)
+        let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(wanted));
+        let (name, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
+        if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
+            let (catalog, session) = (self.context.catalog, self.context.session);
+            let id = catalog.sequence_named(session.database_id, &session.search_path, sequence)?.id;
+            args[0] = Expr::constant(Datum::Oid(id), PgType::Regclass);
+        }
+        if matches!(effect, Effect::NextVal | Effect::SetVal) {
+            self.moves_sequences = Some(name);
+        }
+        Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
+    }
+
+    /// The functions that have a syntax of their own.
+    pub(super) fn special_call(&mut self, expr: &Ast) -> Result<Expr> {
+        let plain = ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime);
+        let (name, args) = match expr {
+            Ast::AtTimeZone { timestamp, time_zone } => ("timezone", self.bind_all([&**time_zone, timestamp])?),
+            Ast::Extract { field, expr, .. } => {
+                ("extract", vec![string(&field.to_string().trim_matches('\'').to_lowercase()), self.bind(expr)?])
+            }
+            Ast::Ceil { expr, field } if *field == plain => ("ceil", vec![self.bind(expr)?]),
+            Ast::Floor { expr, field } if *field == plain => ("floor", vec![self.bind(expr)?]),
+            Ast::Position { expr, r#in } => ("position", self.bind_all([&**r#in, expr])?),
+            Ast::Substring { expr, substring_from: from, substring_for: count, shorthand, .. } => {
+                let mut args = self.bind_all([&**expr].into_iter().chain(from.as_deref()).chain(count.as_deref()))?;
+                if from.is_none() && count.is_some() {
+                    args.insert(1, integer(1));
+                }
+                (if *shorthand { "substr" } else { "substring" }, args)
+            }
+            Ast::Trim { trim_where, trim_what, expr, trim_characters } => {
+                let args = [&**expr].into_iter().chain(trim_what.as_deref()).chain(trim_characters.iter().flatten());
+                (trim_function(*trim_where), self.bind_all(args)?)
+            }
+            Ast::Overlay { expr, overlay_what, overlay_from, overlay_for } => (
+                "overlay",
+                self.bind_all([&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()))?,
+            ),
+            other => return Err(SqlError::unsupported(format!("the expression {other}"))),
+        };
+        self.call(name, args)
     }
 }
 
-fn nullary(function: Function, ty: PgType) -> Bound {
-    Bound::new(Scalar::Call(function, Vec::new()), ty)
+impl CallSyntax<'_> {
+    /// Refuses what only an aggregate may have.
+    pub fn check_not_aggregate(&self) -> Result<()> {
+        let clauses = [
+            (self.is_star, "*"),
+            (self.is_distinct, "DISTINCT"),
+            (!self.order.is_empty(), "ORDER BY"),
+            (!self.within_group.is_empty(), "WITHIN GROUP"),
+            (self.filter.is_some(), "FILTER"),
+        ];
+        let Some((_, clause)) = clauses.iter().find(|(is_there, _)| *is_there) else { return Ok(()) };
+        refuse_any(&[(functions::is_absent(&self.name), &format!("the function {}", self.name))])?;
+        fail(code::WRONG_OBJECT_TYPE, format!("{clause} specified, but {} is not an aggregate function", self.name))
+    }
+
+    fn check_plain(&self) -> Result<()> {
+        if super::window::by_name(&self.name).is_some() {
+            refuse_any(&[(!self.within_group.is_empty(), "a hypothetical-set aggregate")])?;
+            return fail(code::WRONG_OBJECT_TYPE, format!("window function {} requires an OVER clause", self.name));
+        }
+        self.check_not_aggregate()
+    }
 }
 
-/// The arguments of a call without names, DISTINCT, ORDER BY and the like.
-fn plain_arguments(arguments: &FunctionArguments) -> Option<Vec<&Expr>> {
-    match arguments {
-        FunctionArguments::None => Some(Vec::new()),
-        FunctionArguments::Subquery(_) => None,
-        FunctionArguments::List(list) if list.duplicate_treatment.is_none() && list.clauses.is_empty() => list
-            .args
-            .iter()
-            .map(|argument| match argument {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-                _ => None,
-            })
-            .collect(),
-        FunctionArguments::List(_) => None,
+pub(super) fn trim_function(side: Option<TrimWhereField>) -> &'static str {
+    match side {
+        Some(TrimWhereField::Leading) => "ltrim",
+        Some(TrimWhereField::Trailing) => "rtrim",
+        _ => "btrim",
+    }
+}
+
+pub(super) fn types_of(args: &[Expr]) -> Vec<Type> {
+    args.iter().map(|arg| arg.ty.clone()).collect()
+}
+
+/// The name by which the registry knows a function: with its schema, unless that is `pg_catalog`.
+pub(super) fn function_name(name: &ast::ObjectName) -> Result<String> {
+    let parts = name_parts(name)?;
+    Ok(parts[usize::from(parts.len() > 1 && parts[0] == "pg_catalog")..].join("."))
+}
+
+fn positional(arg: &FunctionArg) -> Result<&Ast> {
+    match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
+        FunctionArg::Unnamed(_) => fail(code::SYNTAX_ERROR, "syntax error at or near \"*\""),
+        _ => Err(SqlError::unsupported("an argument by name")),
     }
 }

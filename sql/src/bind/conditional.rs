@@ -1,4 +1,4 @@
-//! CASE, COALESCE, AND and OR: what is computed only where it is reached.
+//! CASE, COALESCE, NULLIF, AND and OR: what is computed only where it is reached.
 //!
 //! ```text
 //!   CASE WHEN false THEN 1/0 ELSE 2 END     the constant says that 1/0 is never reached: 2
@@ -7,173 +7,138 @@
 //!   1/0 = 1 AND false                       22012
 //! ```
 //!
-//! A constant that cannot be computed fails its statement before anything is done, in each place but those that constants before it say
-//! are never reached.
-//!
 //! Source: PostgreSQL's `eval_const_expressions`, which is asked by its results.
 
-use datafusion::sql::sqlparser::ast::{self, Expr};
+use sqlparser::ast::{self, Expr as Ast};
 
-use super::expression::boolean;
-use super::{BindError, BindResult, Binder, Bound};
-use crate::scalar::Scalar;
-use crate::stack::level;
-use crate::types::{Datum, PgType, compare_sql};
-
-/// Whether an arm of CASE is taken once it is reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Taken {
-    Never,
-    Perhaps,
-    Always,
-}
-
-impl Taken {
-    /// On that condition.
-    fn when(condition: &Scalar) -> Taken {
-        match condition {
-            Scalar::Const(Datum::Bool(true)) => Taken::Always,
-            Scalar::Const(_) => Taken::Never,
-            _ => Taken::Perhaps,
-        }
-    }
-
-    /// When these are equal.
-    fn when_equal(left: &Scalar, right: &Scalar) -> Taken {
-        match (left, right) {
-            (Scalar::Const(left), Scalar::Const(right)) => match compare_sql(left, right) {
-                Some(std::cmp::Ordering::Equal) => Taken::Always,
-                _ => Taken::Never,
-            },
-            _ => Taken::Perhaps,
-        }
-    }
-}
+use super::literal::null;
+use super::{Binder, Result, fail};
+use crate::error::code;
+use crate::tree::{Comparison, Expr, Op};
+use crate::types::Datum;
 
 impl Binder<'_> {
-    /// CASE. As PostgreSQL has it, constants are computed at once, in each arm but those that constants say are never reached.
+    /// Binds what is reached, or what constants before it say is not.
+    pub(super) fn where_reached<T>(
+        &mut self,
+        is_reached: bool,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.unreached += u32::from(!is_reached);
+        let bound = bind(self);
+        self.unreached -= u32::from(!is_reached);
+        bound
+    }
+
+    /// An expression that uses a value several times and computes it once. A row stays one, so that it compares field by field.
+    pub(super) fn sharing(&mut self, value: Expr, body: impl FnOnce(&mut Self, &Expr) -> Result<Expr>) -> Result<Expr> {
+        let mut args = Vec::new();
+        let mut share = |value: Expr| {
+            if value.is_leaf() {
+                return value;
+            }
+            let operand = Expr::new(Op::Operand(args.len()), Vec::new(), value.ty.clone());
+            args.push(value);
+            operand
+        };
+        let shared = match value.op {
+            Op::Row => Expr::new(Op::Row, value.args.into_iter().map(&mut share).collect(), value.ty),
+            _ => share(value),
+        };
+        let body = body(self, &shared)?;
+        if args.is_empty() {
+            return Ok(body);
+        }
+        let ty = body.ty.clone();
+        args.push(body);
+        Ok(Expr::new(Op::Let, args, ty))
+    }
+
     pub(super) fn case(
         &mut self,
-        operand: Option<&Expr>,
-        conditions: &[ast::CaseWhen],
-        otherwise: Option<&Expr>,
-    ) -> BindResult<Bound> {
-        let operand = operand.map(|operand| self.bind(operand)).transpose()?;
-        let (mut switched, mut reached) = (None, true);
-        let mut arms = Vec::with_capacity(conditions.len());
-        let mut results = Vec::with_capacity(conditions.len() + 1);
-        for branch in conditions {
-            let (test, taken) = self.where_reached(reached, |binder| match &operand {
-                None => {
-                    let test = binder.bind_condition(&branch.condition)?;
-                    let taken = Taken::when(&test);
-                    Ok((test, taken))
-                }
+        operand: Option<&Ast>,
+        arms: &[ast::CaseWhen],
+        otherwise: Option<&Ast>,
+    ) -> Result<Expr> {
+        let case = match operand {
+            None => self.arms(None, arms, otherwise)?,
+            Some(operand) => {
+                let operand = self.bind_resolved(operand)?;
+                self.sharing(operand, |binder, operand| binder.arms(Some(operand), arms, otherwise))?
+            }
+        };
+        self.without_sets(case, "CASE")
+    }
+
+    fn arms(&mut self, operand: Option<&Expr>, arms: &[ast::CaseWhen], otherwise: Option<&Ast>) -> Result<Expr> {
+        // ELSE has the first say in the type.
+        let (mut tests, mut results, mut is_reached) = (Vec::new(), vec![null()], true);
+        for arm in arms {
+            let test = self.where_reached(is_reached, |binder| match operand {
+                None => binder.condition(&arm.condition, "CASE/WHEN"),
                 Some(operand) => {
-                    let condition = binder.bind(&branch.condition)?;
-                    let (left, right) = binder.compared(operand.clone(), condition)?;
-                    let taken = Taken::when_equal(&left, &right);
-                    if switched.get_or_insert_with(|| left.clone()) != &left {
-                        return Err(BindError::Elsewhere("CASE over values of different types".into()));
-                    }
-                    Ok((right, taken))
+                    let value = binder.bind(&arm.condition)?;
+                    binder.compare(Comparison::Equal, operand.clone(), value)
                 }
             })?;
-            let result_reached = reached && taken != Taken::Never;
-            results.push(self.where_reached(result_reached, |binder| binder.bind(&branch.result))?);
-            arms.push((test, taken));
-            reached &= taken != Taken::Always;
+            let is_taken = test.as_const().map(|value| *value == Datum::Bool(true));
+            results.push(self.where_reached(is_reached && is_taken != Some(false), |binder| binder.bind(&arm.result))?);
+            is_reached &= is_taken != Some(true);
+            tests.push(test);
         }
-        results.push(match otherwise {
-            Some(expr) => self.where_reached(reached, |binder| binder.bind(expr))?,
-            None => Bound::constant(Datum::Null, PgType::Unknown),
-        });
-        let (mut results, ty) = self.unify(results)?;
-        let otherwise = results.pop().expect("the last result was pushed above");
-        Ok(Bound::new(chosen(switched, arms.into_iter().zip(results), otherwise), ty))
+        if let Some(otherwise) = otherwise {
+            results[0] = self.where_reached(is_reached, |binder| binder.bind(otherwise))?;
+        }
+        let (mut results, ty) = self.unify(results, "CASE")?;
+        let otherwise = results.remove(0);
+        self.make(Op::Case, tests.into_iter().zip(results).flat_map(<[Expr; 2]>::from).chain([otherwise]).collect(), ty)
     }
 
-    /// COALESCE: what comes after a constant that is not NULL is never reached.
-    pub(super) fn coalesce(&mut self, arguments: &[&Expr]) -> BindResult<Bound> {
-        let mut reached = true;
-        let mut bound = Vec::with_capacity(arguments.len());
-        for argument in arguments {
-            let one = self.where_reached(reached, |binder| binder.bind(argument))?;
-            reached &= !matches!(&one.scalar, Scalar::Const(value) if !value.is_null());
-            bound.push(one);
+    pub(super) fn coalesce(&mut self, args: &[&Ast]) -> Result<Expr> {
+        let (mut values, mut is_reached) = (Vec::new(), true);
+        for arg in args {
+            let value = self.where_reached(is_reached, |binder| binder.bind(arg))?;
+            is_reached &= value.as_const().is_none_or(Datum::is_null);
+            values.push(value);
         }
-        let (mut parts, ty) = self.unify(bound)?;
-        parts.retain(|part| !matches!(part, Scalar::Const(Datum::Null)));
-        let decided = parts.iter().position(|part| matches!(part, Scalar::Const(_)));
-        parts.truncate(decided.map_or(parts.len(), |at| at + 1));
-        let scalar = match parts.len() {
-            0 => Scalar::Const(Datum::Null),
-            1 => parts.swap_remove(0),
-            _ => Scalar::Coalesce(parts),
-        };
-        Ok(Bound::new(scalar, ty))
+        let (values, ty) = self.unify(values, "COALESCE")?;
+        self.without_sets(self.make(Op::Coalesce, values, ty)?, "COALESCE")
     }
 
-    /// A chain of ANDs (`decisive` false) or ORs (`decisive` true): what comes after a constant that decides it is never reached.
-    pub(super) fn chain(
-        &mut self,
-        left: &Expr,
-        right: &Expr,
-        operator: &ast::BinaryOperator,
-        decisive: bool,
-    ) -> BindResult<Bound> {
-        let mut operands = Vec::new();
-        flatten(left, right, operator, &mut operands);
-        let decides = |part: &Scalar| matches!(part, Scalar::Const(Datum::Bool(value)) if *value == decisive);
-        let mut decided = false;
-        let mut parts = Vec::with_capacity(operands.len());
-        for operand in operands {
-            let part = self.where_reached(!decided, |binder| binder.bind_condition(operand))?;
-            decided |= decides(&part);
-            parts.push(part);
-        }
-        Ok(boolean(match decided {
-            true => Scalar::Const(Datum::Bool(decisive)),
-            false if decisive => Scalar::Or(parts),
-            false => Scalar::And(parts),
-        }))
+    pub(super) fn null_if(&mut self, value: Expr, other: Expr) -> Result<Expr> {
+        let [value, other] = self.comparable("=", value, other)?;
+        self.sharing(value, |binder, value| {
+            let is_equal = binder.test(Op::Compare(Comparison::Equal), vec![value.clone(), other])?;
+            let nothing = Expr::constant(Datum::Null, value.ty.clone());
+            binder.make(Op::Case, vec![is_equal, nothing, value.clone()], value.ty.clone())
+        })
     }
-}
 
-/// The operands of a chain of ANDs or ORs, side by side.
-fn flatten<'a>(left: &'a Expr, right: &'a Expr, operator: &ast::BinaryOperator, operands: &mut Vec<&'a Expr>) {
-    for side in [left, right] {
-        let mut side = side;
-        while let Expr::Nested(inner) = side {
-            side = inner;
-        }
-        match side {
-            Expr::BinaryOp { left, op, right } if op == operator => level(|| flatten(left, right, operator, operands)),
-            other => operands.push(other),
-        }
-    }
-}
-
-/// A CASE of the arms that may be taken.
-fn chosen(
-    operand: Option<Scalar>,
-    arms: impl Iterator<Item = ((Scalar, Taken), Scalar)>,
-    mut otherwise: Scalar,
-) -> Scalar {
-    let mut left = Vec::new();
-    for ((test, taken), result) in arms {
-        match taken {
-            Taken::Never => {}
-            Taken::Perhaps => left.push((test, result)),
-            Taken::Always => {
-                otherwise = result;
-                break;
+    /// AND or OR.
+    pub(super) fn connective(&mut self, op: Op, left: &Ast, right: &Ast) -> Result<Expr> {
+        let (name, decisive) = if op == Op::Or { ("OR", Datum::Bool(true)) } else { ("AND", Datum::Bool(false)) };
+        let left = self.condition(left, name)?;
+        let right = self.where_reached(left.as_const() != Some(&decisive), |binder| binder.condition(right, name))?;
+        let mut parts = Vec::new();
+        for side in [left, right] {
+            match &side.op {
+                Op::Const(value) if *value == decisive => return Ok(side),
+                same if *same == op => parts.extend(side.args),
+                _ => parts.push(side),
             }
         }
+        self.test(op, parts)
     }
-    match operand {
-        _ if left.is_empty() => otherwise,
-        Some(operand) => Scalar::Switch(Box::new(operand), left, Box::new(otherwise)),
-        None => Scalar::Case(left, Box::new(otherwise)),
+
+    /// A set-returning function runs before the expression around it, so that none may stand where it might not be reached.
+    fn without_sets(&self, expr: Expr, construct: &str) -> Result<Expr> {
+        let calls = &self.scopes[self.depth()].set_functions;
+        if !calls.is_empty() && expr.uses(|id| calls.iter().any(|(call, _)| *call == id)) {
+            return fail(
+                code::FEATURE_NOT_SUPPORTED,
+                format!("set-returning functions are not allowed in {construct}"),
+            );
+        }
+        Ok(expr)
     }
 }

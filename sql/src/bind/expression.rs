@@ -1,400 +1,232 @@
-//! Expressions of every kind.
+//! Expressions of every kind: where each is bound, and casts, arrays and rows.
 
-use datafusion::sql::sqlparser::ast::{self, Expr};
-use datafusion::sql::sqlparser::tokenizer::Location;
+use sqlparser::ast::{self, AccessExpr, Expr as Ast, Subscript};
 
-use super::{BindError, BindResult, Binder, normalize};
+use super::literal::{integer, interval_literal};
+use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
 use crate::error::{SqlError, code};
-use crate::scalar::{CastTo, Comparison, EvalContext, Function, LikeOptions, Scalar, Sequences};
 use crate::stack::level;
-use crate::types::{CastContext, Datum, PgType, cast_context, format_type, from_sqlparser, parse_text};
-
-/// A bound expression and its type. `Unknown` for string literals, NULL and parameters that have met nothing yet.
-#[derive(Clone, Debug)]
-pub(crate) struct Bound {
-    pub scalar: Scalar,
-    pub ty: PgType,
-    pub typmod: i32,
-}
-
-impl Bound {
-    pub fn new(scalar: Scalar, ty: PgType) -> Self {
-        Bound { scalar, ty, typmod: -1 }
-    }
-
-    pub fn constant(value: Datum, ty: PgType) -> Self {
-        Bound::new(Scalar::Const(value), ty)
-    }
-
-    /// A string literal.
-    pub fn unknown(text: String) -> Self {
-        Bound::constant(Datum::Text(text), PgType::Unknown)
-    }
-}
+use crate::tree::{Expr, Op, SubqueryKind};
+use crate::types::{CastContext, Datum, PgType, Type, from_sqlparser};
 
 impl Binder<'_> {
-    /// Binds an expression; its type may be left `Unknown`. What follows from constants is one.
-    pub fn bind(&mut self, expr: &Expr) -> BindResult<Bound> {
-        let mut bound = level(|| self.bind_level(expr))?;
-        if bound.scalar.is_computable() {
-            bound.scalar = self.fold(bound.scalar)?;
-        }
-        Ok(bound)
-    }
-
-    fn bind_level(&mut self, expr: &Expr) -> BindResult<Bound> {
-        match expr {
-            Expr::Nested(inner) => self.bind(inner),
-            Expr::Identifier(ident) => self.identifier(ident),
-            Expr::CompoundIdentifier(parts) => self.compound(parts),
-            Expr::Value(value) => self.literal(&value.value),
-            Expr::TypedString(typed) => {
-                let (ty, typmod) = from_sqlparser(&typed.data_type)?;
-                let text = typed.value.clone().into_string().unwrap_or_default();
-                self.cast_explicitly(Bound::unknown(text), ty, typmod)
-            }
-            Expr::Cast { kind: ast::CastKind::Cast | ast::CastKind::DoubleColon, expr, data_type, .. } => {
-                let bound = self.bind(expr)?;
-                let (ty, typmod) = from_sqlparser(data_type)?;
-                self.cast_explicitly(bound, ty, typmod)
-            }
-            Expr::UnaryOp { op, expr } => self.unary(*op, expr),
-            Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
-            Expr::IsNull(inner) => Ok(boolean(Scalar::IsNull(Box::new(self.bind_any(inner)?), false))),
-            Expr::IsNotNull(inner) => Ok(boolean(Scalar::IsNull(Box::new(self.bind_any(inner)?), true))),
-            Expr::IsTrue(inner) => self.is_bool(inner, true, false),
-            Expr::IsNotTrue(inner) => self.is_bool(inner, true, true),
-            Expr::IsFalse(inner) => self.is_bool(inner, false, false),
-            Expr::IsNotFalse(inner) => self.is_bool(inner, false, true),
-            Expr::IsDistinctFrom(left, right) => {
-                let (left, right) = self.comparable(left, right)?;
-                Ok(boolean(Scalar::Distinct(Box::new((left, right)), false)))
-            }
-            Expr::IsNotDistinctFrom(left, right) => {
-                let (left, right) = self.comparable(left, right)?;
-                Ok(boolean(Scalar::Distinct(Box::new((left, right)), true)))
-            }
-            Expr::Between { expr, negated, low, high } => self.between(expr, low, high, *negated),
-            Expr::InList { expr, list, negated } => self.in_list(expr, list, *negated),
-            Expr::AnyOp { left, compare_op, right, .. } => self.quantified(left, compare_op, right, false),
-            Expr::AllOp { left, compare_op, right } => self.quantified(left, compare_op, right, true),
-            Expr::Like { negated, any: false, expr, pattern, escape_char } => {
-                self.like(expr, pattern, escape_char.as_ref(), *negated, false)
-            }
-            Expr::ILike { negated, any: false, expr, pattern, escape_char } => {
-                self.like(expr, pattern, escape_char.as_ref(), *negated, true)
-            }
-            Expr::Case { operand, conditions, else_result, .. } => {
+    /// Binds an expression. Its type may be left `unknown`.
+    pub fn bind(&mut self, expr: &Ast) -> Result<Expr> {
+        level(|| match expr {
+            Ast::Nested(inner) => self.bind(inner),
+            Ast::Identifier(ident) => self.word(ident),
+            Ast::CompoundIdentifier(parts) => self.identifier(parts),
+            Ast::CompoundFieldAccess { root, access_chain } => self.indirection(root, access_chain),
+            Ast::QualifiedWildcard(name, _) => self.row_named(name),
+            Ast::Value(value) => self.literal(&value.value),
+            Ast::Interval(interval) => interval_literal(interval),
+            Ast::TypedString(typed) => self.explicit_cast(&Ast::Value(typed.value.clone()), &typed.data_type),
+            Ast::Cast {
+                kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,
+                expr,
+                data_type,
+                format: None,
+                array: false,
+            } => self.explicit_cast(expr, data_type),
+            Ast::Collate { expr, collation } => check_collation(collation).and_then(|()| self.bind(expr)),
+            Ast::UnaryOp { op, expr: operand } => self.unary(expr, *op, operand),
+            Ast::BinaryOp { left, op, right } => self.binary(left, op, right),
+            Ast::Case { operand, conditions, else_result, .. } => {
                 self.case(operand.as_deref(), conditions, else_result.as_deref())
             }
-            Expr::Function(function) => self.function(function),
-            Expr::Interval(interval) => match &*interval.value {
-                Expr::Value(value) if interval.leading_field.is_none() && interval.last_field.is_none() => {
-                    let text = value.value.clone().into_string().unwrap_or_default();
-                    self.cast_explicitly(Bound::unknown(text), PgType::Interval, -1)
-                }
-                _ => Err(BindError::Elsewhere("this form of INTERVAL".into())),
-            },
-            Expr::Array(array) => self.array(&array.elem),
-            other => Err(BindError::Elsewhere(format!("the expression {other}"))),
-        }
+            Ast::Function(function) => self.function(function),
+            Ast::Array(array) if array.named => self.array(&array.elem, None),
+            Ast::Tuple(fields) => self.bind_all(fields).map(row),
+            Ast::Subquery(query) => self.subquery(SubqueryKind::Scalar, query),
+            other => self.predicate(other),
+        })
     }
 
-    /// Binds an expression of any type; what is still unknown becomes text.
-    pub fn bind_any(&mut self, expr: &Expr) -> BindResult<Scalar> {
+    pub(super) fn bind_all<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Ast>) -> Result<Vec<Expr>> {
+        exprs.into_iter().map(|expr| self.bind(expr)).collect()
+    }
+
+    /// Binds an expression; what has met nothing is text.
+    pub fn bind_resolved(&mut self, expr: &Ast) -> Result<Expr> {
         let bound = self.bind(expr)?;
-        Ok(self.settle(bound)?.scalar)
+        self.resolve_unknown(bound)
     }
 
-    /// Binds a condition.
-    pub fn bind_condition(&mut self, expr: &Expr) -> BindResult<Scalar> {
-        let bound = self.bind(expr)?;
-        self.as_boolean(bound)
-    }
-
-    /// Binds a value to be stored in a column: an assignment cast is added where one is needed.
-    pub fn bind_assigned(&mut self, expr: &Expr, column: &str, ty: PgType, typmod: i32) -> BindResult<Scalar> {
-        let bound = self.bind(expr)?;
-        self.assign(bound, column, ty, typmod)
-    }
-
-    /// Casts a value to a column's type as an assignment does.
-    pub fn assign(&mut self, bound: Bound, column: &str, ty: PgType, typmod: i32) -> BindResult<Scalar> {
-        if bound.ty == PgType::Unknown {
-            return self.give_type(bound, ty, typmod);
-        }
-        if bound.ty == ty && (typmod < 0 || bound.typmod == typmod) {
-            return Ok(bound.scalar);
-        }
-        if cast_context(bound.ty, ty).is_none_or(|least| least > CastContext::Assignment) {
-            return Err(BindError::Sql(
-                SqlError::new(
-                    code::DATATYPE_MISMATCH,
-                    format!(
-                        "column \"{column}\" is of type {} but expression is of type {}",
-                        format_type(ty, -1),
-                        format_type(bound.ty, -1)
-                    ),
-                )
-                .hint("You will need to rewrite or cast the expression."),
-            ));
-        }
-        let to = CastTo { from: bound.ty, to: ty, typmod, context: CastContext::Assignment };
-        self.cast_scalar(bound.scalar, to)
-    }
-
-    /// Gives whatever is still unknown the type text.
-    pub fn settle(&mut self, bound: Bound) -> BindResult<Bound> {
-        if bound.ty == PgType::Unknown {
-            let scalar = self.give_type(bound, PgType::Text, -1)?;
-            return Ok(Bound::new(scalar, PgType::Text));
-        }
-        Ok(bound)
-    }
-
-    /// Gives an unknown literal or parameter a type.
-    pub(super) fn give_type(&mut self, bound: Bound, ty: PgType, typmod: i32) -> BindResult<Scalar> {
-        match bound.scalar {
-            Scalar::Const(Datum::Text(text)) => Ok(Scalar::Const(parse_text(&text, ty, typmod, &self.view.types)?)),
-            Scalar::Const(Datum::Null) => Ok(Scalar::Const(Datum::Null)),
-            Scalar::Param(number) => {
-                self.params.infer(number, ty);
-                let parameter = Scalar::Param(number);
-                if typmod < 0 {
-                    return Ok(parameter);
-                }
-                // The modifier holds for parameters too.
-                let to = CastTo { from: ty, to: ty, typmod, context: CastContext::Assignment };
-                Ok(Scalar::Cast(Box::new(parameter), to))
+    fn predicate(&mut self, expr: &Ast) -> Result<Expr> {
+        let (test, negated) = match expr {
+            Ast::IsNull(inner) => return self.null_test(inner, true),
+            Ast::IsNotNull(inner) => return self.null_test(inner, false),
+            Ast::IsTrue(inner) => (self.truth_test(inner, Op::Is(true), "IS TRUE"), false),
+            Ast::IsNotTrue(inner) => (self.truth_test(inner, Op::Is(true), "IS NOT TRUE"), true),
+            Ast::IsFalse(inner) => (self.truth_test(inner, Op::Is(false), "IS FALSE"), false),
+            Ast::IsNotFalse(inner) => (self.truth_test(inner, Op::Is(false), "IS NOT FALSE"), true),
+            Ast::IsUnknown(inner) => (self.truth_test(inner, Op::IsNull, "IS UNKNOWN"), false),
+            Ast::IsNotUnknown(inner) => (self.truth_test(inner, Op::IsNull, "IS NOT UNKNOWN"), true),
+            Ast::IsDistinctFrom(left, right) => (self.is_distinct(left, right), false),
+            Ast::IsNotDistinctFrom(left, right) => (self.is_distinct(left, right), true),
+            Ast::Between { expr, negated, low, high } => (self.between(expr, low, high), *negated),
+            Ast::InList { expr, list, negated } => (self.in_list(expr, list), *negated),
+            Ast::InSubquery { expr, subquery, negated } => (self.quantified_rows(expr, "=", subquery, false), *negated),
+            Ast::Exists { subquery, negated } => (self.subquery(SubqueryKind::Exists, subquery), *negated),
+            Ast::AnyOp { left, compare_op, right, .. } => return self.quantified(left, compare_op, right, false),
+            Ast::AllOp { left, compare_op, right } => return self.quantified(left, compare_op, right, true),
+            Ast::Like { negated, any: false, expr, pattern, escape_char } => {
+                (self.pattern_match("~~", expr, pattern, escape_char.as_ref()), *negated)
             }
-            other => Ok(other),
-        }
-    }
-
-    /// Casts to a type wherever an implicit cast goes there.
-    pub(super) fn implicitly(&mut self, bound: Bound, ty: PgType) -> BindResult<Scalar> {
-        if bound.ty == PgType::Unknown {
-            return self.give_type(bound, ty, -1);
-        }
-        if bound.ty == ty {
-            return Ok(bound.scalar);
-        }
-        if cast_context(bound.ty, ty) == Some(CastContext::Implicit) {
-            let to = CastTo { from: bound.ty, to: ty, typmod: -1, context: CastContext::Implicit };
-            return self.cast_scalar(bound.scalar, to);
-        }
-        Err(BindError::Sql(SqlError::new(
-            code::DATATYPE_MISMATCH,
-            format!("{} cannot be used as {}", format_type(bound.ty, -1), format_type(ty, -1)),
-        )))
-    }
-
-    pub(super) fn cast_explicitly(&mut self, bound: Bound, ty: PgType, typmod: i32) -> BindResult<Bound> {
-        if ty == PgType::Regclass || bound.ty.is_oid() && bound.ty != PgType::Oid {
-            return Err(BindError::Elsewhere("a cast of object names".into()));
-        }
-        let scalar = if bound.ty == PgType::Unknown {
-            match bound.scalar {
-                // A parameter takes the type it is cast to.
-                Scalar::Param(_) => self.give_type(bound, ty, typmod)?,
-                Scalar::Const(Datum::Text(text)) if typmod >= 0 => {
-                    let to = CastTo { from: PgType::Text, to: ty, typmod, context: CastContext::Explicit };
-                    self.cast_scalar(Scalar::Const(Datum::Text(text)), to)?
-                }
-                _ => self.give_type(bound, ty, typmod)?,
+            Ast::ILike { negated, any: false, expr, pattern, escape_char } => {
+                (self.pattern_match("~~*", expr, pattern, escape_char.as_ref()), *negated)
             }
-        } else if bound.ty == ty && typmod < 0 {
-            bound.scalar
-        } else if cast_context(bound.ty, ty).is_some() {
-            let to = CastTo { from: bound.ty, to: ty, typmod, context: CastContext::Explicit };
-            self.cast_scalar(bound.scalar, to)?
-        } else {
-            return Err(BindError::Sql(SqlError::new(
-                code::CANNOT_COERCE,
-                format!("cannot cast type {} to {}", format_type(bound.ty, -1), format_type(ty, -1)),
-            )));
+            Ast::SimilarTo { negated, expr, pattern, escape_char } => {
+                (self.pattern_match("~", expr, pattern, escape_char.as_ref()), *negated)
+            }
+            other => return self.special_call(other),
         };
-        Ok(Bound { scalar, ty, typmod })
+        self.not_if(negated, test?)
     }
 
-    /// A cast; carried out at once where the value is a constant and the cast does not depend on the session's clock.
-    fn cast_scalar(&mut self, scalar: Scalar, to: CastTo) -> BindResult<Scalar> {
-        let constant = matches!(scalar, Scalar::Const(_));
-        let scalar = Scalar::Cast(Box::new(scalar), to);
-        let timeless = !matches!(to.to, PgType::Date | PgType::Time | PgType::Timestamp | PgType::TimestampTz);
-        if constant && timeless { self.fold(scalar) } else { Ok(scalar) }
-    }
-
-    /// Evaluates an expression of constants. One that fails where it is never reached is left as it is.
-    pub(super) fn fold(&self, scalar: Scalar) -> BindResult<Scalar> {
-        let context = EvalContext { row: &[], params: &[], view: self.view, sequences: &Sequences::default() };
-        match scalar.eval(&context) {
-            Ok(value) => Ok(Scalar::Const(value)),
-            Err(_) if self.unreached > 0 => Ok(scalar),
-            Err(error) => Err(error.into()),
+    fn null_test(&mut self, inner: &Ast, wanted: bool) -> Result<Expr> {
+        let value = self.bind(inner)?;
+        match value.ty.base {
+            PgType::Record => self.test(Op::FieldsAreNull(wanted), vec![value]),
+            _ => self.not_if(!wanted, self.test(Op::IsNull, vec![value])?),
         }
     }
 
-    /// Binds what is reached, or what constants before it say is not.
-    pub(super) fn where_reached<T>(
-        &mut self,
-        reached: bool,
-        bind: impl FnOnce(&mut Self) -> BindResult<T>,
-    ) -> BindResult<T> {
-        self.unreached += u32::from(!reached);
-        let bound = bind(self);
-        self.unreached -= u32::from(!reached);
-        bound
+    fn truth_test(&mut self, inner: &Ast, op: Op, construct: &str) -> Result<Expr> {
+        let value = self.condition(inner, construct)?;
+        self.test(op, vec![value])
     }
 
-    pub(super) fn as_boolean(&mut self, bound: Bound) -> BindResult<Scalar> {
-        match bound.ty {
-            PgType::Bool => Ok(bound.scalar),
-            PgType::Unknown => self.give_type(bound, PgType::Bool, -1),
-            other => Err(BindError::Sql(SqlError::new(
-                code::DATATYPE_MISMATCH,
-                format!("argument of WHERE must be type boolean, not type {}", format_type(other, -1)),
-            ))),
+    /// A name, or one of the reserved words that are values.
+    fn word(&mut self, ident: &ast::Ident) -> Result<Expr> {
+        const VALUES: [&str; 6] =
+            ["current_role", "current_schema", "current_catalog", "current_user", "session_user", "user"];
+        let is = |word: &str| ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case(word);
+        match VALUES.into_iter().find(|word| is(word)) {
+            Some(function) => self.call(function, Vec::new()),
+            None if is("default") => fail(code::SYNTAX_ERROR, "DEFAULT is not allowed in this context"),
+            None => self.identifier(std::slice::from_ref(ident)),
         }
     }
 
-    fn identifier(&mut self, ident: &ast::Ident) -> BindResult<Bound> {
-        let name = normalize(ident);
-        match self.scope.find(None, &name) {
-            Ok(position) => Ok(self.column(position)),
-            // Words that PostgreSQL's grammar knows as values.
-            Err(error) if ident.quote_style.is_none() => match name.as_str() {
-                "current_timestamp" => Ok(Bound::new(Scalar::Call(Function::Now, vec![]), PgType::TimestampTz)),
-                "current_date" => Ok(Bound::new(Scalar::Call(Function::CurrentDate, vec![]), PgType::Date)),
-                "localtimestamp" => Ok(Bound::new(Scalar::Call(Function::LocalTimestamp, vec![]), PgType::Timestamp)),
-                "current_user" | "session_user" | "user" => {
-                    Ok(Bound::new(Scalar::Call(Function::CurrentUser, vec![]), PgType::Name))
-                }
-                "current_role" | "current_catalog" | "current_schema" | "current_time" | "localtime" => {
-                    Err(BindError::Elsewhere(name))
-                }
-                _ => Err(self.placed(error, ident.span.start)),
-            },
-            Err(error) => Err(self.placed(error, ident.span.start)),
-        }
+    /// `t.*` as one value.
+    pub(super) fn row_named(&self, name: &ast::ObjectName) -> Result<Expr> {
+        Ok(self.whole_row(self.item(&name_parts(name)?.pop().unwrap_or_default())?))
     }
 
-    fn compound(&mut self, parts: &[ast::Ident]) -> BindResult<Bound> {
-        let [.., qualifier, name] = parts else { return Err(BindError::Elsewhere("this name".into())) };
-        match self.scope.find(Some(&normalize(qualifier)), &normalize(name)) {
-            Ok(position) => Ok(self.column(position)),
-            Err(error) => Err(self.placed(error, qualifier.span.start)),
-        }
-    }
-
-    fn column(&self, position: usize) -> Bound {
-        let column = &self.scope.columns[position];
-        Bound { scalar: Scalar::Column(position), ty: column.ty, typmod: column.typmod }
-    }
-
-    fn placed(&self, error: BindError, location: Location) -> BindError {
-        match error {
-            BindError::Sql(error) => match crate::session::position_of(self.text, location) {
-                Some(position) => BindError::Sql(error.position(position)),
-                None => BindError::Sql(error),
-            },
-            other => other,
-        }
-    }
-
-    fn is_bool(&mut self, inner: &Expr, value: bool, negated: bool) -> BindResult<Bound> {
-        let inner = self.bind_condition(inner)?;
-        Ok(boolean(Scalar::IsBool(Box::new(inner), value, negated)))
-    }
-
-    fn between(&mut self, expr: &Expr, low: &Expr, high: &Expr, negated: bool) -> BindResult<Bound> {
-        let bound = self.bind(expr)?;
-        let (low, high) = (self.bind(low)?, self.bind(high)?);
-        let (value, low) = self.compared(bound.clone(), low)?;
-        let (same, high) = self.compared(bound, high)?;
-        let is_plain = matches!(value, Scalar::Const(_) | Scalar::Column(_) | Scalar::Param(_));
-        let both = if !is_plain && value == same {
-            // A value that is computed is computed once, and bound once: what it consists of may be another of these.
-            Scalar::Between(Box::new((value, low, high)))
-        } else {
-            Scalar::And(vec![
-                Scalar::Compare(Comparison::GreaterOrEqual, Box::new((value, low))),
-                Scalar::Compare(Comparison::LessOrEqual, Box::new((same, high))),
-            ])
+    fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
+        let (base, typmod) = from_sqlparser(to)?;
+        let value = match (unnested(expr), base.element()) {
+            (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
+            _ => self.bind(expr)?,
         };
-        Ok(boolean(if negated { Scalar::Not(Box::new(both)) } else { both }))
+        self.cast(value, &Type::new(base, typmod), CastContext::Explicit)
     }
 
-    fn in_list(&mut self, expr: &Expr, list: &[Expr], negated: bool) -> BindResult<Bound> {
-        let bound = self.bind(expr)?;
-        let mut value = None;
-        let mut candidates = Vec::with_capacity(list.len());
-        for candidate in list {
-            let candidate = self.bind(candidate)?;
-            let (left, right) = self.compared(bound.clone(), candidate)?;
-            if value.get_or_insert_with(|| left.clone()) != &left {
-                return Err(BindError::Elsewhere("IN over values of different types".into()));
+    fn array(&mut self, elements: &[Ast], cast_to: Option<PgType>) -> Result<Expr> {
+        let is_nested = elements.iter().any(|element| matches!(element, Ast::Array(_)));
+        super::refuse_any(&[(is_nested, "an array of arrays")])?;
+        let elements = self.bind_all(elements)?;
+        elements.iter().try_for_each(|element| element.ty.array().map(drop))?;
+        let (elements, ty) = match cast_to {
+            Some(ty) => (elements.into_iter().map(|one| self.coerce(one, ty)).collect::<Result<_>>()?, ty.into()),
+            None if elements.is_empty() => {
+                return Err(SqlError::new(code::INDETERMINATE_DATATYPE, "cannot determine type of empty array")
+                    .hint("Explicitly cast to the desired type, for example ARRAY[]::integer[]."));
             }
-            candidates.push(right);
-        }
-        let value = value.ok_or_else(|| BindError::Elsewhere("an empty IN list".into()))?;
-        Ok(boolean(Scalar::InList(Box::new(value), candidates, negated)))
-    }
-
-    fn like(
-        &mut self,
-        expr: &Expr,
-        pattern: &Expr,
-        escape: Option<&ast::ValueWithSpan>,
-        negated: bool,
-        ignore_case: bool,
-    ) -> BindResult<Bound> {
-        let (value, pattern) = (self.bind(expr)?, self.bind(pattern)?);
-        let (value, pattern) = (self.settle(value)?, self.settle(pattern)?);
-        if !value.ty.is_string() || !pattern.ty.is_string() {
-            return Err(BindError::Elsewhere("LIKE on values that are not strings".into()));
-        }
-        let escape = match escape.and_then(|value| value.clone().into_string()) {
-            None => Some('\\'),
-            Some(text) => text.chars().next(),
+            None => self.unify(elements, "ARRAY")?,
         };
-        let options = LikeOptions { negated, ignore_case, escape };
-        Ok(boolean(Scalar::Like(Box::new((value.scalar, pattern.scalar)), options)))
+        self.make(Op::Array, elements, ty.array()?)
     }
 
-    fn array(&mut self, elements: &[Expr]) -> BindResult<Bound> {
-        let bound = elements.iter().map(|element| self.bind(element)).collect::<BindResult<Vec<_>>>()?;
-        let (scalars, ty) = self.unify(bound)?;
-        let array = ty.array().ok_or_else(|| BindError::Elsewhere("an array of arrays".into()))?;
-        let values = scalars.into_iter().map(|scalar| match scalar {
-            Scalar::Const(value) => Ok(value),
-            _ => Err(BindError::Elsewhere("an array of expressions".into())),
-        });
-        Ok(Bound::constant(Datum::array(ty, values.collect::<BindResult<_>>()?), array))
+    /// Subscripts and fields.
+    fn indirection(&mut self, root: &Ast, mut chain: &[AccessExpr]) -> Result<Expr> {
+        let mut value = match root {
+            Ast::Identifier(first) => {
+                let mut parts = vec![first.clone()];
+                while let [AccessExpr::Dot(Ast::Identifier(part)), rest @ ..] = chain {
+                    parts.push(part.clone());
+                    chain = rest;
+                }
+                self.identifier(&parts)?
+            }
+            other => self.bind(other)?,
+        };
+        for access in chain {
+            value = match access {
+                AccessExpr::Dot(Ast::Identifier(name)) => field_named(value, &normalize(name))?,
+                AccessExpr::Dot(other) => {
+                    return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\""));
+                }
+                AccessExpr::Subscript(subscript) => self.subscript(value, subscript)?,
+            };
+        }
+        Ok(value)
     }
 
-    /// Brings values to one type, as CASE, COALESCE and UNION do.
-    pub(super) fn unify(&mut self, bound: Vec<Bound>) -> BindResult<(Vec<Scalar>, PgType)> {
-        let mut common = PgType::Unknown;
-        for candidate in &bound {
-            if candidate.ty == PgType::Unknown || candidate.ty == common {
-                continue;
+    fn subscript(&mut self, value: Expr, subscript: &Subscript) -> Result<Expr> {
+        let ty = value.ty.base;
+        let mut bound = |index: Option<&Ast>, absent: i32| match index {
+            Some(index) => self.bind_as(index, PgType::Int4, "an array subscript"),
+            None => Ok(integer(absent)),
+        };
+        let args = match subscript {
+            Subscript::Index { index } if ty == PgType::Jsonb => {
+                let path = self.array(std::slice::from_ref(index), Some(PgType::Text))?;
+                return self.call("#>", vec![value, path]);
             }
-            let widens = common == PgType::Unknown
-                || cast_context(common, candidate.ty) == Some(CastContext::Implicit)
-                    && cast_context(candidate.ty, common) != Some(CastContext::Implicit);
-            if widens {
-                common = candidate.ty;
+            Subscript::Index { index } if ty.is_array() => vec![value, bound(Some(index), 0)?],
+            Subscript::Slice { lower_bound, upper_bound, stride: None } if ty.is_array() => {
+                vec![value, bound(lower_bound.as_ref(), 0)?, bound(upper_bound.as_ref(), i32::MAX)?]
             }
-        }
-        if common == PgType::Unknown {
-            common = PgType::Text;
-        }
-        let scalars = bound.into_iter().map(|one| self.implicitly(one, common)).collect::<BindResult<_>>()?;
-        Ok((scalars, common))
+            _ => {
+                let message = format!("cannot subscript type {ty} because it does not support subscripting");
+                return fail(code::DATATYPE_MISMATCH, message);
+            }
+        };
+        self.call("[]", args)
     }
 }
 
-pub(super) fn boolean(scalar: Scalar) -> Bound {
-    Bound::new(scalar, PgType::Bool)
+/// What stands within parentheses.
+pub(super) fn unnested(mut expr: &Ast) -> &Ast {
+    while let Ast::Nested(inner) = expr {
+        expr = inner;
+    }
+    expr
+}
+
+/// `ROW(…)`.
+pub(super) fn row(fields: Vec<Expr>) -> Expr {
+    Output::row((1..).zip(fields).map(|(number, expr)| Output { name: format!("f{number}"), expr }).collect())
+}
+
+/// The fields of a row, each by itself.
+pub(super) fn fields_of(value: &Expr) -> Result<Vec<Output>> {
+    let fields = value.ty.fields.as_ref().filter(|_| value.ty.base == PgType::Record);
+    let Some(fields) = fields else {
+        return fail(code::WRONG_OBJECT_TYPE, format!("type {} is not composite", value.ty.base));
+    };
+    let field = |(place, field): (usize, &crate::types::Field)| Output {
+        name: field.name.clone(),
+        expr: match &value.op {
+            Op::Row => value.args[place].clone(),
+            Op::Const(Datum::Null) => Expr::constant(Datum::Null, field.ty.clone()),
+            _ => Expr::new(Op::Field(place), vec![value.clone()], field.ty.clone()),
+        },
+    };
+    Ok(fields.iter().enumerate().map(field).collect())
+}
+
+fn field_named(value: Expr, name: &str) -> Result<Expr> {
+    if value.ty.base != PgType::Record {
+        let message =
+            format!("column notation .{name} applied to type {}, which is not a composite type", value.ty.base);
+        return fail(code::WRONG_OBJECT_TYPE, message);
+    }
+    let fields = value.ty.fields.clone().unwrap_or_default();
+    match fields.iter().position(|field| field.name == name) {
+        Some(place) => Ok(Expr::new(Op::Field(place), vec![value], fields[place].ty.clone())),
+        None => fail(code::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type")),
+    }
 }

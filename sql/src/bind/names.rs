@@ -1,8 +1,12 @@
 //! Identifiers.
 
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
+use std::sync::Arc;
 
-use crate::error::SqlError;
+use sqlparser::ast::{Ident, ObjectName};
+
+use crate::catalog::{Catalog, RelationRef, Table};
+use crate::error::{SqlError, code};
+use crate::session::SessionView;
 
 /// There is one collation, byte order, which may be named.
 ///
@@ -33,4 +37,19 @@ pub(crate) fn name_parts(name: &ObjectName) -> Result<Vec<String>, SqlError> {
         .iter()
         .map(|part| part.as_ident().map(normalize).ok_or_else(|| SqlError::syntax(format!("\"{name}\" is not a name"))))
         .collect()
+}
+
+/// The table of a possibly qualified name.
+pub(crate) fn find_table(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Arc<Table>, SqlError> {
+    let names: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let name = || parts.join(".");
+    match catalog.resolve(view.database_id, &view.search_path, &names)? {
+        Some(RelationRef::Table(id)) => catalog.table(id).cloned().ok_or_else(|| undefined_table(&name())),
+        Some(_) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name()))),
+        None => Err(undefined_table(&name())),
+    }
+}
+
+pub(super) fn undefined_table(name: &str) -> SqlError {
+    SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
 }

@@ -1,54 +1,41 @@
 //! The types of a statement's parameters, found while binding.
 
-use crate::error::{SqlError, code};
+use super::{Result, fail};
+use crate::error::code;
 use crate::types::PgType;
 
-/// The parameters' types as far as they are known.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ParamTypes {
-    types: Vec<Option<PgType>>,
-}
+/// For each parameter its type; `Unknown` while it has met nothing, `None` while it was not mentioned.
+#[derive(Debug)]
+pub(crate) struct ParamTypes(Vec<Option<PgType>>);
 
 impl ParamTypes {
-    /// Starts with what the client fixed.
-    pub fn given(types: &[Option<PgType>]) -> Self {
-        let known = |ty: &Option<PgType>| ty.filter(|ty| *ty != PgType::Unknown);
-        ParamTypes { types: types.iter().map(known).collect() }
+    pub(super) fn given(types: &[Option<PgType>]) -> Self {
+        ParamTypes(types.to_vec())
     }
 
-    /// The type of the parameter of this number (from 0), which thereby exists.
-    pub fn get(&mut self, number: usize) -> Option<PgType> {
-        if self.types.len() <= number {
-            self.types.resize(number + 1, None);
-        }
-        self.types[number]
+    /// The type of the parameter of this number (from 0), which becomes `wanted` if it had none.
+    pub(super) fn infer(&mut self, number: usize, wanted: PgType) -> PgType {
+        self.0.resize(self.0.len().max(number + 1), None);
+        let known = self.0[number].filter(|ty| *ty != PgType::Unknown);
+        *self.0[number].insert(known.unwrap_or(wanted))
     }
 
-    /// Fixes a type that was not known.
-    pub fn infer(&mut self, number: usize, ty: PgType) {
-        if self.get(number).is_none() {
-            self.types[number] = Some(ty);
-        }
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    /// The types as known so far.
-    pub fn known(&self) -> &[Option<PgType>] {
-        &self.types
-    }
-
-    /// All types.
+    /// All types; text for those that have met nothing.
     ///
     /// # Errors
-    /// 42P18 for one that was not inferred.
-    pub fn finish(&self) -> Result<Vec<PgType>, SqlError> {
-        let settle = |(number, ty): (usize, &Option<PgType>)| {
-            ty.ok_or_else(|| {
-                SqlError::new(
-                    code::INDETERMINATE_DATATYPE,
-                    format!("could not determine data type of parameter ${}", number + 1),
-                )
-            })
+    /// 42P18 for one that was left out.
+    pub fn finish(&self) -> Result<Vec<PgType>> {
+        let finish = |(number, ty): (usize, &Option<PgType>)| match ty {
+            Some(ty) => Ok(ty.or_text()),
+            None => fail(
+                code::INDETERMINATE_DATATYPE,
+                format!("could not determine data type of parameter ${}", number + 1),
+            ),
         };
-        self.types.iter().enumerate().map(settle).collect()
+        self.0.iter().enumerate().map(finish).collect()
     }
 }

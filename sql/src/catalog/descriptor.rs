@@ -290,3 +290,10 @@ mod pg_type_oid {
         PgType::from_oid(oid).ok_or_else(|| serde::de::Error::custom(format!("no type has the OID {oid}")))
     }
 }
+
+impl ColumnDescriptor {
+    /// Its type with its modifier.
+    pub fn full_type(&self) -> crate::types::Type {
+        crate::types::Type::new(self.ty, self.typmod)
+    }
+}

@@ -8,12 +8,12 @@ use clock::TimeSlice;
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
 use crate::catalog::Table;
-use crate::dml::rules::{Rules, default_of};
+use crate::dml::insert::NewRows;
 use crate::dml::writer::Writer;
 use crate::error::{SqlError, code};
 use crate::memory::{Hold, PIECE_BYTES};
-use crate::scalar::{EvalContext, Scalar};
 use crate::session::{Deadline, Row, Running, timed_out};
+use crate::tree::EvalContext;
 use crate::types::parse_text;
 
 /// Rows written at a time.
@@ -31,9 +31,7 @@ pub struct CopyIn {
     running: Running,
     table: Arc<Table>,
     targets: Vec<usize>,
-    /// What columns get that are not in the data.
-    defaults: Vec<(usize, Scalar)>,
-    rules: Rules,
+    new_rows: NewRows,
     cutter: Cutter,
     /// The first line names columns.
     header: bool,
@@ -55,13 +53,7 @@ impl CopyIn {
         options: CopyOptions,
         invisible: bool,
     ) -> Result<CopyIn, SqlError> {
-        let mut defaults = Vec::new();
-        for (position, column) in table.columns.iter().enumerate() {
-            if !targets.contains(&position) {
-                defaults.push((position, default_of(column, &running.catalog, &running.view)?));
-            }
-        }
-        let rules = Rules::bind(&table, &running.catalog, &running.view)?;
+        let new_rows = NewRows::bind(&table, &targets, running.functions())?;
         Ok(CopyIn {
             columns: targets.len(),
             format: options.format,
@@ -72,8 +64,7 @@ impl CopyIn {
             running,
             table,
             targets,
-            defaults,
-            rules,
+            new_rows,
             invisible,
             pending: Vec::new(),
             lines: 0,
@@ -134,14 +125,19 @@ impl CopyIn {
         let mut slice = TimeSlice::begin();
         self.pending_bytes = 0;
         for lines in pending.chunks(BATCH_ROWS) {
-            for (_, default) in &self.defaults {
-                self.running.prepare_sequences(std::slice::from_ref(default), lines.len()).await?;
-            }
             let mut rows = Vec::with_capacity(lines.len());
             for fields in lines {
                 self.lines += 1;
                 rows.push(self.row(fields).map_err(|error| self.in_line(error, fields))?);
                 slice.give_way().await;
+            }
+            let rows = self.new_rows.complete(&self.running, rows).await?;
+            self.lines -= lines.len() as u64;
+            for (row, fields) in rows.iter().zip(lines) {
+                self.lines += 1;
+                let verified =
+                    self.new_rows.rules.verify(&self.table, &EvalContext { row, ..self.running.eval_context() });
+                verified.map_err(|error| self.in_line(error, fields))?;
             }
             let writer = Writer {
                 transaction: &self.running.transaction,
@@ -204,20 +200,14 @@ impl CopyIn {
                 format!("missing data for column \"{}\"", self.table.columns[*position].name),
             ));
         }
-        let context = self.running.eval_context();
-        let mut row: Row = vec![crate::types::Datum::Null; self.table.columns.len()];
-        for (field, position) in fields.iter().zip(&self.targets) {
-            let column = &self.table.columns[*position];
-            if let Some(text) = field {
-                row[*position] = parse_text(text, column.ty, column.typmod, &context.view.types)
-                    .map_err(|error| error.column(&column.name))?;
-            }
-        }
-        for (position, default) in &self.defaults {
-            row[*position] = default.eval(&context)?;
-        }
-        self.rules.verify(&self.table, &EvalContext { row: &row, ..context })?;
-        Ok(row)
+        let value = |(field, position): (&Option<String>, &usize)| {
+            let (column, Some(text)) = (&self.table.columns[*position], field) else {
+                return Ok(crate::types::Datum::Null);
+            };
+            parse_text(text, column.ty, column.typmod, &self.running.view.types)
+                .map_err(|error| error.column(&column.name))
+        };
+        fields.iter().zip(&self.targets).map(value).collect()
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
-use datafusion::sql::sqlparser::ast::{self, CopySource};
 use futures::stream;
+use sqlparser::ast::{self, CopySource};
 
 use super::options::{CopyFormat, CopyOptions};
 use crate::bind::{name_parts, normalize};

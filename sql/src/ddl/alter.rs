@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation as Operation, ColumnOption, RenameTableNameKind, TableConstraint,
 };
 use txn::ScanRequest;
@@ -14,12 +14,13 @@ use super::index_definition::IndexDefinition;
 use super::{exists_already, place, role_named};
 use crate::bind::{name_parts, normalize};
 use crate::catalog::{Descriptor, Table, TableDescriptor};
+use crate::dml::clauses::find_column;
 use crate::dml::codec::decode_row;
-use crate::dml::insert::find_column;
 use crate::dml::rules::{Rules, default_of};
 use crate::error::{SqlError, code};
-use crate::scalar::{EvalContext, Scalar, Sequences};
+use crate::functions::FunctionContext;
 use crate::session::{Outcome, Session, Statement, done};
+use crate::tree::EvalContext;
 use crate::types::numeric::precision_and_scale;
 use crate::types::{Datum, PgType, to_text};
 
@@ -151,12 +152,8 @@ impl Session {
         let (_, catalog, view) = self.ddl();
         let column = descriptor.columns.last_mut().ok_or_else(|| SqlError::internal("no column was added"))?;
         let default = default_of(column, &catalog, &view)?;
-        let mut draws = Vec::new();
-        default.sequences(&mut draws);
-        if draws.is_empty() && default.is_fixed() && !makes_key {
-            let sequences = Sequences::default();
-            let context = EvalContext { row: &[], params: &[], view: &view, sequences: &sequences };
-            let value = default.eval(&context)?;
+        if !default.is_volatile() && !makes_key {
+            let value = default.eval(&EvalContext::new(FunctionContext { catalog: &catalog, session: &view }))?;
             let plain = crate::types::TypeSettings::default();
             column.missing = (!value.is_null()).then(|| to_text(&value, column.ty, column.typmod, &plain));
             let refuses_null = !column.nullable && value.is_null();
@@ -178,7 +175,7 @@ impl Session {
         &mut self,
         table: &Arc<Table>,
         mut descriptor: TableDescriptor,
-        default: Option<Scalar>,
+        default: Option<crate::tree::Expr>,
     ) -> Result<Arc<Table>, SqlError> {
         let old: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
         self.move_indexes(&mut descriptor).await?;
@@ -216,7 +213,7 @@ impl Session {
         let mut checks = std::mem::take(&mut descriptor.checks);
         checks.retain(|check| {
             let alone = TableDescriptor { checks: vec![check.clone()], ..descriptor.clone() };
-            Rules::bind(&Table::new(alone, table.valid_from), &catalog, &view).is_ok()
+            Rules::bind(&Table::new(alone, table.valid_from).into(), &catalog, &view).is_ok()
         });
         descriptor.checks = checks;
         if let Some(sequence) = column.sequence_id {
@@ -399,15 +396,17 @@ impl Session {
         let transaction = handle.transaction.clone();
         let mut valid = table.descriptor().clone();
         valid.checks.retain(|check| !check.not_valid);
-        let rules = Rules::bind(&Table::new(valid, table.valid_from), &catalog, &view)?;
+        let rules = Rules::bind(&Table::new(valid, table.valid_from).into(), &catalog, &view)?;
         let (start, end) = table.index_span(&table.primary);
         let mut request = ScanRequest { max_bytes: 1 << 20, guarded: true, ..ScanRequest::over(start, end) };
-        let sequences = Sequences::default();
         loop {
             let page = transaction.scan(&request).await?;
             for found in &page.rows {
                 let row: Vec<Datum> = decode_row(table, &found.value)?;
-                let context = EvalContext { row: &row, params: &[], view: &view, sequences: &sequences };
+                let context = EvalContext {
+                    row: &row,
+                    ..EvalContext::new(FunctionContext { catalog: &catalog, session: &view })
+                };
                 rules.verify(table, &context).map_err(|error| match error.code {
                     code::CHECK_VIOLATION => {
                         let name = error.constraint.clone().unwrap_or_default();

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use datafusion::sql::sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
+use std::sync::Arc;
+
+use sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
 
 use super::free_name;
 use super::index_definition::{IndexDefinition, refuse_unenforced};
 use super::sequence::sequence_of_column;
-use crate::bind::{Binder, ParamTypes, Scope, check_collation, normalize};
+use crate::bind::{Binder, Clause, check_collation, normalize};
 use crate::catalog::{
     Catalog, CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, Identity, IndexColumn, IndexDescriptor,
     SequenceDescriptor, TableDescriptor,
@@ -25,8 +27,8 @@ pub(super) struct TableBuilder<'a> {
     /// Sequences of serial and identity columns.
     pub sequences: Vec<SequenceDescriptor>,
     pub notices: Vec<String>,
-    view: &'a SessionView,
-    catalog: &'a Catalog,
+    view: &'a Arc<SessionView>,
+    catalog: &'a Arc<Catalog>,
     text: &'a str,
     has_primary: bool,
     /// Names given to indexes and sequences so far.
@@ -38,8 +40,8 @@ impl<'a> TableBuilder<'a> {
         id: u32,
         schema_id: u32,
         name: &str,
-        view: &'a SessionView,
-        catalog: &'a Catalog,
+        view: &'a Arc<SessionView>,
+        catalog: &'a Arc<Catalog>,
         text: &'a str,
     ) -> Self {
         let primary = IndexDescriptor {
@@ -74,7 +76,7 @@ impl<'a> TableBuilder<'a> {
     }
 
     /// Goes on with a table that exists.
-    pub fn of(table: TableDescriptor, view: &'a SessionView, catalog: &'a Catalog, text: &'a str) -> Self {
+    pub fn of(table: TableDescriptor, view: &'a Arc<SessionView>, catalog: &'a Arc<Catalog>, text: &'a str) -> Self {
         let has_primary = table.has_primary_key;
         TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, text, has_primary, taken: vec![] }
     }
@@ -325,18 +327,21 @@ impl<'a> TableBuilder<'a> {
     /// Binds every check, so that a wrong one shows now.
     pub fn verify_checks(&self) -> Result<(), SqlError> {
         let table = crate::catalog::Table::new(self.table.clone(), clock::Timestamp::MIN);
-        crate::dml::rules::Rules::bind(&table, self.catalog, self.view).map(|_| ())
+        crate::dml::rules::Rules::bind(&Arc::new(table), self.catalog, self.view).map(|_| ())
     }
 
     /// Binds a default, so that a wrong one shows now.
     pub fn verify_default(&self, column: &str, expr: &Expr) -> Result<(), SqlError> {
         let Some(column) = self.table.column(column) else { return Ok(()) };
-        let (mut params, scope) = (ParamTypes::default(), Scope::default());
-        let mut binder = Binder::new(self.catalog, self.view, &scope, self.text, &mut params);
-        binder.bind_assigned(expr, &column.name, column.ty, column.typmod)?;
-        match params.known() {
-            [] => Ok(()),
-            _ => Err(SqlError::new(code::UNDEFINED_PARAMETER, "a default cannot have parameters")),
+        let mut binder = Binder::new(
+            crate::functions::FunctionContext { catalog: self.catalog, session: self.view },
+            self.text,
+            &[],
+        );
+        binder.in_clause(Clause::Plain("DEFAULT expression"), |binder| binder.bind_assigned(expr, column))?;
+        match binder.params.is_empty() {
+            true => Ok(()),
+            false => Err(SqlError::new(code::UNDEFINED_PARAMETER, "a default cannot have parameters")),
         }
     }
 

@@ -1,6 +1,6 @@
 //! CREATE TABLE.
 
-use datafusion::sql::sqlparser::ast::{self, CreateTableOptions, SqlOption};
+use sqlparser::ast::{self, CreateTableOptions, SqlOption};
 
 use super::build::TableBuilder;
 use super::{exists_already, place};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{self, ObjectName, ObjectType};
+use sqlparser::ast::{self, ObjectName, ObjectType};
 
 use super::resolve;
 use crate::bind::name_parts;
@@ -206,13 +206,12 @@ impl Session {
 }
 
 /// Whether a column takes its default from a sequence.
-fn draws_from(sequence: u32, column: &ColumnDescriptor, catalog: &Catalog, view: &SessionView) -> bool {
-    let draws = || {
-        let mut drawn = Vec::new();
-        default_of(column, catalog, view).ok()?.sequences(&mut drawn);
-        drawn.contains(&sequence).then_some(())
-    };
-    column.sequence_id == Some(sequence) || draws().is_some()
+fn draws_from(sequence: u32, column: &ColumnDescriptor, catalog: &Arc<Catalog>, view: &Arc<SessionView>) -> bool {
+    let mut draws = column.sequence_id == Some(sequence);
+    if let Ok(default) = default_of(column, catalog, view) {
+        default.walk(&mut |part| draws |= part.drawn_sequence() == Some(sequence));
+    }
+    draws
 }
 
 fn wrong_kind(name: &ObjectName, kind: &str) -> SqlError {

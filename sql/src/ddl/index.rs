@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{self, AlterIndexOperation};
+use sqlparser::ast::{self, AlterIndexOperation};
 
 use super::backfill::Fill;
 use super::build::TableBuilder;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use datafusion::sql::sqlparser::ast::{self, Expr, IndexOption, IndexType};
+use sqlparser::ast::{self, Expr, IndexOption, IndexType};
 
 use crate::bind::normalize;
 use crate::error::{SqlError, code};

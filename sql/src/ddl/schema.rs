@@ -1,6 +1,6 @@
 //! CREATE SCHEMA, CREATE DATABASE.
 
-use datafusion::sql::sqlparser::ast::{self, SchemaName};
+use sqlparser::ast::{self, SchemaName};
 
 use super::role_named;
 use crate::bind::{name_parts, normalize};

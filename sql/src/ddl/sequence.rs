@@ -1,6 +1,6 @@
 //! CREATE SEQUENCE, and the sequences of serial and identity columns.
 
-use datafusion::sql::sqlparser::ast::{self, Expr, SequenceOptions};
+use sqlparser::ast::{self, Expr, SequenceOptions};
 
 use super::{exists_already, place};
 use crate::bind::name_parts;
@@ -53,7 +53,7 @@ fn owner_of(
     if parts.is_empty() && column == "none" {
         return Ok(None);
     }
-    let table = crate::session::find_table(catalog, view, &parts)?;
+    let table = crate::bind::find_table(catalog, view, &parts)?;
     let column = table.column(&column).ok_or_else(|| {
         SqlError::new(
             code::UNDEFINED_COLUMN,

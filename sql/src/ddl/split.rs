@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use datafusion::sql::sqlparser::ast::{Expr, ObjectName};
+use sqlparser::ast::{Expr, ObjectName};
 
 use super::table_or_index;
-use crate::bind::{Binder, ParamTypes, Scope};
+use crate::bind::Binder;
 use crate::catalog::{IndexDescriptor, Table, readable_key};
 use crate::dml::codec::{check_size, put_key};
 use crate::error::SqlError;
@@ -74,9 +74,7 @@ pub(super) fn key_of(
     let mut columns = Vec::new();
     for ((expr, position), part) in row.iter().zip(&table.index_positions(index)).zip(&index.columns) {
         let column = &table.columns[*position];
-        let (mut types, scope) = (ParamTypes::default(), Scope::default());
-        let mut binder = Binder::new(&running.catalog, &running.view, &scope, &statement.text, &mut types);
-        let value = binder.bind_assigned(expr, &column.name, column.ty, column.typmod)?;
+        let value = Binder::new(running.functions(), &statement.text, &[]).bind_assigned(expr, column)?;
         put_key(&mut columns, &value.eval(&running.eval_context())?, column.ty, part)?;
     }
     Ok(columns)

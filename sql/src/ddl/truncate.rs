@@ -1,7 +1,7 @@
 //! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY replaces sequences by new
 //! ones of the same names. Either is undone by a rollback.
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 use crate::bind::name_parts;
 use crate::catalog::{Descriptor, SequenceDescriptor};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
+use sqlparser::ast::{Ident, ObjectName};
 use txn::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
 
 use super::build::quoted;

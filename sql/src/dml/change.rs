@@ -1,224 +1,208 @@
 //! UPDATE and DELETE.
+//!
+//! ```text
+//!   one table, simple conditions:   access path, locking ─▶ conditions ─▶ assignments ─▶ written, page by page
+//!   anything else:                  a query for keys and new values, to its end ─▶ rows locked by key ─▶ written
+//! ```
+//!
+//! A row that the query finds twice is changed once, by whichever came first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use datafusion::sql::sqlparser::ast::{self, AssignmentTarget, Expr};
-use txn::LockStrength;
+use sqlparser::ast;
+use txn::{KeyValue, LockStrength};
 
-use super::insert::{bind_returning, find_column, is_default};
-use super::rules::{Rules, default_of, refuse_generated_update};
-use crate::bind::{BindError, BindResult, Binder, Scope, name_parts};
+use super::clauses::{Assignments, Changed, Returning, Target};
+use super::codec::{decode_row, row_key};
+use super::rules::Rules;
+use crate::bind::{Binder, Clause};
 use crate::catalog::Table;
-use crate::error::{SqlError, code};
-use crate::fastpath::access::{Access, Path};
-use crate::fastpath::read::{FoundRow, Reader};
-use crate::fastpath::select::Output;
-use crate::scalar::{EvalContext, Scalar};
-use crate::session::{KeptRows, Row, Running};
-use crate::types::Datum;
+use crate::error::SqlError;
+use crate::execute::{Execution, Projection, Reader};
+use crate::plan::QueryPlan;
+use crate::session::{Row, Running};
+use crate::tree::{EvalContext, Expr, JoinKind, Node, Traits};
+use crate::types::{Datum, row_bytes};
 
-/// What a statement that writes came to.
-#[derive(Debug)]
-pub(crate) struct Changed {
-    /// Rows written.
-    pub rows: u64,
-    /// What RETURNING yields.
-    pub returned: KeptRows,
-}
+/// Rows that are locked by their keys at a time.
+const BATCH_ROWS: usize = 1024;
 
-impl Changed {
-    /// Nothing yet.
-    pub fn nothing(running: &Running) -> Self {
-        Changed { rows: 0, returned: KeptRows::new(&running.memory) }
-    }
-}
+/// A row that is changed is there as it was, as it becomes, and as it is written.
+const COPIES: usize = 3;
 
-/// SET: columns and what they become.
-#[derive(Debug)]
-pub(crate) struct Assignments {
-    list: Vec<(usize, Scalar)>,
-}
-
-impl Assignments {
-    /// Binds the assignments of an UPDATE, or of ON CONFLICT DO UPDATE. The table's columns come first in the scope.
-    pub fn bind(
-        assignments: &[ast::Assignment],
-        table: &Table,
-        alias: Option<&str>,
-        binder: &mut Binder<'_>,
-    ) -> BindResult<Assignments> {
-        let mut list: Vec<(usize, Scalar)> = Vec::with_capacity(assignments.len());
-        let mut add = |name: &ast::ObjectName, value: &Expr, binder: &mut Binder<'_>| -> BindResult<()> {
-            let mut parts = name_parts(name)?;
-            let column_name = parts.pop().unwrap_or_default();
-            let _ = alias;
-            let position = find_column(table, &column_name)?;
-            let column = &table.columns[position];
-            let scalar = if is_default(value) {
-                default_of(column, binder.catalog, binder.view)?
-            } else {
-                refuse_generated_update(column)?;
-                binder.bind_assigned(value, &column.name, column.ty, column.typmod)?
-            };
-            if list.iter().any(|(known, _)| *known == position) {
-                return Err(BindError::Sql(SqlError::syntax(format!(
-                    "multiple assignments to same column \"{column_name}\""
-                ))));
-            }
-            list.push((position, scalar));
-            Ok(())
-        };
-        for assignment in assignments {
-            match (&assignment.target, &assignment.value) {
-                (AssignmentTarget::ColumnName(name), value) => add(name, value, binder)?,
-                (AssignmentTarget::Tuple(names), Expr::Tuple(values)) if names.len() == values.len() => {
-                    for (name, value) in names.iter().zip(values) {
-                        add(name, value, binder)?;
-                    }
-                }
-                (AssignmentTarget::Tuple(_), _) => {
-                    return Err(BindError::Elsewhere("an assignment of a subquery to several columns".into()));
-                }
-            }
-        }
-        Ok(Assignments { list })
-    }
-
-    /// The expressions.
-    pub fn scalars(&self) -> Vec<Scalar> {
-        self.list.iter().map(|(_, scalar)| scalar.clone()).collect()
-    }
-
-    /// The row as the assignments make it; the context's row is what the expressions see.
-    pub fn apply(&self, mut old: Row, context: &EvalContext<'_>) -> Result<Row, SqlError> {
-        let values: Vec<Datum> = self.list.iter().map(|(_, scalar)| scalar.eval(context)).collect::<Result<_, _>>()?;
-        for ((position, _), value) in self.list.iter().zip(values) {
-            old[*position] = value;
-        }
-        Ok(old)
-    }
-
-    fn draws_sequences(&self) -> bool {
-        let mut found = Vec::new();
-        self.list.iter().for_each(|(_, scalar)| scalar.sequences(&mut found));
-        !found.is_empty()
-    }
-
-    fn touches(&self, positions: &[usize]) -> bool {
-        self.list.iter().any(|(position, _)| positions.contains(position))
-    }
-}
-
-/// A bound UPDATE or DELETE of one table.
+/// A planned UPDATE or DELETE.
 pub(crate) struct ChangePlan {
     pub table: Arc<Table>,
-    access: Access,
+    /// Finds the rows. Unless they are read directly, it gives the key's columns, the new values, and what else RETURNING uses.
+    pub source: Arc<QueryPlan>,
+    /// Where they are read directly: makes the new values of an old row.
+    direct: Option<Projection>,
     /// None for DELETE.
     update: Option<(Assignments, Rules)>,
-    pub returning: Option<Output>,
+    pub returning: Option<Returning>,
+}
+
+/// What both statements say.
+struct Clauses<'a> {
+    target: &'a ast::TableWithJoins,
+    others: &'a [ast::TableWithJoins],
+    condition: Option<&'a ast::Expr>,
+    assignments: Option<&'a [ast::Assignment]>,
+    returning: Option<&'a [ast::SelectItem]>,
+}
+
+/// A row that is locked.
+struct Found {
+    key: Bytes,
+    old: Row,
+    /// The new values, then what else RETURNING uses.
+    values: Row,
 }
 
 impl ChangePlan {
-    /// Binds an UPDATE of one table.
-    pub fn bind_update(
-        update: &ast::Update,
-        table: &Arc<Table>,
-        alias: &str,
-        binder: &mut Binder<'_>,
-    ) -> BindResult<ChangePlan> {
-        if update.from.is_some() {
-            return Err(BindError::Elsewhere("UPDATE … FROM".into()));
+    pub fn update(update: &ast::Update, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
+        let others = match &update.from {
+            Some(ast::UpdateTableFromKind::AfterSet(from) | ast::UpdateTableFromKind::BeforeSet(from)) => &from[..],
+            None => &[],
+        };
+        let (condition, assignments, returning) =
+            (update.selection.as_ref(), Some(&*update.assignments), update.returning.as_deref());
+        Self::bind(&Clauses { target: &update.table, others, condition, assignments, returning }, binder)
+    }
+
+    pub fn delete(delete: &ast::Delete, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
+        let (ast::FromTable::WithFromKeyword(from) | ast::FromTable::WithoutKeyword(from)) = &delete.from;
+        let [target] = &from[..] else { return Err(SqlError::unsupported("DELETE from several tables")) };
+        let (others, condition) = (delete.using.as_deref().unwrap_or_default(), delete.selection.as_ref());
+        Self::bind(
+            &Clauses { target, others, condition, assignments: None, returning: delete.returning.as_deref() },
+            binder,
+        )
+    }
+
+    fn bind(clauses: &Clauses<'_>, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
+        let Target { table, mut rel, columns } = Target::bind(clauses.target, binder)?;
+        if !clauses.others.is_empty() {
+            rel = rel.join(JoinKind::Inner, binder.sources_beside_target(clauses.others)?, Vec::new());
         }
-        let scope = Scope::of_table(table, Some(alias));
-        let mut inner = binder.within(&scope);
-        let assignments = Assignments::bind(&update.assignments, table, Some(alias), &mut inner)?;
-        let access = bind_access(update.selection.as_ref(), table, &mut inner)?;
-        let rules = Rules::bind(table, binder.catalog, binder.view)?;
-        let returning = bind_returning(update.returning.as_deref(), table, Some(alias), Vec::new(), binder)?;
-        Ok(ChangePlan { table: table.clone(), access, update: Some((assignments, rules)), returning })
-    }
-
-    /// Binds a DELETE from one table.
-    pub fn bind_delete(
-        delete: &ast::Delete,
-        table: &Arc<Table>,
-        alias: &str,
-        binder: &mut Binder<'_>,
-    ) -> BindResult<ChangePlan> {
-        if delete.using.is_some() {
-            return Err(BindError::Elsewhere("DELETE … USING".into()));
-        }
-        let scope = Scope::of_table(table, Some(alias));
-        let mut inner = binder.within(&scope);
-        let access = bind_access(delete.selection.as_ref(), table, &mut inner)?;
-        let returning = bind_returning(delete.returning.as_deref(), table, Some(alias), Vec::new(), binder)?;
-        Ok(ChangePlan { table: table.clone(), access, update: None, returning })
-    }
-
-    /// One line for EXPLAIN: how the rows are found.
-    pub fn describe(&self) -> String {
-        self.access.describe(&self.table)
-    }
-
-    /// Executes it.
-    pub async fn execute(&self, running: &Running) -> Result<Changed, SqlError> {
-        let context = running.eval_context();
-        let mut reader = Reader::new(self.table.clone(), &self.access, &context, LockStrength::Exclusive)?;
-        let mut changed = Changed::nothing(running);
-        // Rows that move in the index they are read along must all be found before the first is moved.
-        let stays_put = matches!(&self.access.path, Path::Span(span) if span.index_id.is_none())
-            && self.update.as_ref().is_none_or(|(set, _)| !set.touches(&self.table.primary_positions));
-        if stays_put || self.access.is_point() {
-            while let Some(found) = reader.next(&running.transaction, &context).await? {
-                self.change(running, found, &mut changed).await?;
+        let rel = rel.filter(binder.conditions(clauses.condition, Clause::Row("WHERE"))?);
+        let (assignments, values) = Assignments::bind(clauses.assignments.unwrap_or_default(), &table, binder)?;
+        let returning = Returning::bind(clauses.returning, &columns, binder)?;
+        let is_direct = clauses.others.is_empty()
+            && columns[0] == 0
+            && !rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
+            && !values.iter().any(|value| value.traits.has(Traits::SUBQUERY));
+        let (outputs, direct) = match is_direct {
+            true => (Vec::new(), Some(Projection::new(columns, values, &binder.columns))),
+            false => {
+                let key = table.primary_positions.iter().map(|position| binder.column(columns[*position]));
+                let others = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
+                (key.chain(values).chain(others).collect(), None)
             }
-        } else {
-            let mut held = running.memory.nothing();
-            let found = reader.collect(&running.transaction, &context, &mut held).await?;
-            self.change(running, found, &mut changed).await?;
+        };
+        let rules = clauses
+            .assignments
+            .map(|_| Rules::bind(&table, binder.context.catalog, binder.context.session))
+            .transpose()?;
+        let source = QueryPlan::new(rel, outputs, binder.columns.clone());
+        Ok(ChangePlan { table, source, direct, update: rules.map(|rules| (assignments, rules)), returning })
+    }
+
+    pub fn verb(&self) -> &'static str {
+        if self.update.is_some() { "UPDATE" } else { "DELETE" }
+    }
+
+    pub async fn execute(&self, running: &Running) -> Result<Changed, SqlError> {
+        let mut changed = Changed::nothing(running);
+        match &self.direct {
+            Some(new_values) => self.execute_directly(running, new_values, &mut changed).await?,
+            None => Box::pin(self.execute_by_query(running, &mut changed)).await?,
         }
         Ok(changed)
     }
 
-    async fn change(&self, running: &Running, found: Vec<FoundRow>, changed: &mut Changed) -> Result<(), SqlError> {
-        let context = running.eval_context();
-        let writer = running.writer(&self.table);
-        changed.rows += found.len() as u64;
-        let Some((assignments, rules)) = &self.update else {
-            for FoundRow { key, row } in &found {
-                writer.delete(key, row).await?;
-                if let Some(returning) = &self.returning {
-                    changed.returned.push(returning.row(&EvalContext { row, ..context })?)?;
+    async fn execute_directly(
+        &self,
+        running: &Running,
+        new_values: &Projection,
+        changed: &mut Changed,
+    ) -> Result<(), SqlError> {
+        let (conditions, rel) = self.source.rel.unfiltered();
+        let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
+        let mut reader = Reader::new(scan, LockStrength::Exclusive, &mut Execution::new(running, &self.source)).await?;
+        // Rows that may move in the index they are read along are all found before the first is moved.
+        let stays_put = scan.access.paths.iter().all(|path| path.index.is_none())
+            && self.update.as_ref().is_none_or(|(set, _)| !set.touches(&self.table.primary_positions));
+        let (mut found, mut held) = (Vec::new(), running.memory.nothing());
+        while !reader.is_done() {
+            for KeyValue { key, value } in reader.next().await? {
+                let old = decode_row(&self.table, &value)?;
+                if all_hold(conditions, &EvalContext { row: &old, ..running.eval_context() })? {
+                    if !stays_put {
+                        held.grow(COPIES * (key.len() + row_bytes(&old)))?;
+                    }
+                    found.push(Found { key, old, values: Vec::new() });
                 }
             }
-            return Ok(());
-        };
-        if assignments.draws_sequences() {
-            running.prepare_sequences(&assignments.scalars(), found.len()).await?;
-        }
-        let mut changes: Vec<(Bytes, Row, Row)> = Vec::with_capacity(found.len());
-        for FoundRow { key, row } in found {
-            let new = assignments.apply(row.clone(), &EvalContext { row: &row, ..context })?;
-            rules.verify(&self.table, &EvalContext { row: &new, ..context })?;
-            changes.push((key, row, new));
-        }
-        writer.update(&changes).await?;
-        if let Some(returning) = &self.returning {
-            for (_, _, new) in &changes {
-                changed.returned.push(returning.row(&EvalContext { row: new, ..context })?)?;
+            if stays_put || reader.is_done() {
+                if self.update.is_some() {
+                    let values =
+                        new_values.apply(running, found.iter().map(|found| found.old.clone()).collect()).await?;
+                    found.iter_mut().zip(values).for_each(|(found, values)| found.values = values);
+                }
+                self.change(running, std::mem::take(&mut found), changed).await?;
             }
         }
         Ok(())
     }
+
+    async fn execute_by_query(&self, running: &Running, changed: &mut Changed) -> Result<(), SqlError> {
+        let (mut rows, _held) = self.source.execute(running).await?.keep(&running.memory).await?.into_parts();
+        let (positions, mut seen) = (&self.table.primary_positions, BTreeSet::new());
+        for rows in rows.chunks_mut(BATCH_ROWS) {
+            let (mut wanted, mut whole) = (Vec::new(), vec![Datum::Null; self.table.columns.len()]);
+            for row in rows {
+                row.drain(..positions.len()).zip(positions).for_each(|(value, position)| whole[*position] = value);
+                let key = row_key(&self.table, &whole)?;
+                wanted.extend(seen.insert(key.clone()).then(|| (key, std::mem::take(row))));
+            }
+            if wanted.is_empty() {
+                continue;
+            }
+            let stored = running
+                .transaction
+                .get_many(wanted.iter().map(|(key, _)| key.clone()).collect(), LockStrength::Exclusive)
+                .await?;
+            let found = wanted.into_iter().zip(stored).filter_map(|((key, values), stored)| {
+                Some(decode_row(&self.table, &stored?).map(|old| Found { key, old, values }))
+            });
+            self.change(running, found.collect::<Result<_, _>>()?, changed).await?;
+        }
+        Ok(())
+    }
+
+    async fn change(&self, running: &Running, found: Vec<Found>, changed: &mut Changed) -> Result<(), SqlError> {
+        let (writer, mut changes, mut returned) = (running.writer(&self.table), Vec::new(), Vec::new());
+        changed.rows += found.len() as u64;
+        for Found { key, old, values } in found {
+            let mut values = values.into_iter();
+            let Some((assignments, rules)) = &self.update else {
+                writer.delete(&key, &old).await?;
+                returned.extend(self.returning.as_ref().map(|_| old.into_iter().chain(values).collect()));
+                continue;
+            };
+            let new = assignments.apply(old.clone(), &mut values);
+            rules.verify(&self.table, &EvalContext { row: &new, ..running.eval_context() })?;
+            returned.extend(self.returning.as_ref().map(|_| new.iter().cloned().chain(values).collect()));
+            changes.push((key, old, new));
+        }
+        writer.update(&changes).await?;
+        changed.give(running, self.returning.as_ref(), returned).await
+    }
 }
 
-fn bind_access(condition: Option<&Expr>, table: &Table, binder: &mut Binder<'_>) -> BindResult<Access> {
-    let condition = condition.map(|condition| binder.bind_condition(condition)).transpose()?;
-    Ok(Access::choose(table, condition, binder.params))
-}
-
-/// The error for a relation that cannot be written to.
-pub(crate) fn not_a_table(name: &str) -> SqlError {
-    SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table"))
+fn all_hold(conditions: &[Expr], context: &EvalContext<'_>) -> Result<bool, SqlError> {
+    conditions.iter().try_fold(true, |holds, condition| Ok(holds && condition.eval(context)? == Datum::Bool(true)))
 }

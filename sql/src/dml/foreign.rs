@@ -2,7 +2,7 @@
 //!
 //! They are refused: a statement that passed over one would write other rows than were meant, as `DELETE FROM t LIMIT 1` would delete all.
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 use crate::error::SqlError;
 

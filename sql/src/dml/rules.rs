@@ -1,28 +1,37 @@
 //! What a table demands of its rows: NOT NULL, CHECK, and defaults; bound once per plan.
 
-use crate::bind::{Binder, ParamTypes, Scope};
+use std::sync::Arc;
+
+use crate::bind::{Binder, Clause};
 use crate::catalog::{Catalog, ColumnDescriptor, Identity, Table};
 use crate::error::{SqlError, code};
-use crate::scalar::{EvalContext, Scalar};
+use crate::functions::FunctionContext;
 use crate::session::{SessionView, parse_expression};
+use crate::tree::{Effect, EvalContext, Expr, Op, Traits};
 use crate::types::{Datum, PgType, to_text};
 
 /// A table's checks.
 #[derive(Debug)]
 pub(crate) struct Rules {
-    checks: Vec<(String, Scalar)>,
+    checks: Vec<(String, Expr)>,
 }
 
 impl Rules {
     /// Binds the table's CHECK constraints.
-    pub fn bind(table: &Table, catalog: &Catalog, view: &SessionView) -> Result<Rules, SqlError> {
-        let scope = Scope::of_table(table, None);
+    pub fn bind(table: &Arc<Table>, catalog: &Arc<Catalog>, session: &Arc<SessionView>) -> Result<Rules, SqlError> {
         let mut checks = Vec::with_capacity(table.checks.len());
         for check in &table.checks {
-            let expr = parse_expression(&check.expression)?;
-            let mut params = ParamTypes::default();
-            let mut binder = Binder::new(catalog, view, &scope, &check.expression, &mut params);
-            checks.push((check.name.clone(), binder.bind_condition(&expr)?));
+            let (expr, mut binder) = (
+                parse_expression(&check.expression)?,
+                Binder::new(FunctionContext { catalog, session }, &check.expression, &[]),
+            );
+            binder.add_table(table, &table.name)?;
+            let condition =
+                binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
+            if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
+                return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
+            }
+            checks.push((check.name.clone(), condition));
         }
         Ok(Rules { checks })
     }
@@ -70,7 +79,7 @@ fn failing_row(table: &Table, context: &EvalContext<'_>) -> String {
             let column = &table.columns[*position];
             match &context.row[*position] {
                 Datum::Null => "null".to_owned(),
-                value => shown(to_text(value, column.ty, column.typmod, &context.view.types)),
+                value => shown(to_text(value, column.ty, column.typmod, &context.functions.session.types)),
             }
         })
         .collect();
@@ -88,26 +97,21 @@ fn shown(mut value: String) -> String {
 }
 
 /// The expression a column has when none is given.
-pub(crate) fn default_of(column: &ColumnDescriptor, catalog: &Catalog, view: &SessionView) -> Result<Scalar, SqlError> {
-    if column.hidden {
-        return Ok(Scalar::Call(crate::scalar::Function::RowId, Vec::new()));
+pub(crate) fn default_of(
+    column: &ColumnDescriptor,
+    catalog: &Arc<Catalog>,
+    session: &Arc<SessionView>,
+) -> Result<Expr, SqlError> {
+    let binder = |text| Binder::new(FunctionContext { catalog, session }, text, &[]);
+    match (column.identity.and(column.sequence_id), &column.default) {
+        _ if column.hidden => binder("").call("unique_rowid", Vec::new()),
+        (Some(sequence), _) => {
+            let sequence = Expr::constant(Datum::Oid(sequence), PgType::Regclass);
+            binder("").assign(Expr::new(Op::Effect(Effect::NextVal), vec![sequence], PgType::Int8), column)
+        }
+        (None, Some(text)) => binder(text).bind_assigned(&parse_expression(text)?, column),
+        (None, None) => Ok(Expr::constant(Datum::Null, column.full_type())),
     }
-    if let (Some(_), Some(sequence)) = (column.identity, column.sequence_id) {
-        return Ok(narrowed(Scalar::NextVal(sequence), column.ty));
-    }
-    let Some(text) = &column.default else { return Ok(Scalar::Const(Datum::Null)) };
-    let expr = parse_expression(text)?;
-    let (mut params, scope) = (ParamTypes::default(), Scope::default());
-    let mut binder = Binder::new(catalog, view, &scope, text, &mut params);
-    Ok(binder.bind_assigned(&expr, &column.name, column.ty, column.typmod)?)
-}
-
-fn narrowed(scalar: Scalar, ty: PgType) -> Scalar {
-    if ty == PgType::Int8 {
-        return scalar;
-    }
-    let context = crate::types::CastContext::Assignment;
-    Scalar::Cast(Box::new(scalar), crate::scalar::CastTo { from: PgType::Int8, to: ty, typmod: -1, context })
 }
 
 /// Refuses a value given to a column that only the system fills.

@@ -1,271 +1,143 @@
-//! PostgreSQL's aggregates over datums: its result types (`sum(int8)` is numeric, `avg(int4)` too), its rules for NULLs.
+//! PostgreSQL's aggregates and their types: `sum(int8)` is numeric, `avg(int4)` too.
 //!
-//! ```text
-//!   rows ─▶ Accumulation::add ─▶ state datums ─▶ merge (another partition's) ─▶ finish
-//! ```
-//!
-//! `count` is the query engine's own. Order within an aggregate (`string_agg(x, ',' ORDER BY y)`) is the query engine's too: it hands the
-//! rows over in order.
+//! DISTINCT, ORDER BY and FILTER are the executor's: an [`Accumulator`] is given the rows that count, in their order.
 
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+mod accumulator;
+mod statistics;
 
-use datafusion::arrow::array::{Array, ArrayRef};
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
-use datafusion::common::Result;
-use datafusion::error::DataFusionError;
-use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
-use datafusion::logical_expr::utils::AggregateOrderSensitivity;
-use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, ReversedUDAF, Signature, Volatility};
-use datafusion::scalar::ScalarValue;
+pub(crate) use accumulator::Accumulator;
 
-use super::registry::FunctionContext;
-use super::udf::external;
+use super::resolve::{no_function, not_unique};
 use crate::SqlError;
-use crate::arrow::{datum_at, field, scalar_of, type_of};
-use crate::interrupt;
-use crate::types::{Datum, PgType, format_type};
+use crate::types::{CastContext, PgType, Type, cast_context};
 
-mod accumulate;
-
-use accumulate::{Accumulation, Kind};
-
-/// One of PostgreSQL's aggregates.
-struct PgAggregate {
-    name: &'static str,
+/// The aggregate of one call site.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct AggregateFunction {
+    pub name: &'static str,
     kind: Kind,
-    /// The rows come last first.
-    reversed: bool,
-    signature: Signature,
-    context: Arc<FunctionContext>,
+    /// After casts.
+    args: Vec<Type>,
+    pub result: Type,
 }
 
-const NAMES: [(&str, Kind); 20] = [
-    ("sum", Kind::Sum),
-    ("avg", Kind::Average),
-    ("min", Kind::Min),
-    ("max", Kind::Max),
-    ("bool_and", Kind::BoolAnd),
-    ("every", Kind::BoolAnd),
-    ("bool_or", Kind::BoolOr),
-    ("string_agg", Kind::StringAgg),
-    ("array_agg", Kind::ArrayAgg),
-    ("json_agg", Kind::JsonAgg),
-    ("jsonb_agg", Kind::JsonbAgg),
-    ("stddev", Kind::Spread { population: false, root: true }),
-    ("stddev_samp", Kind::Spread { population: false, root: true }),
-    ("stddev_pop", Kind::Spread { population: true, root: true }),
-    ("variance", Kind::Spread { population: false, root: false }),
-    ("var_samp", Kind::Spread { population: false, root: false }),
-    ("var_pop", Kind::Spread { population: true, root: false }),
-    ("bit_and", Kind::BitAnd),
-    ("bit_or", Kind::BitOr),
-    ("any_value", Kind::AnyValue),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Count,
+    Sum,
+    Average,
+    Min,
+    Max,
+    AnyValue,
+    Bits,
+    Strings,
+    Array,
+    JsonArray,
+    JsonObject,
+    /// Variances and standard deviations.
+    Spread,
+    /// Of two variables.
+    Regression,
+    /// It gathers the values of WITHIN GROUP, for the function of its name to pick from.
+    OrderedSet,
+}
+
+const NAMES: [(Kind, &str); 14] = [
+    (Kind::Count, "count"),
+    (Kind::Sum, "sum"),
+    (Kind::Average, "avg"),
+    (Kind::Min, "min bool_and every"),
+    (Kind::Max, "max bool_or"),
+    (Kind::AnyValue, "any_value"),
+    (Kind::Bits, "bit_and bit_or bit_xor"),
+    (Kind::Strings, "string_agg"),
+    (Kind::Array, "array_agg"),
+    (Kind::JsonArray, "json_agg jsonb_agg"),
+    (Kind::JsonObject, "json_object_agg jsonb_object_agg"),
+    (Kind::Spread, "stddev stddev_samp stddev_pop variance var_samp var_pop"),
+    (
+        Kind::Regression,
+        "corr covar_pop covar_samp regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy",
+    ),
+    (Kind::OrderedSet, "mode percentile_cont percentile_disc"),
 ];
 
-/// The aggregate of this name; none if it is not one of these.
-pub fn aggregate(name: &str, context: &Arc<FunctionContext>) -> Option<Arc<AggregateUDF>> {
-    let (name, kind) = NAMES.iter().find(|(known, _)| *known == name)?;
-    Some(make(name, *kind, false, context))
+fn find(name: &str) -> Option<(Kind, &'static str)> {
+    NAMES.into_iter().find_map(|(kind, names)| Some((kind, names.split(' ').find(|known| *known == name)?)))
 }
 
-fn make(name: &'static str, kind: Kind, reversed: bool, context: &Arc<FunctionContext>) -> Arc<AggregateUDF> {
-    let signature = Signature::user_defined(Volatility::Immutable);
-    Arc::new(AggregateUDF::from(PgAggregate { name, kind, reversed, signature, context: context.clone() }))
+pub(crate) fn is_aggregate(name: &str) -> bool {
+    find(name).is_some()
 }
 
-/// Their names.
-pub fn aggregate_names() -> impl Iterator<Item = &'static str> {
-    NAMES.iter().map(|(name, _)| *name)
-}
-
-/// All of them, for queries of a session.
-pub fn aggregates(context: &Arc<FunctionContext>) -> Vec<Arc<AggregateUDF>> {
-    NAMES.iter().map(|(name, kind)| make(name, *kind, false, context)).collect()
-}
-
-impl PgAggregate {
-    fn result(&self, argument: PgType) -> Result<PgType> {
-        self.kind.result(argument).ok_or_else(|| {
-            let name = format_type(argument, -1);
-            external(SqlError::new("42883", format!("function {}({name}) does not exist", self.name)).hint(
-                "No function matches the given name and argument types. You might need to add explicit type casts.",
-            ))
+impl AggregateFunction {
+    /// # Errors
+    /// 42883 when there is none for such arguments.
+    pub fn resolve(name: &str, args: &[Type]) -> Result<Self, SqlError> {
+        use PgType::{
+            Bool, Bytea, Float4, Float8, Int2, Int4, Int8, Interval, Json, Jsonb, Numeric, Text, Time, Unknown, Varchar,
+        };
+        let given: Vec<PgType> = args.iter().map(|ty| ty.base).collect();
+        let (kind, name) = find(name).ok_or_else(|| no_function(name, &given))?;
+        // The type of all arguments, where they are cast; and of the result.
+        let (wanted, result): (Option<PgType>, Type) = match (kind, &given[..]) {
+            (Kind::Count, [] | [_]) | (Kind::Sum, [Int2 | Int4]) => (None, Int8.into()),
+            (Kind::Sum | Kind::Average | Kind::Bits | Kind::Array, [Unknown]) => return Err(not_unique(name, &given)),
+            (Kind::Sum | Kind::Average, [Int2 | Int4 | Int8 | Numeric]) => (None, Numeric.into()),
+            (Kind::Sum | Kind::Average, [Interval | Time]) => (Some(Interval), Interval.into()),
+            (Kind::Sum, [Float4]) | (Kind::Bits, [Int2 | Int4 | Int8]) => (None, given[0].into()),
+            (Kind::Spread, [Int2 | Int4 | Int8 | Numeric]) => (Some(Numeric), Numeric.into()),
+            (Kind::Regression, [_, _]) if name == "regr_count" => (Some(Float8), Int8.into()),
+            (Kind::Sum | Kind::Average | Kind::Spread, [_]) | (Kind::Regression, [_, _]) => {
+                (Some(Float8), Float8.into())
+            }
+            (Kind::Min | Kind::Max, [_]) if !matches!(name, "min" | "max") => (Some(Bool), Bool.into()),
+            (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => (Some(Text), Text.into()),
+            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'U' | 'P') => (None, args[0].clone()),
+            (Kind::AnyValue, [_]) => (None, args[0].clone()),
+            (Kind::Strings, [Bytea, _]) => (Some(Bytea), Bytea.into()),
+            (Kind::Strings, [_, _]) => (Some(Text), Text.into()),
+            (Kind::OrderedSet, [ty]) if name == "percentile_cont" && *ty != Interval => {
+                (Some(Float8), PgType::Float8Array.into())
+            }
+            (Kind::Array | Kind::OrderedSet, [_]) => (None, args[0].array()?),
+            (Kind::JsonArray, [_]) | (Kind::JsonObject, [_, _]) => {
+                (None, if name.starts_with("jsonb") { Jsonb } else { Json }.into())
+            }
+            _ => return Err(no_function(name, &given)),
+        };
+        if wanted.is_some_and(|wanted| given.iter().any(|ty| cast_context(*ty, wanted) != Some(CastContext::Implicit)))
+        {
+            return Err(no_function(name, &given));
+        }
+        Ok(AggregateFunction {
+            name,
+            kind,
+            args: args.iter().map(|ty| wanted.map_or_else(|| ty.clone(), Type::from)).collect(),
+            result,
         })
     }
-}
 
-impl std::fmt::Debug for PgAggregate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.name)
-    }
-}
-
-impl PartialEq for PgAggregate {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name && self.reversed == other.reversed && self.context.same_session(&other.context)
-    }
-}
-
-impl Eq for PgAggregate {}
-
-impl Hash for PgAggregate {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
-
-/// The type of the first argument; a literal without type is text.
-fn argument(fields: &[FieldRef]) -> PgType {
-    match fields.first().map(|field| type_of(field).0) {
-        Some(PgType::Unknown) | None => PgType::Text,
-        Some(ty) => ty,
-    }
-}
-
-impl AggregateUDFImpl for PgAggregate {
-    fn name(&self) -> &str {
-        self.name
+    pub fn arity(&self) -> usize {
+        self.args.len()
     }
 
-    fn signature(&self) -> &Signature {
-        &self.signature
+    /// What the arguments must be cast to.
+    pub fn argument_types(&self) -> Vec<PgType> {
+        self.args.iter().map(|ty| ty.base).collect()
     }
 
-    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        let wanted = if self.kind == Kind::StringAgg { 2 } else { 1 };
-        match types.len() == wanted {
-            true => Ok(types.to_vec()),
-            false => Err(external(SqlError::new("42883", format!("function {} takes {wanted} arguments", self.name)))),
-        }
+    /// Whether it is called with WITHIN GROUP.
+    pub fn is_ordered_set(&self) -> bool {
+        self.kind == Kind::OrderedSet
     }
 
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        let fields: Vec<FieldRef> = types.iter().map(|ty| Arc::new(Field::new("", ty.clone(), true))).collect();
-        Ok(self.return_field(&fields)?.data_type().clone())
+    /// Whether [`Accumulator::remove`] undoes a row exactly.
+    pub fn can_remove(&self) -> bool {
+        self.kind == Kind::Count || self.sums_integers()
     }
 
-    fn return_field(&self, fields: &[FieldRef]) -> Result<FieldRef> {
-        Ok(Arc::new(field(self.name, self.result(argument(fields))?, -1, true)))
-    }
-
-    fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let fields: Vec<FieldRef> =
-            args.exprs.iter().map(|expr| expr.return_field(args.schema)).collect::<Result<_>>()?;
-        let ty = argument(&fields);
-        let types = fields.iter().map(|field| type_of(field).0).collect();
-        Ok(Box::new(Rows {
-            accumulation: Accumulation::new(self.kind, ty, self.reversed, self.context.clone()),
-            types,
-            result: self.result(ty)?,
-            seen: args.is_distinct.then(Default::default),
-        }))
-    }
-
-    fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        let ty = argument(args.input_fields);
-        let states = self.kind.state(ty).into_iter().enumerate();
-        Ok(states.map(|(place, ty)| Arc::new(field(format!("{}[{place}]", args.name), ty, -1, true))).collect())
-    }
-
-    fn order_sensitivity(&self) -> AggregateOrderSensitivity {
-        match self.kind.keeps_order() {
-            true => AggregateOrderSensitivity::HardRequirement,
-            false => AggregateOrderSensitivity::Insensitive,
-        }
-    }
-
-    fn reverse_expr(&self) -> ReversedUDAF {
-        match self.kind.keeps_order() {
-            true => ReversedUDAF::Reversed(make(self.name, self.kind, !self.reversed, &self.context)),
-            false => ReversedUDAF::Identical,
-        }
-    }
-
-    fn supports_null_handling_clause(&self) -> bool {
-        false
-    }
-}
-
-/// An accumulation fed from arrays.
-struct Rows {
-    accumulation: Accumulation,
-    types: Vec<PgType>,
-    result: PgType,
-    /// With DISTINCT: the values met, by their order.
-    seen: Option<Vec<Datum>>,
-}
-
-impl std::fmt::Debug for Rows {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Rows")
-    }
-}
-
-impl Rows {
-    fn row(&self, values: &[ArrayRef], row: usize) -> Result<Vec<Datum>> {
-        let types = self.types.iter().map(|ty| if *ty == PgType::Unknown { PgType::Text } else { *ty });
-        values.iter().zip(types).map(|(array, ty)| datum_at(ty, array, row).map_err(external)).collect()
-    }
-}
-
-impl Accumulator for Rows {
-    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        let Some(first) = values.first() else { return Ok(()) };
-        if self.seen.is_none() && self.accumulation.add_integers(first) {
-            return Ok(());
-        }
-        for row in 0..first.len() {
-            interrupt::check().map_err(external)?;
-            let row = self.row(values, row)?;
-            if let Some(seen) = &mut self.seen {
-                match seen.binary_search_by(|known| crate::types::compare(known, &row[0])) {
-                    Ok(_) => continue,
-                    Err(place) => seen.insert(place, row[0].clone()),
-                }
-            }
-            self.accumulation.add(&row).map_err(external)?;
-        }
-        Ok(())
-    }
-
-    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        for row in 0..values.first().map_or(0, |array| array.len()) {
-            let row = self.row(values, row)?;
-            self.accumulation.remove(&row).map_err(external)?;
-        }
-        Ok(())
-    }
-
-    fn supports_retract_batch(&self) -> bool {
-        self.seen.is_none() && self.accumulation.can_remove()
-    }
-
-    fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        if self.seen.is_some() {
-            return Err(DataFusionError::NotImplemented("DISTINCT in an aggregate over several partitions".into()));
-        }
-        let types = self.accumulation.state_types();
-        let state = self.accumulation.state().map_err(external)?;
-        state.iter().zip(types).map(|(datum, ty)| scalar_of(ty, datum).map_err(external)).collect()
-    }
-
-    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        let types = self.accumulation.state_types();
-        for row in 0..states.first().map_or(0, |array| array.len()) {
-            let state = states.iter().zip(&types).map(|(array, ty)| datum_at(*ty, array, row).map_err(external));
-            let state: Vec<Datum> = state.collect::<Result<_>>()?;
-            self.accumulation.merge(&state).map_err(external)?;
-        }
-        Ok(())
-    }
-
-    fn evaluate(&mut self) -> Result<ScalarValue> {
-        let value = self.accumulation.finish().map_err(external)?;
-        scalar_of(self.result, &value).map_err(external)
-    }
-
-    fn size(&self) -> usize {
-        size_of_val(self) + self.accumulation.size()
+    fn sums_integers(&self) -> bool {
+        matches!(self.kind, Kind::Sum | Kind::Average) && self.args[0].base.is_integer()
     }
 }

@@ -296,28 +296,34 @@ fn strip_nulls(value: &mut Value) {
 }
 
 /// Any value as JSON.
-pub(super) fn to_json(datum: &Datum, ty: PgType, call: &Call<'_>) -> Result<Value, SqlError> {
+pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &crate::types::TypeSettings) -> Result<Value, SqlError> {
     Ok(match datum {
         Datum::Null => Value::Null,
         Datum::Bool(value) => Value::Bool(*value),
         Datum::Json(text) | Datum::Jsonb(text) => json::parse(text)?,
         Datum::Array(array) => {
-            let values = array.values.iter().map(|value| to_json(value, array.element, call));
+            let values = array.values.iter().map(|value| to_json(value, array.element, settings));
             Value::Array(values.collect::<Result<_, _>>()?)
         }
+        Datum::Record(record) => {
+            let members = record.fields.iter().zip(&record.values);
+            let members =
+                members.map(|(field, value)| Ok((field.name.clone(), to_json(value, field.ty.base, settings)?)));
+            Value::Object(members.collect::<Result<_, SqlError>>()?)
+        }
         Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_) | Datum::Float4(_) | Datum::Float8(_) => {
-            let text = to_text(datum, ty, -1, call.settings());
+            let text = to_text(datum, ty, -1, settings);
             // NaN and the infinities are strings in JSON.
             json::parse(&text).unwrap_or(Value::String(text))
         }
         Datum::Timestamp(_) | Datum::TimestampTz(_) => {
             // ISO 8601, with a T and minutes in the offset.
-            let text = to_text(datum, ty, -1, call.settings()).replacen(' ', "T", 1);
+            let text = to_text(datum, ty, -1, settings).replacen(' ', "T", 1);
             let short =
                 matches!(datum, Datum::TimestampTz(_)) && text.len() > 3 && text.as_bytes()[text.len() - 3] != b':';
             Value::String(if short { text + ":00" } else { text })
         }
-        other => Value::String(to_text(other, ty, -1, call.settings())),
+        other => Value::String(to_text(other, ty, -1, settings)),
     })
 }
 

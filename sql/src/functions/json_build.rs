@@ -3,28 +3,35 @@
 use serde_json::Value;
 
 use super::json::{as_text, give, parse, to_json};
-use super::registry::{Arg, Call, Registry, Ret};
-use crate::types::{Datum, PgType, json};
-use crate::{SqlError, interrupt};
+use super::registry::{Arg, Registry, Ret, Rows};
+use super::resolve::fields_of;
+use crate::SqlError;
+use crate::types::{Datum, PgType, TypeSettings, json};
 
-use PgType::{Json, Jsonb, JsonbArray, Text, TextArray};
+use PgType::{Json, Jsonb, Text};
 
 pub(super) fn register(r: &mut Registry) {
-    r.polymorphic("to_jsonb", &[Arg::Any], Ret::Is(Jsonb), |call, a| give(call, &to_json(&a[0], call.types[0], call)?))
-        .stable();
-    r.polymorphic("to_json", &[Arg::Any], Ret::Is(Json), |call, a| {
-        written(&a[0], call.types[0], call).map(Datum::Json)
+    r.polymorphic("to_jsonb", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
+        give(call, &to_json(&a[0], call.types[0], call.settings())?)
     })
     .stable();
+    for (name, arg) in
+        [("to_json", Arg::Any), ("row_to_json", Arg::Is(PgType::Record)), ("array_to_json", Arg::AnyArray)]
+    {
+        r.polymorphic(name, &[arg], Ret::Is(Json), |call, a| {
+            written(&a[0], call.types[0], call.settings()).map(Datum::Json)
+        })
+        .stable();
+    }
     r.polymorphic("jsonb_build_array", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
-        let values = a.iter().zip(call.types).map(|(value, ty)| to_json(value, *ty, call));
+        let values = a.iter().zip(call.types).map(|(value, ty)| to_json(value, *ty, call.settings()));
         give(call, &Value::Array(values.collect::<Result<_, _>>()?))
     })
     .variadic()
     .called_on_null()
     .stable();
     r.polymorphic("json_build_array", &[Arg::Any], Ret::Is(Json), |call, a| {
-        let values = a.iter().zip(call.types).map(|(value, ty)| written(value, *ty, call));
+        let values = a.iter().zip(call.types).map(|(value, ty)| written(value, *ty, call.settings()));
         Ok(Datum::Json(format!("[{}]", values.collect::<Result<Vec<_>, _>>()?.join(", "))))
     })
     .variadic()
@@ -33,7 +40,7 @@ pub(super) fn register(r: &mut Registry) {
     r.polymorphic("jsonb_build_object", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
         let mut members = serde_json::Map::new();
         for place in keys(a)? {
-            members.insert(call.text(a, place), to_json(&a[place + 1], call.types[place + 1], call)?);
+            members.insert(call.text(a, place), to_json(&a[place + 1], call.types[place + 1], call.settings())?);
         }
         give(call, &Value::Object(members))
     })
@@ -45,7 +52,7 @@ pub(super) fn register(r: &mut Registry) {
         for place in keys(a)? {
             let mut member = String::new();
             json::write_string(&call.text(a, place), &mut member);
-            members.push(format!("{member} : {}", written(&a[place + 1], call.types[place + 1], call)?));
+            members.push(format!("{member} : {}", written(&a[place + 1], call.types[place + 1], call.settings())?));
         }
         Ok(Datum::Json(format!("{{{}}}", members.join(", "))))
     })
@@ -67,40 +74,52 @@ fn keys(a: &[Datum]) -> Result<impl Iterator<Item = usize>, SqlError> {
 }
 
 /// A value as json is written: json as it stands, all else without blanks.
-fn written(datum: &Datum, ty: PgType, call: &Call<'_>) -> Result<String, SqlError> {
+pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<String, SqlError> {
     match datum {
         Datum::Json(text) => Ok(text.clone()),
         Datum::Jsonb(text) => json::canonical(text),
         Datum::Array(array) => {
-            let values = array.values.iter().map(|value| written(value, array.element, call));
+            let values = array.values.iter().map(|value| written(value, array.element, settings));
             Ok(format!("[{}]", values.collect::<Result<Vec<_>, _>>()?.join(",")))
         }
-        other => match to_json(other, ty, call)? {
+        Datum::Record(record) => {
+            let mut out = String::from("{");
+            for (field, value) in record.fields.iter().zip(&record.values) {
+                out.extend((out.len() > 1).then_some(','));
+                json::write_string(&field.name, &mut out);
+                out.extend([":", &written(value, field.ty.base, settings)?]);
+            }
+            Ok(out + "}")
+        }
+        other => match to_json(other, ty, settings)? {
             Value::String(text) => {
                 let mut out = String::new();
                 json::write_string(&text, &mut out);
                 Ok(out)
             }
             // As the number is written, digits behind the point and all.
-            Value::Number(_) => Ok(crate::types::to_text(other, ty, -1, call.settings())),
+            Value::Number(_) => Ok(crate::types::to_text(other, ty, -1, settings)),
             value => Ok(value.to_string()),
         },
     }
 }
 
-/// Functions that give rows, as arrays of them.
+const MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];
+const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
+
+/// Functions that give rows.
 fn rows(r: &mut Registry) {
-    r.strict("jsonb_object_keys", &[Jsonb], TextArray, |_, a| keys_of("jsonb_object_keys", &a[0]));
-    r.strict("json_object_keys", &[Json], TextArray, |_, a| keys_of("json_object_keys", &a[0]));
-    r.strict("jsonb_array_elements", &[Jsonb], JsonbArray, |_, a| jsonb_array(elements_of(&a[0])?.iter()));
-    r.strict("jsonb_array_elements_text", &[Jsonb], TextArray, |_, a| text_array(elements_of(&a[0])?.iter()));
-    // The columns of these, each by itself.
-    r.strict("jsonb_each key", &[Jsonb], TextArray, |_, a| keys_of("jsonb_each", &a[0]));
-    r.strict("jsonb_each value", &[Jsonb], JsonbArray, |_, a| jsonb_array(members_of("jsonb_each", &a[0])?.values()));
-    r.strict("jsonb_each_text key", &[Jsonb], TextArray, |_, a| keys_of("jsonb_each_text", &a[0]));
-    r.strict("jsonb_each_text value", &[Jsonb], TextArray, |_, a| {
-        text_array(members_of("jsonb_each_text", &a[0])?.values())
-    });
+    let jsonb = &[Arg::Is(Jsonb)];
+    r.set("jsonb_object_keys", jsonb, Ret::Is(Text), |_, a| keys_of("jsonb_object_keys", &a[0]));
+    r.set("json_object_keys", &[Arg::Is(Json)], Ret::Is(Text), |_, a| keys_of("json_object_keys", &a[0]));
+    for (name, member) in [("jsonb_array_elements", MEMBER), ("jsonb_array_elements_text", TEXT_MEMBER)] {
+        r.set(name, jsonb, Ret::Columns(&member[1..]), |call, a| {
+            let ty = call.result;
+            Ok(Box::new(elements_of(&a[0])?.into_iter().map(move |value| part(&value, ty))))
+        });
+    }
+    r.set("jsonb_each", jsonb, Ret::Columns(MEMBER), |_, a| each("jsonb_each", &a[0], MEMBER));
+    r.set("jsonb_each_text", jsonb, Ret::Columns(TEXT_MEMBER), |_, a| each("jsonb_each_text", &a[0], TEXT_MEMBER));
 }
 
 fn members_of(function: &str, datum: &Datum) -> Result<serde_json::Map<String, Value>, SqlError> {
@@ -111,9 +130,14 @@ fn members_of(function: &str, datum: &Datum) -> Result<serde_json::Map<String, V
     }
 }
 
-fn keys_of(function: &str, datum: &Datum) -> Result<Datum, SqlError> {
-    let keys = members_of(function, datum)?.into_iter().map(|(key, _)| Datum::Text(key));
-    Ok(Datum::array(Text, keys.collect()))
+fn keys_of(function: &str, datum: &Datum) -> Result<Rows, SqlError> {
+    Ok(Box::new(members_of(function, datum)?.into_iter().map(|(key, _)| Ok(Datum::Text(key)))))
+}
+
+fn each(function: &str, datum: &Datum, columns: &[(&str, PgType)]) -> Result<Rows, SqlError> {
+    let (fields, ty) = (fields_of(columns), columns[1].1);
+    let row = move |(key, value)| Datum::record(fields.clone(), vec![Datum::Text(key), part(&value, ty)?]);
+    Ok(Box::new(members_of(function, datum)?.into_iter().map(row)))
 }
 
 fn elements_of(datum: &Datum) -> Result<Vec<Value>, SqlError> {
@@ -124,16 +148,11 @@ fn elements_of(datum: &Datum) -> Result<Vec<Value>, SqlError> {
     }
 }
 
-fn jsonb_array<'a>(values: impl Iterator<Item = &'a Value>) -> Result<Datum, SqlError> {
-    let made = |(count, value)| interrupt::check_at(count).and_then(|()| json::to_canonical(value).map(Datum::Jsonb));
-    let values = values.enumerate().map(made);
-    Ok(Datum::array(Jsonb, values.collect::<Result<_, _>>()?))
-}
-
-fn text_array<'a>(values: impl Iterator<Item = &'a Value>) -> Result<Datum, SqlError> {
-    let values = values.enumerate().map(|(count, value)| {
-        interrupt::check_at(count)?;
+/// A part of a document as jsonb, or as text.
+fn part(value: &Value, ty: PgType) -> Result<Datum, SqlError> {
+    if ty == Jsonb {
+        json::to_canonical(value).map(Datum::Jsonb)
+    } else {
         Ok(as_text(value)?.map_or(Datum::Null, Datum::Text))
-    });
-    Ok(Datum::array(Text, values.collect::<Result<_, SqlError>>()?))
+    }
 }

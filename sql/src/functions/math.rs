@@ -147,11 +147,14 @@ fn trigonometry(r: &mut Registry) {
     r.strict("cosh", &[Float8], Float8, |_, a| double(float(&a[0]).cosh()));
     r.strict("tanh", &[Float8], Float8, |_, a| double(float(&a[0]).tanh()));
     // The last digit depends on what is divided by what.
+    r.strict("asinh", &[Float8], Float8, |_, a| inverse(&a[0], f64::asinh));
+    r.strict("acosh", &[Float8], Float8, |_, a| inverse(&a[0], f64::acosh));
+    r.strict("atanh", &[Float8], Float8, |_, a| inverse(&a[0], f64::atanh));
     r.strict("degrees", &[Float8], Float8, |_, a| double(float(&a[0]) / (std::f64::consts::PI / 180.0)));
     r.strict("radians", &[Float8], Float8, |_, a| double(float(&a[0]).to_radians()));
     r.strict("pi", &[], Float8, |_, _| double(std::f64::consts::PI));
     r.strict("random", &[], Float8, |call, _| {
-        double((call.context.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64)
+        double((call.context.session.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64)
     })
     .volatile();
 }
@@ -254,14 +257,22 @@ fn fits(value: i128, ty: PgType) -> Result<Datum, SqlError> {
 }
 
 fn extremes(r: &mut Registry) {
-    r.polymorphic("greatest", &[Arg::Common], Ret::Same(0), |_, a| {
+    r.polymorphic("greatest", &[Arg::Any, Arg::Any], Ret::Same(0), |_, a| {
         Ok(a.iter().filter(|value| !value.is_null()).max_by(|x, y| compare(x, y)).cloned().unwrap_or_default())
     })
     .variadic()
     .called_on_null();
-    r.polymorphic("least", &[Arg::Common], Ret::Same(0), |_, a| {
+    r.polymorphic("least", &[Arg::Any, Arg::Any], Ret::Same(0), |_, a| {
         Ok(a.iter().filter(|value| !value.is_null()).min_by(|x, y| compare(x, y)).cloned().unwrap_or_default())
     })
     .variadic()
     .called_on_null();
+}
+
+/// A function that not every number is an argument of.
+fn inverse(value: &Datum, function: fn(f64) -> f64) -> Result<Datum, SqlError> {
+    match value {
+        Datum::Float8(value) if value.is_nan() || !function(*value).is_nan() => double(function(*value)),
+        _ => Err(SqlError::new("22003", "input is out of range")),
+    }
 }

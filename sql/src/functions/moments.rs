@@ -58,10 +58,14 @@ fn clocks(r: &mut Registry) {
         Ok(Datum::Date(split(local(call, call.settings().transaction_micros)).0 as i32))
     })
     .stable();
-    r.strict("localtime", &[], Time, |call, _| {
-        Ok(Datum::Time(split(local(call, call.settings().transaction_micros)).1))
-    })
-    .stable();
+    // There is no time with a zone yet.
+    for name in ["localtime", "current_time"] {
+        r.strict(name, &[], Time, |call, _| Ok(Datum::Time(split(local(call, call.settings().transaction_micros)).1)))
+            .stable();
+    }
+    for ty in [Timestamp, TimestampTz] {
+        r.strict("date_bin", &[PgType::Interval, ty, ty], ty, bin);
+    }
 }
 
 fn truncation(r: &mut Registry) {
@@ -362,6 +366,11 @@ fn text_forms(r: &mut Registry) {
         _ => Ok(Datum::Null),
     });
     r.strict("to_char", &[PgType::Interval, Text], Text, |_, a| to_char::interval(interval(&a[0]), text(&a[1])));
+    for ty in [PgType::Int4, PgType::Int8] {
+        r.strict("to_char", &[ty, Text], Text, |_, a| {
+            to_char::number(&a[0].as_i64().unwrap_or(0).into(), text(&a[1])).map(Datum::Text)
+        });
+    }
     r.strict("to_char", &[Number, Text], Text, |_, a| match &a[0] {
         Datum::Numeric(value) => to_char::number(value, text(&a[1])).map(Datum::Text),
         _ => Ok(Datum::Null),
@@ -370,4 +379,29 @@ fn text_forms(r: &mut Registry) {
         Datum::Float8(value) => to_char::number(&Numeric::from_f64(*value), text(&a[1])).map(Datum::Text),
         _ => Ok(Datum::Null),
     });
+}
+
+/// `date_bin`: the last moment up to one that is a whole number of strides from an origin.
+fn bin(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let [
+        Datum::Interval(stride),
+        Datum::Timestamp(at) | Datum::TimestampTz(at),
+        Datum::Timestamp(origin) | Datum::TimestampTz(origin),
+    ] = a
+    else {
+        return Ok(Datum::Null);
+    };
+    let (since, length) = (i128::from(*at) - i128::from(*origin), stride.comparable_micros());
+    let out_of_range = |what: &str| SqlError::new("22008", what);
+    match stride.months {
+        _ if is_infinite(*at) => Ok(a[1].clone()),
+        _ if is_infinite(*origin) => Err(out_of_range("origin out of range")),
+        0 if length <= 0 => Err(out_of_range("stride must be greater than zero")),
+        0 => {
+            let binned = i64::try_from(i128::from(*at) - since.rem_euclid(length))
+                .map_err(|_| out_of_range("timestamp out of range"))?;
+            Ok(if call.result == Timestamp { Datum::Timestamp(binned) } else { Datum::TimestampTz(binned) })
+        }
+        _ => Err(SqlError::unsupported("a stride of months or years")),
+    }
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use regex::{Captures, Regex, RegexBuilder};
 
-use super::registry::{Call, Registry};
+use super::registry::{Arg, Call, Registry, Ret, Rows, elements};
 use crate::error::code;
 use crate::types::{Datum, PgType};
 use crate::{SqlError, interrupt};
@@ -17,27 +17,29 @@ fn text(datum: &Datum) -> &str {
     datum.as_str().unwrap_or_default()
 }
 
+/// How many compiled patterns a thread keeps: most queries have a few for all of their rows.
+const KEPT_MAX: usize = 16;
+
 thread_local! {
-    /// The pattern that was compiled last, behind its text and flags: most queries have one for all of their rows.
-    static LAST: RefCell<Option<(String, String, Rc<Regex>)>> = const { RefCell::new(None) };
+    /// The patterns that were compiled last, each behind its text and flags.
+    static KEPT: RefCell<Vec<(String, String, Rc<Regex>)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A pattern with its flags, of which `g` is the caller's.
 fn compiled(pattern: &str, flags: &str) -> Result<Rc<Regex>, SqlError> {
-    let last = LAST.with_borrow(|last| match last {
-        Some((text, with, regex)) if text == pattern && with == flags => Some(regex.clone()),
-        _ => None,
-    });
-    if let Some(regex) = last {
-        return Ok(regex);
-    }
-    let regex = Rc::new(compile(pattern, flags)?);
-    LAST.set(Some((pattern.to_owned(), flags.to_owned(), regex.clone())));
-    Ok(regex)
+    KEPT.with_borrow_mut(|kept| {
+        if let Some((.., regex)) = kept.iter().find(|(text, with, _)| text == pattern && with == flags) {
+            return Ok(regex.clone());
+        }
+        let regex = Rc::new(compile(pattern, flags)?);
+        kept.truncate(KEPT_MAX - 1);
+        kept.insert(0, (pattern.to_owned(), flags.to_owned(), regex.clone()));
+        Ok(regex)
+    })
 }
 
 /// A pattern in the words of the regex library, whose escapes for digits and for the edges of words and of the text are others.
-pub fn translated(pattern: &str) -> String {
+fn translated(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut chars = pattern.chars();
     while let Some(next) = chars.next() {
@@ -106,17 +108,37 @@ fn global_is_refused(function: &str, flags: &str) -> Result<(), SqlError> {
     }
 }
 
-pub(super) fn register(r: &mut Registry) {
-    // The first group of the first match, or the whole match where the pattern has no groups.
-    r.strict("substring", &[Text, Text], Text, |_, a| {
-        let pattern = compiled(text(&a[1]), "")?;
-        let found = pattern.captures(text(&a[0])).and_then(|groups| groups.get(usize::from(groups.len() > 1)));
-        Ok(found.map_or(Datum::Null, |found| Datum::from(found.as_str())))
+/// The first group of the first match, or the whole match where the pattern has no groups.
+fn substring(whole: &Datum, pattern: &str) -> Result<Datum, SqlError> {
+    let found = compiled(pattern, "")?.captures(text(whole)).map(|groups| groups_of(&groups));
+    Ok(found.map_or(Datum::Null, |groups| groups.elements()[0].clone()))
+}
+
+fn operators(r: &mut Registry) {
+    for ty in [Text, PgType::Bpchar] {
+        r.strict("~", &[ty, Text], Bool, |call, a| {
+            Ok(Datum::Bool(compiled(text(&a[1]), "")?.is_match(&call.text(a, 0))))
+        });
+        r.strict("~*", &[ty, Text], Bool, |call, a| {
+            Ok(Datum::Bool(compiled(text(&a[1]), "i")?.is_match(&call.text(a, 0))))
+        });
+    }
+    r.strict("substring", &[Text, Text], Text, |_, a| substring(&a[0], text(&a[1])));
+    r.strict("substring", &[Text, Text, Text], Text, |_, a| {
+        substring(&a[0], &super::like::similar(text(&a[1]), super::like::escape_of(&a[2])?))
     });
+}
+
+pub(super) fn register(r: &mut Registry) {
+    operators(r);
+    for count in 2..=7 {
+        r.strict("regexp_instr", &[Text, Text, Int4, Int4, Int4, Text, Int4][..count], Int4, instr);
+    }
     for args in [&[Text, Text][..], &[Text, Text, Text]] {
-        for name in ["regexp_split_to_array", "regexp_split_to_table"] {
-            r.strict(name, args, TextArray, split);
-        }
+        let texts = vec![Arg::Is(Text); args.len()];
+        r.strict("regexp_split_to_array", args, TextArray, split);
+        r.set("regexp_split_to_table", &texts, Ret::Is(Text), |call, a| split(call, a).map(elements));
+        r.set("regexp_matches", &texts, Ret::Is(TextArray), all_matches);
         r.strict("regexp_match", args, TextArray, first_match);
         r.strict("regexp_like", args, Bool, |_, a| {
             let flags = a.get(2).map_or("", text);
@@ -164,9 +186,22 @@ fn first_match(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     global_is_refused("regexp_match", flags)?;
     let pattern = compiled(text(&a[1]), flags)?;
     let Some(groups) = pattern.captures(text(&a[0])) else { return Ok(Datum::Null) };
+    Ok(groups_of(&groups))
+}
+
+fn all_matches(_: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
+    let flags = a.get(2).map_or("", text);
+    let pattern = compiled(text(&a[1]), flags)?;
+    let found = pattern.captures_iter(text(&a[0])).take(if flags.contains('g') { usize::MAX } else { 1 });
+    let rows = found.enumerate().map(|(count, groups)| interrupt::check_at(count).map(|()| groups_of(&groups)));
+    Ok(Box::new(rows.collect::<Result<Vec<_>, _>>()?.into_iter().map(Ok)))
+}
+
+/// The groups of a match, or the whole of it where the pattern has none.
+fn groups_of(groups: &Captures<'_>) -> Datum {
     let held = groups.iter().skip(usize::from(groups.len() > 1));
     let held = held.map(|group| group.map_or(Datum::Null, |group| Datum::from(group.as_str())));
-    Ok(Datum::array(Text, held.collect()))
+    Datum::array(Text, held.collect())
 }
 
 /// The text with another in the place of the first match, the nth, or all of them: those that are looked for behind each other, so that
@@ -241,7 +276,22 @@ fn start(function: &str, value: &str, given: Option<&Datum>) -> Result<usize, Sq
 }
 
 fn substr(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
-    let from = start("regexp_substr", text(&a[0]), a.get(2))?;
+    Ok(nth_match("regexp_substr", a)?.map_or(Datum::Null, |found| Datum::from(&text(&a[0])[found])))
+}
+
+/// The same with one more argument before the flags: whether to tell where the match ends, not where it begins.
+fn instr(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let mut a = a.to_vec();
+    let end = if a.len() > 4 { a.remove(4).as_i64().unwrap_or(0) } else { 0 };
+    if !matches!(end, 0 | 1) {
+        return Err(SqlError::new("22023", format!("invalid value for parameter \"endoption\": {end}")));
+    }
+    let at = nth_match("regexp_instr", &a)?.map(|found| if end == 1 { found.end } else { found.start });
+    Ok(Datum::Int4(at.map_or(0, |at| text(&a[0])[..at].chars().count() as i32 + 1)))
+}
+
+fn nth_match(function: &str, a: &[Datum]) -> Result<Option<std::ops::Range<usize>>, SqlError> {
+    let from = start(function, text(&a[0]), a.get(2))?;
     let nth = a.get(3).and_then(Datum::as_i64).unwrap_or(1);
     let group = a.get(5).and_then(Datum::as_i64).unwrap_or(0);
     for (name, value, least) in [("n", nth, 1), ("subexpr", group, 0)] {
@@ -250,10 +300,10 @@ fn substr(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
         }
     }
     let flags = a.get(4).map_or("", text);
-    global_is_refused("regexp_substr", flags)?;
+    global_is_refused(function, flags)?;
     let pattern = compiled(text(&a[1]), flags)?;
     let found = pattern.captures_iter(&text(&a[0])[from..]).nth(nth as usize - 1);
-    Ok(found.and_then(|groups| groups.get(group as usize)).map_or(Datum::Null, |found| Datum::from(found.as_str())))
+    Ok(found.and_then(|groups| groups.get(group as usize)).map(|found| from + found.start()..from + found.end()))
 }
 
 /// The pieces between matches. A match of nothing at the beginning or end, or right behind another match, parts nothing.

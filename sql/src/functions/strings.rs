@@ -254,8 +254,8 @@ fn joins(r: &mut Registry) {
         bounded(left.len() + right.len())?;
         string(left + &right)
     };
-    r.polymorphic("||", &[Arg::Is(Text), Arg::Any], Ret::Is(Text), join).stable();
-    r.polymorphic("||", &[Arg::Any, Arg::Is(Text)], Ret::Is(Text), join).stable();
+    r.polymorphic("||", &[Arg::Is(Text), Arg::NotArray], Ret::Is(Text), join).stable();
+    r.polymorphic("||", &[Arg::NotArray, Arg::Is(Text)], Ret::Is(Text), join).stable();
     r.polymorphic("concat", &[Arg::Any, Arg::Any], Ret::Is(Text), |call, a| {
         let parts: Vec<String> = (0..a.len()).map(|place| call.text(a, place)).collect();
         bounded(parts.iter().map(String::len).sum())?;
@@ -277,7 +277,6 @@ fn joins(r: &mut Registry) {
     .called_on_null()
     .stable();
     r.polymorphic("format", &[Arg::Is(Text), Arg::Any], Ret::Is(Text), format).variadic().called_on_null().stable();
-    r.strict("quote_ident", &[Text], Text, |_, a| string(quote_identifier(text(&a[0]))));
     r.strict("quote_literal", &[Text], Text, |_, a| string(quote_literal(text(&a[0]))));
     r.strict("quote_nullable", &[Text], Text, |_, a| match &a[0] {
         Datum::Null => string("NULL"),

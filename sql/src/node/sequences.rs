@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::catalog::{SequenceDescriptor, sequence_key};
 use crate::error::{SqlError, code};
-use crate::scalar::Sequences;
 
 /// The values a node has taken and not yet given.
 pub(crate) struct NodeSequences {
@@ -75,23 +74,65 @@ impl NodeSequences {
 }
 
 /// The node's sequences, as one of its sessions uses them.
-#[derive(Clone)]
 pub(crate) struct SessionSequences {
-    pub node: Arc<NodeSequences>,
-    pub session: Arc<Sequences>,
+    node: Arc<NodeSequences>,
+    state: parking_lot::Mutex<Drawn>,
+}
+
+#[derive(Default)]
+struct Drawn {
+    /// Values that were taken ahead, and those that `currval` gives, by sequence.
+    ready: BTreeMap<u32, VecDeque<i64>>,
+    current: BTreeMap<u32, i64>,
+    /// The sequence that was drawn from last.
+    last: u32,
 }
 
 impl SessionSequences {
-    /// Makes the next `count` values ready to be drawn.
+    /// Nothing drawn.
+    pub fn new(node: &Arc<NodeSequences>) -> Arc<Self> {
+        Arc::new(SessionSequences { node: node.clone(), state: Default::default() })
+    }
+
+    /// Takes the next `count` values ahead, at once.
     ///
     /// # Errors
     /// As [`NodeSequences::take`].
     pub async fn prepare(&self, sequence: &SequenceDescriptor, count: usize) -> Result<(), SqlError> {
-        let missing = count.saturating_sub(self.session.ready(sequence.id));
-        if missing > 0 {
-            self.session.supply(sequence.id, self.node.take(sequence, missing).await?);
-        }
+        let missing = count.saturating_sub(self.state.lock().ready.get(&sequence.id).map_or(0, VecDeque::len));
+        let taken = self.node.take(sequence, missing).await?;
+        self.state.lock().ready.entry(sequence.id).or_default().extend(taken);
         Ok(())
+    }
+
+    /// `nextval`.
+    pub async fn next(&self, sequence: &SequenceDescriptor) -> Result<i64, SqlError> {
+        let ready = self.state.lock().ready.get_mut(&sequence.id).and_then(VecDeque::pop_front);
+        let value = match ready {
+            Some(value) => value,
+            None => self.node.take(sequence, 1).await?[0],
+        };
+        let mut state = self.state.lock();
+        state.last = sequence.id;
+        state.current.insert(sequence.id, value);
+        Ok(value)
+    }
+
+    /// `currval`; 55000 before the first value was drawn.
+    pub fn current(&self, id: u32) -> Result<i64, SqlError> {
+        let message = "currval and lastval have no value before nextval was called in this session";
+        self.state
+            .lock()
+            .current
+            .get(&id)
+            .copied()
+            .ok_or_else(|| SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    /// `lastval`.
+    pub fn last(&self) -> Result<i64, SqlError> {
+        let last = self.state.lock().last;
+        self.current(last)
     }
 
     /// `setval`.
@@ -108,10 +149,10 @@ impl SessionSequences {
                 ),
             ));
         }
-        self.session.forget(sequence.id);
+        self.state.lock().ready.remove(&sequence.id);
         self.node.set(sequence, value, given).await?;
         if given {
-            self.session.note(sequence.id, value);
+            self.state.lock().current.insert(sequence.id, value);
         }
         Ok(())
     }

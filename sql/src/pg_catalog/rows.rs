@@ -29,11 +29,6 @@ impl SystemTable {
     }
 }
 
-/// Whether a table ever has rows.
-pub(super) fn has_rows(table: &SystemTable) -> bool {
-    maker(table).is_some() || builtin::has_rows(table)
-}
-
 type Maker = fn(&SystemTable, &Context) -> Vec<Row>;
 
 /// What makes the rows of a table that tells of the catalog or the session.

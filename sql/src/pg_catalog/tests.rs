@@ -4,7 +4,6 @@ use std::sync::Arc;
 use super::context::split_name;
 use super::functions::compute;
 use super::*;
-use crate::arrow::DatumBuilder;
 use crate::catalog::{
     Catalog, CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
     SchemaDescriptor, SequenceDescriptor, TableDescriptor,
@@ -129,7 +128,7 @@ fn catalog() -> Catalog {
     catalog
 }
 
-fn context() -> Context {
+pub(crate) fn context() -> Context {
     let base = SessionBase {
         user: "root".into(),
         database: "postgres".into(),
@@ -178,8 +177,17 @@ fn every_row_has_its_tables_columns() {
         for row in table.rows(&context) {
             assert_eq!(row.len(), table.columns.len(), "{}", table.name);
             for (datum, column) in row.iter().zip(&table.columns) {
-                let built = DatumBuilder::new(column.ty, 1).push(datum);
-                assert!(built.is_ok(), "{}.{} is {datum:?}", table.name, column.name);
+                let held = |ty: PgType| match ty.element().unwrap_or(ty) {
+                    one if one.is_string() => (ty.is_array(), PgType::Text),
+                    one if one.is_oid() => (ty.is_array(), PgType::Oid),
+                    one => (ty.is_array(), one),
+                };
+                assert!(
+                    datum.natural_type().is_none_or(|ty| held(ty) == held(column.ty)),
+                    "{}.{} is {datum:?}",
+                    table.name,
+                    column.name
+                );
             }
         }
     }

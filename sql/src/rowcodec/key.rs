@@ -103,14 +103,17 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
             encoding::put_i64(out, all.div_euclid(day) as i64);
             encoding::put_i64(out, all.rem_euclid(day) as i64);
         }
-        Datum::Array(array) => {
-            for value in &array.values {
-                out.push(ARRAY_ITEM);
-                put_value(out, value);
-            }
-            out.push(ARRAY_END);
-        }
+        Datum::Array(array) => put_list(out, &array.values),
+        Datum::Record(record) => put_list(out, &record.values),
     }
+}
+
+fn put_list(out: &mut Vec<u8>, values: &[Datum]) {
+    for value in values {
+        out.push(ARRAY_ITEM);
+        put_value(out, value);
+    }
+    out.push(ARRAY_END);
 }
 
 fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeError> {

@@ -12,7 +12,7 @@
 
 use crate::SqlError;
 use crate::types::numeric::BigInt;
-use crate::types::{Datum, Interval, Numeric, PgType};
+use crate::types::{Datum, Field, Interval, Numeric, PgType, Type};
 
 const NULL: u64 = 0;
 const VARINT: u64 = 1;
@@ -39,8 +39,7 @@ pub struct StoredColumn {
 pub struct RowCodec {
     /// In ascending order of ID, each with its place in the row.
     columns: Vec<(StoredColumn, usize)>,
-    /// What a row holds where the bytes say nothing.
-    absent: Vec<Datum>,
+    width: usize,
 }
 
 impl RowCodec {
@@ -48,14 +47,13 @@ impl RowCodec {
     pub fn new(columns: impl IntoIterator<Item = StoredColumn>) -> RowCodec {
         let mut columns: Vec<(StoredColumn, usize)> =
             columns.into_iter().enumerate().map(|(place, column)| (column, place)).collect();
-        let absent = columns.iter().map(|(column, _)| column.missing.clone()).collect();
         columns.sort_by_key(|(column, _)| column.id);
-        RowCodec { columns, absent }
+        RowCodec { width: columns.len(), columns }
     }
 
     /// Columns in a row.
     pub fn width(&self) -> usize {
-        self.absent.len()
+        self.width
     }
 
     /// The bytes of a row.
@@ -72,28 +70,62 @@ impl RowCodec {
 
     /// The row of these bytes; XX001 when they are none.
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<Datum>, SqlError> {
-        let mut row = self.absent.clone();
+        let mut row = vec![Datum::Null; self.width];
         self.decode_into(bytes, &mut row)?;
         Ok(row)
     }
 
-    /// Decodes over a row that holds the values for absent columns.
-    fn decode_into(&self, bytes: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
-        let mut input = bytes;
-        let mut id = 0u64;
-        let mut wanted = self.columns.iter().peekable();
-        while !input.is_empty() {
-            let header = take_varint(&mut input)?;
-            id += header >> 3;
-            while wanted.next_if(|(column, _)| u64::from(column.id) < id).is_some() {}
-            match wanted.next_if(|(column, _)| u64::from(column.id) == id) {
-                Some((column, place)) => row[*place] = take_datum(&mut input, header & 7, column.ty)?,
-                None if wanted.peek().is_none() => return Ok(()),
-                None => skip(&mut input, header & 7)?,
+    /// The same, but it decodes only the columns at such places.
+    pub fn only(&self, is_wanted: impl Fn(usize) -> bool) -> RowCodec {
+        RowCodec {
+            columns: self.columns.iter().filter(|(_, place)| is_wanted(*place)).cloned().collect(),
+            width: self.width,
+        }
+    }
+
+    /// Decodes into the places that its columns have in a row.
+    pub fn decode_into(&self, mut input: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
+        // The column that the input has come to, and its kind while its payload is not taken.
+        let (mut id, mut pending) = (0_u64, None);
+        for (column, place) in &self.columns {
+            while pending.is_none() || id < u64::from(column.id) {
+                pending.take().map_or(Ok(()), |kind| skip(&mut input, kind))?;
+                if input.is_empty() {
+                    break;
+                }
+                let header = take_varint(&mut input)?;
+                (id, pending) = (id.saturating_add(header >> 3), Some(header & 7));
             }
+            row[*place] = match pending.take_if(|_| id == u64::from(column.id)) {
+                Some(kind) => take_datum(&mut input, kind, column.ty)?,
+                None => column.missing.clone(),
+            };
         }
         Ok(())
     }
+}
+
+/// Appends a value with its type, for as long as a statement keeps it.
+pub(crate) fn pack(out: &mut Vec<u8>, datum: &Datum) {
+    put_datum(out, datum.natural_type().map_or(0, |ty| ty as u64) << 3, datum);
+}
+
+/// Takes what [`pack`] has put.
+pub(crate) fn unpack(input: &mut &[u8]) -> Result<Datum, SqlError> {
+    let header = take_varint(input)?;
+    take_datum(input, header & 7, PgType::ALL[(header >> 3) as usize])
+}
+
+fn record_from(mut input: &[u8]) -> Result<Datum, SqlError> {
+    let (mut fields, mut values) = (Vec::new(), Vec::new());
+    while !input.is_empty() {
+        let base = PgType::from_oid(take_varint(&mut input)? as u32).ok_or_else(corrupt)?;
+        let (ty, length) =
+            (Type::new(base, unzigzag(take_varint(&mut input)?) as i32), take_varint(&mut input)? as usize);
+        fields.push(Field { name: String::from_utf8_lossy(take(&mut input, length)?).into_owned(), ty });
+        values.push(unpack(&mut input)?);
+    }
+    Datum::record(fields.into(), values)
 }
 
 fn corrupt() -> SqlError {
@@ -176,6 +208,17 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
             }
             bytes(out, &inner);
         }
+        Datum::Record(record) => {
+            let mut inner = Vec::new();
+            for (Field { name, ty }, value) in record.fields.iter().zip(&record.values) {
+                [u64::from(ty.base.oid()), zigzag(ty.typmod.into()), name.len() as u64]
+                    .into_iter()
+                    .for_each(|number| put_varint(&mut inner, number));
+                inner.extend_from_slice(name.as_bytes());
+                pack(&mut inner, value);
+            }
+            bytes(out, &inner);
+        }
         Datum::Array(array) => {
             let mut inner = Vec::with_capacity(2 + array.values.len() * 4);
             put_varint(&mut inner, array.values.len() as u64);
@@ -246,7 +289,8 @@ fn take_datum(input: &mut &[u8], kind: u64, ty: PgType) -> Result<Datum, SqlErro
     }
 }
 
-fn integer_datum(value: i64, ty: PgType) -> Result<Datum, SqlError> {
+/// The value of a type that is held as an integer.
+pub(crate) fn integer_datum(value: i64, ty: PgType) -> Result<Datum, SqlError> {
     Ok(match ty {
         PgType::Int4 => Datum::Int4(value as i32),
         PgType::Int8 => Datum::Int8(value),
@@ -265,6 +309,8 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
     Ok(match ty {
         ty if ty.is_string() => Datum::Text(text()?),
         PgType::Numeric => Datum::Numeric(numeric_from(bytes)?),
+        PgType::Void => Datum::Text(text()?),
+        PgType::Record => record_from(bytes)?,
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Json => Datum::Json(text()?),
         PgType::Jsonb => Datum::Jsonb(text()?),

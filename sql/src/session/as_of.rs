@@ -12,13 +12,14 @@
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 use txn::Timestamp;
 
 use super::{Session, Statement};
-use crate::bind::{Binder, ParamTypes, Scope};
+use crate::bind::Binder;
 use crate::error::{SqlError, code};
-use crate::scalar::EvalContext;
+use crate::functions::FunctionContext;
+use crate::tree::EvalContext;
 use crate::types::{CastContext, Datum, Interval, PgType, add_interval, cast, interval, parse_text};
 
 /// The past that a transaction reads.
@@ -65,12 +66,10 @@ impl Session {
         let now_micros = i64::try_from(self.shared.database.now()?.wall_ns / 1_000).unwrap_or(i64::MAX);
         let mut view = (*view).clone();
         view.types.transaction_micros = now_micros;
-        let (mut params, scope) = (ParamTypes::default(), Scope::default());
-        let mut binder = Binder::new(&catalog, &view, &scope, &statement.text, &mut params);
-        let bound = binder.bind(asked)?;
-        let sequences = Arc::default();
-        let context = EvalContext { row: &[], params: &[], view: &view, sequences: &sequences };
-        let value = bound.scalar.eval(&context)?;
+        let view = Arc::new(view);
+        let context = FunctionContext { catalog: &catalog, session: &view };
+        let bound = Binder::new(context, &statement.text, &[]).bind(asked)?;
+        let value = bound.eval(&EvalContext::new(context))?;
         let wrong = || invalid(&asked.to_string());
         let of_micros = |micros: i64| {
             let wall_ns = u64::try_from(micros).ok().and_then(|micros| micros.checked_mul(1_000));
@@ -89,11 +88,11 @@ impl Session {
             }
             Datum::Interval(back) => of_micros(back_from(now_micros, back)?),
             Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_) => {
-                let text = crate::types::to_text(&value, bound.ty, -1, &view.types);
+                let text = crate::types::to_text(&value, bound.ty.base, -1, &view.types);
                 of_decimal(&text).ok_or_else(wrong)
             }
             Datum::Null => Err(wrong()),
-            other => match cast(other, bound.ty, PgType::TimestampTz, -1, CastContext::Explicit, &view.types)? {
+            other => match cast(other, bound.ty.base, PgType::TimestampTz, -1, CastContext::Explicit, &view.types)? {
                 Datum::TimestampTz(micros) => of_micros(micros),
                 _ => Err(wrong()),
             },

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
-use super::plan::{Plan, Planned, Planner};
+use super::plan::{Plan, Planned};
 use super::statement::StatementKind;
 use super::timeouts::Deadline;
 use super::transaction::Open;
 use super::utility::tell_commit;
 use super::{Column, ExecuteOptions, LONG_TEXT_BYTES, Outcome, Prepared, RowStream, RowsTag, Session, Statement};
-use crate::dml::change::Changed;
+use crate::dml::clauses::Changed;
 use crate::error::{RetryScope, SqlError, code};
+use crate::functions::FunctionContext;
 use crate::stack::contained_async;
 use crate::types::{Datum, PgType};
 
@@ -341,9 +342,9 @@ impl Session {
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
-            Plan::Rows(source) => {
-                let running = self.running(params.clone());
-                let mut rows = source.execute(&running).await?.with_room(planned.levels);
+            Plan::Rows(source, _) => {
+                let running = self.running_plan(planned, params);
+                let mut rows = source.execute(&running).await?;
                 // Until the first rows are there, the statement can still be executed again.
                 rows.prime().await?;
                 // A client may have other statements executed before it has taken them all.
@@ -351,18 +352,16 @@ impl Session {
                 Ok(Outcome::Rows { columns: columns(), rows, tag: RowsTag::Counted("SELECT") })
             }
             Plan::Insert(plan) => {
-                let changed = Box::pin(plan.execute(&self.running(params.clone()))).await?;
-                Ok(written(changed, planned, "INSERT 0"))
+                Ok(written(Box::pin(plan.execute(&self.running_plan(planned, params))).await?, planned, "INSERT 0"))
             }
-            Plan::Change(plan, word) => {
-                let changed = plan.execute(&self.running(params.clone())).await?;
-                Ok(written(changed, planned, word))
-            }
-            Plan::Joined(plan, word) => {
-                let changed = Box::pin(plan.execute(&self.running(params.clone()))).await?;
-                Ok(written(changed, planned, word))
+            Plan::Change(plan) => {
+                Ok(written(plan.execute(&self.running_plan(planned, params)).await?, planned, plan.verb()))
             }
         }
+    }
+
+    pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> super::Running {
+        super::Running { levels: planned.levels, ..self.running(params.clone()) }
     }
 
     /// The rows of a query that is part of the statement in hand.
@@ -389,11 +388,19 @@ impl Session {
                 Some(handle) => (handle.catalog().clone(), self.view()),
                 None => (self.shared.manager.current(), self.view()),
             };
-            let (shared, sequences, memory) = (&self.shared, &self.sequences, &self.memory);
-            let planner = Planner { shared, catalog: &catalog, view: &view, sequences, memory, settings_version };
-            let result = match statement.text.len() > LONG_TEXT_BYTES {
-                true => planner.plan_apart(statement, given).await,
-                false => planner.plan(statement, given).await,
+            let result = if statement.text.len() > LONG_TEXT_BYTES {
+                let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
+                let plan = async move {
+                    Planned::new(
+                        &statement,
+                        &given,
+                        FunctionContext { catalog: &catalog, session: &view },
+                        settings_version,
+                    )
+                };
+                self.shared.apart.run(plan).await
+            } else {
+                Planned::new(statement, given, FunctionContext { catalog: &catalog, session: &view }, settings_version)
             };
             let missing = matches!(&result, Err(error) if is_missing(error));
             // The past has what it had: a newer catalog is not the one to plan by.
@@ -460,9 +467,9 @@ impl Plan {
     pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
         let writes = match self {
             Plan::Empty => false,
-            Plan::Rows(source) => return source.moves_sequences().map(|function| format!("{function}()")),
+            Plan::Rows(_, moves_sequences) => return moves_sequences.map(|function| format!("{function}()")),
             Plan::Insert(_) => return Some("INSERT".to_owned()),
-            Plan::Change(_, word) | Plan::Joined(_, word) => return Some((*word).to_owned()),
+            Plan::Change(plan) => return Some(plan.verb().to_owned()),
             Plan::Utility
                 if matches!(
                     &**statement.kind,

@@ -8,7 +8,6 @@ use futures::{Stream, StreamExt};
 use crate::copy::CopyIn;
 use crate::error::SqlError;
 use crate::memory::{ClientMemory, Hold, PIECE_BYTES};
-use crate::stack::DeepStream;
 use crate::types::{Datum, PgType, row_bytes};
 
 /// One row: a datum for each column.
@@ -172,12 +171,6 @@ impl KeptRows {
     }
 }
 
-/// Cut from a batch as many rows at a time as hold about [`PIECE_BYTES`], by their average.
-pub(crate) fn rows_in_piece(rows: usize, bytes: usize) -> usize {
-    let row_bytes = (bytes / rows.max(1)).max(1);
-    (PIECE_BYTES / row_bytes).max(1)
-}
-
 impl RowStream {
     /// No rows.
     pub fn empty() -> Self {
@@ -238,11 +231,6 @@ impl RowStream {
                 batch
             }))
         })
-    }
-
-    /// The same, computed with trees of so many levels; a panic ends it with an error.
-    pub(crate) fn with_room(self, levels: usize) -> Self {
-        self.map_stream(|batches| Box::pin(DeepStream::new(levels, batches)))
     }
 
     /// The next batch, never empty; `None` at the end. The batch before must be gone.

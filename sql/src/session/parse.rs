@@ -10,18 +10,16 @@ mod tidy;
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace, Word};
+use sqlparser::ast;
+use sqlparser::dialect::PostgreSqlDialect;
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace, Word};
 
 use self::dialect::Postgres;
 use super::statement::{Statement, StatementKind};
 use crate::error::{SqlError, code};
 use crate::stack::{Deep, KEPT_LEVELS_MAX, LEVELS_MAX, contained, too_deep};
-
-pub(crate) use levels::tree_of;
 
 const DIALECT: PostgreSqlDialect = PostgreSqlDialect {};
 const AT_END: &str = "syntax error at end of input";
@@ -29,9 +27,12 @@ const AT_END: &str = "syntax error at end of input";
 /// Cuts a text into statements.
 pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
     let tokens = tokenized(text)?;
+    if let Some((location, message)) = tidy::first_invalid(&tokens) {
+        return Err(at_location(SqlError::syntax(message), text, location));
+    }
     let whole: Arc<str> = Arc::from(text);
     let mut statements = Vec::new();
-    let (lines, powers) = (text.contains('\n'), text.contains('^'));
+    let lines = text.contains('\n');
     for (number, Part { tokens: mut part, semicolon }) in split(tokens).into_iter().enumerate() {
         if lines {
             tidy::join_strings(&mut part);
@@ -46,19 +47,13 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
             .unwrap_or(text.len());
         let (kind, as_of) = contained(levels::while_parsed(&part)?, || {
             let as_of = as_of::cut(&mut part, text)?;
-            let (chains, tests) = (levels::has_chains(&part), tidy::has_loose_tests(&part));
+            let chains = levels::has_chains(&part);
             let mut kind = match statement(&mut part, text, as_of.is_some()) {
                 Ok(kind) => kind,
                 Err(error) => mended(text, number, error).map_err(|error| before_semicolon(error, text, semicolon))?,
             };
             if let (true, StatementKind::Sql(statement)) = (chains, &mut kind) {
                 levels::balance(statement);
-            }
-            if let (true, StatementKind::Sql(statement)) = (powers, &mut kind) {
-                tidy::bind_minus_first(statement);
-            }
-            if let (true, StatementKind::Sql(statement)) = (tests, &mut kind) {
-                tidy::bind_tests_first(statement);
             }
             Ok((Deep::new(measured(&kind, as_of.as_deref())?, kind), as_of))
         })?;
@@ -146,14 +141,6 @@ pub(crate) fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
 /// 54001 when it nests too deeply.
 pub(crate) fn check_kept(expr: &ast::Expr) -> Result<(), SqlError> {
     if levels::measured(expr)? > KEPT_LEVELS_MAX { Err(too_deep()) } else { Ok(()) }
-}
-
-/// How deep a query nests.
-///
-/// # Errors
-/// 54001 when that is more than is followed.
-pub(crate) fn levels_of(query: &ast::Query) -> Result<usize, SqlError> {
-    levels::measured(query)
 }
 
 fn parser(dialect: &Postgres, tokens: Vec<TokenWithSpan>) -> Parser<'_> {
@@ -262,7 +249,7 @@ fn statement(tokens: &mut Vec<TokenWithSpan>, text: &str, as_of: bool) -> Result
     let mut parser = parser(&dialect, std::mem::take(tokens));
     let parsed = parser.parse_statement().map_err(|error| syntax_error(&error, text))?;
     at_end(&mut parser, text)?;
-    Ok(StatementKind::Sql(tidy::with_into_query(parsed)))
+    Ok(StatementKind::Sql(parsed))
 }
 
 fn at_end(parser: &mut Parser<'_>, text: &str) -> Result<(), SqlError> {
@@ -377,7 +364,8 @@ fn order_sequence_options(tokens: &mut Vec<TokenWithSpan>) {
 
 /// COPY's options are switched with ON and OFF too, of which the parser library knows nothing.
 fn spell_switches(tokens: &mut [TokenWithSpan]) {
-    for token in tokens {
+    let is_target = |token: &TokenWithSpan| matches!(&token.token, Token::Word(word) if matches!(word.keyword, Keyword::STDIN | Keyword::STDOUT));
+    for token in tokens.iter_mut().rev().take_while(|token| !is_target(token)) {
         if let Token::Word(Word { value, quote_style: None, .. }) = &token.token {
             let spelled = match value.to_lowercase().as_str() {
                 "on" => "TRUE",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
 use super::{Column, Statement};
@@ -39,8 +39,8 @@ impl Prepared {
     /// Whether executing it may change rows that other statements of its transaction are still reading.
     pub fn may_change_rows(&self) -> bool {
         match &self.planned.load().plan {
-            Plan::Empty | Plan::Rows(_) => false,
-            Plan::Insert(_) | Plan::Change(..) | Plan::Joined(..) => true,
+            Plan::Empty | Plan::Rows(..) => false,
+            Plan::Insert(_) | Plan::Change(_) => true,
             Plan::Utility => self.statement.ast().is_some_and(|statement| {
                 !matches!(
                     statement,

@@ -10,7 +10,7 @@
 //! Values drawn from sequences, prepared statements and locks on tables stay, as in PostgreSQL. A savepoint does not make a
 //! conflict good: after 40001 the whole transaction must be tried again.
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 use super::settings::SettingsMark;
 use super::transaction::DdlState;

@@ -26,6 +26,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("client_encoding", "UTF8"),
     ("client_min_messages", "notice"),
     ("consistency", "strict"),
+    ("vectorize", "on"),
     ("DateStyle", "ISO, MDY"),
     ("default_table_access_method", "heap"),
     ("default_tablespace", ""),
@@ -387,6 +388,9 @@ impl Settings {
                 value = if boolean(&name, &value)? { "on" } else { "off" }.to_owned();
             }
             "standard_conforming_strings" if !is_on(&value) => return Err(invalid(&value)),
+            "vectorize" if !matches!(value.as_str(), "on" | "off" | "always") => {
+                return Err(invalid(&value).hint("Available values: on, off, always."));
+            }
             "consistency" if !matches!(value.as_str(), "strict" | "linearizable") => {
                 return Err(invalid(&value).hint("Available values: strict, linearizable."));
             }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 use crate::ddl::{Partitioning, ZoneChange, ZoneTarget};
 use crate::memory::Hold;

@@ -203,6 +203,7 @@ impl Session {
             sequences: self.sequences.clone(),
             shared: self.shared.clone(),
             memory: self.memory.clone(),
+            levels: 0,
         }
     }
 

@@ -7,12 +7,12 @@ pub(super) use show::tell_commit;
 
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{self, Expr};
+use sqlparser::ast::{self, Expr};
 
 use super::settings::boolean;
 use super::statement::{Statement, StatementKind};
 use super::{Column, Outcome, Prepared, RowStream, RowsTag, Session};
-use crate::bind::{Binder, ParamTypes, Scope, normalize};
+use crate::bind::{Binder, normalize};
 use crate::error::{SqlError, code};
 use crate::pg_catalog;
 use crate::types::{Datum, PgType, from_sqlparser};
@@ -64,7 +64,7 @@ impl Session {
             }
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.prepared.clear();
-            self.sequences = Arc::default();
+            self.sequences = crate::node::SessionSequences::new(&self.shared.sequences);
         }
         done(format!("DISCARD {what}"))
     }
@@ -123,15 +123,15 @@ impl Session {
                 self.close_prepared(&name);
                 done("DEALLOCATE")
             }
-            ast::Statement::Explain { statement: inner, analyze, verbose, options, .. } => {
+            ast::Statement::Explain { statement: inner, analyze, options, .. } => {
                 let options = options.as_deref().unwrap_or_default();
                 if let Some(format) = explain_option(options, "format").filter(|format| format != "text") {
                     return Err(SqlError::unsupported(format!("EXPLAIN (FORMAT {format})")));
                 }
                 let is_on =
                     |name| explain_option(options, name).is_some_and(|value| !matches!(&*value, "false" | "off" | "0"));
-                let (analyze, verbose) = (*analyze || is_on("analyze"), *verbose || is_on("verbose"));
-                Box::pin(self.explain(statement.inner((**inner).clone()), analyze, verbose, params)).await
+                let analyze = *analyze || is_on("analyze");
+                Box::pin(self.explain(statement.inner((**inner).clone()), analyze, params)).await
             }
             ast::Statement::Lock(_) | ast::Statement::LockTables { .. } => Err(SqlError::unsupported("LOCK TABLE")),
             ast::Statement::Grant(_) => Err(SqlError::unsupported("GRANT")),
@@ -248,12 +248,12 @@ impl Session {
             )));
         }
         let running = self.running(Arc::from([]));
-        let (mut params, scope) = (ParamTypes::default(), Scope::default());
-        let mut binder = Binder::new(&running.catalog, &running.view, &scope, &statement.text, &mut params);
+        let mut binder = Binder::new(running.functions(), &statement.text, &[]);
         let mut values = Vec::with_capacity(arguments.len());
         for (argument, ty) in arguments.iter().zip(&prepared.params) {
-            let scalar = binder.bind_assigned(argument, "parameter", *ty, -1)?;
-            values.push(scalar.eval(&running.eval_context())?);
+            let value = binder.bind(argument)?;
+            let value = binder.assign_to(value, &(*ty).into(), || format!("parameter ${}", values.len() + 1))?;
+            values.push(value.eval(&running.eval_context())?);
         }
         Ok(values)
     }
@@ -270,13 +270,12 @@ impl Session {
         &mut self,
         statement: Statement,
         analyze: bool,
-        verbose: bool,
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
-        let planned = self.plan(&statement, &[]).await?;
+        let planned = self.plan(&statement, &params.iter().map(Datum::natural_type).collect::<Vec<_>>()).await?;
         self.handle().await?;
         self.use_tables(&planned.tables).await?;
-        let lines = show::explain(self, &planned, &statement, analyze, verbose, params).await?;
+        let lines = show::explain(self, &planned, &statement, analyze, params).await?;
         let rows = lines.into_iter().map(|line| vec![Datum::Text(line)]).collect();
         Ok(Outcome::Rows {
             columns: Arc::from([Column::computed("QUERY PLAN", PgType::Text)]),

@@ -90,6 +90,23 @@ fn rank(ty: PgType) -> u8 {
     }
 }
 
+/// As [`arithmetic`], where the days and months that are added to an instant are those of a time zone.
+pub fn arithmetic_in_zone(
+    operator: BinaryOperator,
+    left: &Datum,
+    right: &Datum,
+    zone: &super::TimeZone,
+) -> Result<Datum, SqlError> {
+    let (at, by) = match (operator, left, right) {
+        (Add, Datum::TimestampTz(at), Datum::Interval(by)) | (Add, Datum::Interval(by), Datum::TimestampTz(at)) => {
+            (*at, *by)
+        }
+        (Subtract, Datum::TimestampTz(at), Datum::Interval(by)) => (*at, by.negate()?),
+        _ => return arithmetic(operator, left, right),
+    };
+    add_interval_in_zone(at, by, zone).map(Datum::TimestampTz)
+}
+
 /// Applies an operator; NULL if either side is NULL. Overflow is 22003, division by zero 22012, no such operator 42883.
 ///
 /// Operands of different numeric types meet at the wider one (int2 < int4 < int8 < numeric < float4 < float8); dates, times and

@@ -104,6 +104,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Float4(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Numeric(value) => value.encode_binary(out),
+        Datum::Record(record) => record.encode_binary(out)?,
         Datum::Text(value) if ty == PgType::Bpchar => {
             let mut padded = value.clone();
             pad(value, typmod, &mut padded);

@@ -80,7 +80,7 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         | (PgType::Jsonb, PgType::Json) => Some(Assignment),
         (PgType::Jsonb, PgType::Bool) => Some(Explicit),
         (PgType::Jsonb, b) if b.is_number() => Some(Explicit),
-        (PgType::Void, _) | (_, PgType::Void) | (PgType::Record, _) | (_, PgType::Record) => None,
+        (_, PgType::Void | PgType::Record) => None,
         (_, b) if b.is_string() => Some(Assignment),
         (a, _) if a.is_string() => Some(Explicit),
         _ => None,

@@ -5,7 +5,7 @@
 
 use std::cmp::Ordering;
 
-use super::{ArrayValue, Datum, Interval, Numeric};
+use super::{Datum, Interval, Numeric};
 
 mod jsonb;
 
@@ -32,7 +32,8 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
         (Datum::Uuid(a), Datum::Uuid(b)) => a.cmp(b),
         (Datum::Numeric(a), Datum::Numeric(b)) => a.cmp(b),
         (Datum::Jsonb(a), Datum::Jsonb(b)) => jsonb::compare(a, b),
-        (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b),
+        (Datum::Array(a), Datum::Array(b)) => compare_lists(&a.values, &b.values),
+        (Datum::Record(a), Datum::Record(b)) => compare_lists(&a.values, &b.values),
         _ => compare_numbers(left, right).unwrap_or_else(|| variant_rank(left).cmp(&variant_rank(right))),
     }
 }
@@ -47,10 +48,10 @@ pub(crate) fn compare_f64(left: f64, right: f64) -> Ordering {
     left.partial_cmp(&right).unwrap_or_else(|| left.is_nan().cmp(&right.is_nan()))
 }
 
-fn compare_arrays(left: &ArrayValue, right: &ArrayValue) -> Ordering {
-    let pairs = left.values.iter().zip(&right.values);
+fn compare_lists(left: &[Datum], right: &[Datum]) -> Ordering {
+    let pairs = left.iter().zip(right);
     let differing = pairs.map(|(a, b)| compare(a, b)).find(|order| order.is_ne());
-    differing.unwrap_or_else(|| left.values.len().cmp(&right.values.len()))
+    differing.unwrap_or_else(|| left.len().cmp(&right.len()))
 }
 
 fn compare_numbers(left: &Datum, right: &Datum) -> Option<Ordering> {

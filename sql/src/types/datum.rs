@@ -1,6 +1,6 @@
 //! One value.
 
-use super::{Numeric, PgType};
+use super::{Field, Numeric, PgType, RecordValue};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -49,6 +49,8 @@ pub enum Datum {
     Array(Box<ArrayValue>),
     /// oid, regclass, regtype, regproc, regnamespace, regrole, xid.
     Oid(u32),
+    /// A row.
+    Record(Box<RecordValue>),
 }
 
 /// A one-dimensional array, counted from 1 as PostgreSQL does by default.
@@ -83,6 +85,7 @@ impl Datum {
         match self {
             Datum::Text(text) | Datum::Json(text) | Datum::Jsonb(text) => text.len(),
             Datum::Bytea(bytes) => bytes.len(),
+            Datum::Record(record) => row_bytes(&record.values),
             Datum::Array(array) => row_bytes(&array.values),
             Datum::Numeric(Numeric::Finite { unscaled, .. }) => (unscaled.bits() / 8) as usize,
             _ => 0,
@@ -122,6 +125,7 @@ impl Datum {
             Datum::Jsonb(_) => PgType::Jsonb,
             Datum::Array(array) => return array.element.array(),
             Datum::Oid(_) => PgType::Oid,
+            Datum::Record(_) => PgType::Record,
         })
     }
 
@@ -134,6 +138,24 @@ impl Datum {
             Datum::Oid(value) => Some(*value as i64),
             _ => None,
         }
+    }
+
+    /// A row with a value for each field.
+    ///
+    /// # Errors
+    /// 54000 when rows are nested too deeply.
+    pub fn record(fields: std::sync::Arc<[Field]>, values: Vec<Datum>) -> Result<Datum, crate::SqlError> {
+        RecordValue::check_depth(&values, 1).map(|()| Datum::Record(Box::new(RecordValue { fields, values })))
+    }
+
+    /// The elements of an array; none of anything else.
+    pub fn elements(&self) -> &[Datum] {
+        if let Datum::Array(array) = self { &array.values } else { &[] }
+    }
+
+    /// The value of a boolean.
+    pub const fn as_bool(&self) -> Option<bool> {
+        if let Datum::Bool(value) = self { Some(*value) } else { None }
     }
 
     /// The string of a text-like value.

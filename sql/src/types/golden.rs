@@ -1,7 +1,7 @@
 //! Tables of what PostgreSQL 15 answers, and how they are read.
 
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
+use sqlparser::dialect::PostgreSqlDialect;
+use sqlparser::parser::Parser;
 
 use super::{PgType, TimeZone, TypeSettings, from_sqlparser};
 use crate::SqlError;

@@ -117,6 +117,11 @@ impl PgType {
         )
     }
 
+    /// Text for `unknown`, which is what a literal is that has met nothing; any other type itself.
+    pub const fn or_text(self) -> PgType {
+        if matches!(self, PgType::Unknown) { PgType::Text } else { self }
+    }
+
     /// Whether the type is int2, int4 or int8.
     pub const fn is_integer(self) -> bool {
         matches!(self, PgType::Int2 | PgType::Int4 | PgType::Int8)

@@ -1,6 +1,6 @@
 //! Types by their SQL names: `double precision`, `character varying(20)`, `int[]`; and back.
 
-use datafusion::sql::sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
+use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
 
 use super::PgType;
 use super::numeric::{numeric_typmod, precision_and_scale};

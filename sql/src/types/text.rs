@@ -80,6 +80,10 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
             array::format(value, ty, typmod, settings, out);
             Ok(())
         }
+        Datum::Record(record) => {
+            record.format(settings, out);
+            Ok(())
+        }
         Datum::Oid(oid) => out.write_str(&format_oid(*oid, ty, settings)),
     };
 }

@@ -60,12 +60,6 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let shown = schemas.filter(|name| implicit || *name != "pg_catalog" || named(name));
         Datum::array(PgType::Name, shown.map(Datum::from).collect())
     }),
-    strict("current_setting", PgType::Text, (1, 2), |context, arguments| {
-        let name = arguments[0].as_str().unwrap_or_default().to_lowercase();
-        let settings = &context.session.settings;
-        let found = settings.iter().find(|(setting, _)| setting.eq_ignore_ascii_case(&name));
-        optional(found.map(|(_, value)| value.as_str()))
-    }),
     strict("quote_ident", PgType::Text, (1, 1), |_, arguments| optional(arguments[0].as_str().map(quote_identifier))),
     strict("pg_encoding_to_char", PgType::Name, (1, 1), |_, arguments| {
         Datum::from(match arguments[0].as_i64() {

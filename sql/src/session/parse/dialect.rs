@@ -7,11 +7,11 @@
 use std::any::TypeId;
 use std::cell::Cell;
 
-use datafusion::sql::sqlparser::ast::{ColumnOption, Expr, PrimaryKeyConstraint, UnaryOperator};
-use datafusion::sql::sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use sqlparser::ast::{BinaryOperator, ColumnOption, Expr, PrimaryKeyConstraint, UnaryOperator};
+use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::Token;
 
 /// How often the library may begin to read an expression, for each token.
 const STEPS_A_TOKEN: usize = 64;
@@ -52,17 +52,52 @@ impl Dialect for Postgres {
             // The one error after which the library tries no other way.
             return Some(Err(ParserError::RecursionLimitExceeded));
         }
-        // Before these, the library ends the operand at a plus: `~1 + 1` is `~(1 + 1)`.
-        let op = match parser.peek_token_ref().token {
-            Token::Tilde => UnaryOperator::BitwiseNot,
-            Token::AtSign => UnaryOperator::PGAbs,
-            Token::PGSquareRoot => UnaryOperator::PGSquareRoot,
-            Token::PGCubeRoot => UnaryOperator::PGCubeRoot,
+        // With PostgreSQL's precedences: `~1 + 1` is `~(1 + 1)`, `-2 ^ 2` is 4, and NOT ends no earlier before EXISTS than elsewhere.
+        let (op, precedence) = match &parser.peek_token_ref().token {
+            Token::Tilde => (UnaryOperator::BitwiseNot, Precedence::PgOther),
+            Token::AtSign => (UnaryOperator::PGAbs, Precedence::PgOther),
+            Token::PGSquareRoot => (UnaryOperator::PGSquareRoot, Precedence::PgOther),
+            Token::PGCubeRoot => (UnaryOperator::PGCubeRoot, Precedence::PgOther),
+            Token::Minus => (UnaryOperator::Minus, Precedence::Caret),
+            Token::Word(word) if word.keyword == Keyword::NOT => (UnaryOperator::Not, Precedence::UnaryNot),
             _ => return None,
         };
         parser.advance_token();
-        let operand = parser.parse_subexpr(self.prec_value(Precedence::PgOther));
+        let operand = parser.parse_subexpr(self.prec_value(precedence));
         Some(operand.map(|operand| Expr::UnaryOp { op, expr: Box::new(operand) }))
+    }
+
+    /// `IS DISTINCT FROM`, whose operand sqlparser would read past AND and OR; and `LIKE ANY` and `LIKE ALL`.
+    fn parse_infix(&self, parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Option<Result<Expr, ParserError>> {
+        use Keyword::{ALL, ANY, DISTINCT, FROM, ILIKE, IS, LIKE, NOT, SOME};
+        let keyword = |at| {
+            if let Token::Word(word) = &parser.peek_nth_token_ref(at).token { word.keyword } else { Keyword::NoKeyword }
+        };
+        if !matches!(keyword(0), IS | NOT | LIKE | ILIKE) {
+            return None;
+        }
+        let words = [0, 1, 2, 3].map(keyword);
+        let (count, like) = match words {
+            [IS, DISTINCT, FROM, _] => (3, None),
+            [IS, NOT, DISTINCT, FROM] => (4, None),
+            [LIKE, ANY | SOME | ALL, ..] => (2, Some(BinaryOperator::PGLikeMatch)),
+            [ILIKE, ANY | SOME | ALL, ..] => (2, Some(BinaryOperator::PGILikeMatch)),
+            [NOT, LIKE, ANY | SOME | ALL, _] => (3, Some(BinaryOperator::PGNotLikeMatch)),
+            [NOT, ILIKE, ANY | SOME | ALL, _] => (3, Some(BinaryOperator::PGNotILikeMatch)),
+            _ => return None,
+        };
+        (0..count).for_each(|_| parser.advance_token());
+        let left = Box::new(left.clone());
+        Some(parser.parse_subexpr(precedence).map(Box::new).map(|right| match like {
+            Some(compare_op) if words[count - 1] == ALL => Expr::AllOp { left, compare_op, right },
+            Some(compare_op) => Expr::AnyOp { left, compare_op, right, is_some: false },
+            None if words[1] == NOT => Expr::IsNotDistinctFrom(left, right),
+            None => Expr::IsDistinctFrom(left, right),
+        }))
+    }
+
+    fn supports_select_expr_star(&self) -> bool {
+        true
     }
 
     /// `PRIMARY KEY USING HASH`, which the library knows as a constraint of the table only.

@@ -8,12 +8,12 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     BinaryOperator, DataType, Expr, Query, SetExpr, TableFactor, Value, Visit, VisitMut, Visitor, VisitorMut,
 };
 
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::is_blank;
 use crate::error::SqlError;
@@ -138,7 +138,7 @@ fn set_operations(body: &SetExpr) -> usize {
 
 /// The brackets behind an array's type.
 fn dimensions(data_type: &DataType) -> usize {
-    use datafusion::sql::sqlparser::ast::ArrayElemTypeDef;
+    use sqlparser::ast::ArrayElemTypeDef;
     let (mut data_type, mut found) = (data_type, 0);
     while let DataType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::AngleBracket(element)) =
         data_type
@@ -200,7 +200,7 @@ fn terms(chain: Expr, chained: &BinaryOperator) -> Vec<Expr> {
 }
 
 /// Terms in their order, joined two by two.
-pub(crate) fn tree_of(mut terms: Vec<Expr>, op: &BinaryOperator) -> Expr {
+fn tree_of(mut terms: Vec<Expr>, op: &BinaryOperator) -> Expr {
     while terms.len() > 1 {
         let mut pairs = Vec::with_capacity(terms.len().div_ceil(2));
         let mut rest = terms.into_iter();

@@ -1,8 +1,8 @@
 //! What the parser library takes for a mistake and PostgreSQL does not: spelled otherwise, or refused by name. Looked at only after a
 //! statement did not parse, so that no other statement pays for it.
 
-use datafusion::sql::sqlparser::ast;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::{is_blank, order_sequence_options};
 use crate::error::SqlError;

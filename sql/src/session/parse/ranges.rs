@@ -12,10 +12,10 @@
 //!   target: RANGE {default | system} | DATABASE d | TABLE t | INDEX i | PARTITION p OF {TABLE t | INDEX i}
 //! ```
 
-use datafusion::sql::sqlparser::ast::{Expr, ObjectName};
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::{Expr, ObjectName};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cluster::{is_word, parsed, setting_name, setting_value, words};
 use super::{StatementKind, is_blank};

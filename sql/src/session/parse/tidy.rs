@@ -1,10 +1,7 @@
-//! Where PostgreSQL reads a text otherwise than the parser library: mended before, or after, it is parsed.
+//! Where PostgreSQL reads a text otherwise than the parser library: mended before it is parsed.
 
-use std::ops::ControlFlow;
-
-use datafusion::sql::sqlparser::ast::{self, BinaryOperator, Expr, SetExpr, UnaryOperator, VisitMut, VisitorMut};
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Whitespace, Word};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Whitespace, Word};
 
 use super::is_blank;
 
@@ -104,131 +101,18 @@ pub(super) fn spell_table(tokens: &mut Vec<TokenWithSpan>) {
     tokens.splice(at..=at, spelled);
 }
 
-/// `WITH … INSERT INTO t SELECT …` is an INSERT whose query has the WITH.
-pub(super) fn with_into_query(statement: ast::Statement) -> ast::Statement {
-    let ast::Statement::Query(mut query) = statement else { return statement };
-    match &mut *query.body {
-        SetExpr::Insert(ast::Statement::Insert(insert)) => {
-            let Some(source) = &mut insert.source else { return ast::Statement::Query(query) };
-            match (&mut source.with, query.with.take()) {
-                (_, None) => {}
-                (own @ None, outer) => *own = outer,
-                (Some(own), Some(outer)) => {
-                    let inner = std::mem::replace(&mut own.cte_tables, outer.cte_tables);
-                    own.cte_tables.extend(inner);
-                    own.recursive |= outer.recursive;
-                }
+/// The first token that sqlparser reads and PostgreSQL does not, and what is wrong with it.
+pub(super) fn first_invalid(tokens: &[TokenWithSpan]) -> Option<(Location, String)> {
+    tokens.iter().enumerate().find_map(|(at, token)| {
+        let message = match (&token.token, tokens.get(at + 1).map(|next| &next.token)) {
+            (Token::Word(word), _) if word.value.is_empty() => {
+                "zero-length delimited identifier at or near \"\"\"\"".to_owned()
             }
-            ast::Statement::Insert(insert.clone())
-        }
-        _ => ast::Statement::Query(query),
-    }
-}
-
-/// A minus binds tighter than a power: `-2 ^ 2` is 4.
-pub(super) fn bind_minus_first(statement: &mut ast::Statement) {
-    struct Binder;
-    impl VisitorMut for Binder {
-        type Break = ();
-
-        fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-            if let Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } = expr
-                && is_power(inner)
-            {
-                let mut power = std::mem::replace(&mut **inner, Expr::value(ast::Value::Null));
-                let mut base = &mut power;
-                while let Expr::BinaryOp { left, .. } = base {
-                    base = left;
-                    if !is_power(base) {
-                        break;
-                    }
-                }
-                let minus = std::mem::replace(base, Expr::value(ast::Value::Null));
-                *base = Expr::UnaryOp { op: UnaryOperator::Minus, expr: Box::new(minus) };
-                *expr = power;
+            (Token::Number(digits, _), Some(Token::Word(Word { value, quote_style: None, .. }))) => {
+                format!("trailing junk after numeric literal at or near \"{digits}{value}\"")
             }
-            ControlFlow::Continue(())
-        }
-    }
-    let _ = statement.visit(&mut Binder);
-}
-
-fn is_power(expr: &Expr) -> bool {
-    matches!(expr, Expr::BinaryOp { op: BinaryOperator::PGExp | BinaryOperator::BitwiseXor, .. })
-}
-
-/// Whether there may be tests that the parser library reads too much into.
-pub(super) fn has_loose_tests(tokens: &[TokenWithSpan]) -> bool {
-    let is_test = |word: &Word| matches!(word.keyword, Keyword::DISTINCT | Keyword::UNKNOWN);
-    tokens.iter().any(|token| matches!(&token.token, Token::Word(word) if is_test(word)))
-}
-
-/// `a IS DISTINCT FROM b AND c` is `(a IS DISTINCT FROM b) AND c`, and `NOT EXISTS (…) IS UNKNOWN` is `NOT (EXISTS (…) IS UNKNOWN)`: what the
-/// parser library takes for one operand goes on behind it. Parentheses are nodes of their own, so that none is taken apart.
-pub(super) fn bind_tests_first(statement: &mut ast::Statement) {
-    struct Binder;
-    impl VisitorMut for Binder {
-        type Break = ();
-
-        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-            match expr {
-                Expr::IsDistinctFrom(_, right) | Expr::IsNotDistinctFrom(_, right) if is_loose(right) => {
-                    lift(expr, |test| match test {
-                        Expr::IsDistinctFrom(_, right) | Expr::IsNotDistinctFrom(_, right) => right,
-                        other => other,
-                    });
-                }
-                Expr::UnaryOp { op: UnaryOperator::Not, expr: inner } if is_loose(inner) => {
-                    lift(expr, |not| match not {
-                        Expr::UnaryOp { expr: inner, .. } => inner,
-                        other => other,
-                    });
-                }
-                Expr::BinaryOp { op: BinaryOperator::And, right, .. }
-                    if matches!(&**right, Expr::BinaryOp { op: BinaryOperator::Or, .. }) =>
-                {
-                    lift(expr, |and| match and {
-                        Expr::BinaryOp { right, .. } => right,
-                        other => other,
-                    });
-                }
-                Expr::IsUnknown(inner) | Expr::IsNotUnknown(inner) => {
-                    if let Expr::Exists { negated: negated @ true, .. } = &mut **inner {
-                        *negated = false;
-                        let test = std::mem::replace(expr, Expr::value(ast::Value::Null));
-                        *expr = Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) };
-                    }
-                }
-                _ => {}
-            }
-            ControlFlow::Continue(())
-        }
-    }
-    let _ = statement.visit(&mut Binder);
-}
-
-/// AND or OR, without parentheses.
-fn is_loose(expr: &Expr) -> bool {
-    matches!(expr, Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. })
-}
-
-/// `outer(a AND b)` becomes `outer(a) AND b`, as far down on the left as there are looser operators than `outer`.
-fn lift(expr: &mut Expr, operand: impl FnOnce(&mut Expr) -> &mut Expr) {
-    let binds_and = matches!(expr, Expr::BinaryOp { .. });
-    let mut outer = std::mem::replace(expr, Expr::value(ast::Value::Null));
-    let place = operand(&mut outer);
-    let mut tree = std::mem::replace(place, Expr::value(ast::Value::Null));
-    let first = first_operand(&mut tree, binds_and);
-    std::mem::swap(place, first);
-    *first = outer;
-    *expr = tree;
-}
-
-/// The operand on the far left, below operators that are looser than AND, or than any test.
-fn first_operand(expr: &mut Expr, than_and: bool) -> &mut Expr {
-    match (than_and, expr) {
-        (_, Expr::BinaryOp { left, op: BinaryOperator::Or, .. })
-        | (false, Expr::BinaryOp { left, op: BinaryOperator::And, .. }) => first_operand(left, than_and),
-        (_, other) => other,
-    }
+            _ => return None,
+        };
+        Some((token.span.start, message))
+    })
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 
 use super::super::statement::{Statement, StatementKind};
 use super::super::{Column, Outcome, Row, RowStream, RowsTag, Session};

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use datafusion::sql::sqlparser::ast;
+use sqlparser::ast;
 use txn::CommitOutcome;
 
-use super::super::plan::{Plan, Planned, find_table};
+use super::super::plan::{Plan, Planned};
 use super::super::settings::Settings;
 use super::super::statement::{Statement, StatementKind};
-use super::super::{Column, Outcome, Row, RowStream, RowsTag, Session, Source};
+use super::super::{Column, Outcome, Row, RowStream, RowsTag, Session};
+use crate::bind::find_table;
 use crate::bind::name_parts;
 use crate::catalog::{RelationRef, Table, readable_end, readable_key};
 use crate::error::SqlError;
-use crate::query::ExplainOptions;
 use crate::types::{Datum, PgType, format_type};
 
 /// A range that serves fewer requests a second is not hot.
@@ -240,45 +240,39 @@ pub(super) async fn explain(
     planned: &Planned,
     statement: &Statement,
     analyze: bool,
-    verbose: bool,
     params: &Arc<[Datum]>,
 ) -> Result<Vec<String>, SqlError> {
-    let running = session.running(params.clone());
-    if let Plan::Rows(Source::Query(plan)) = &planned.plan {
-        return plan.explain(&running.query_context(), ExplainOptions { analyze, verbose }).await;
-    }
-    let mut lines = match &planned.plan {
-        Plan::Rows(Source::Select(plan)) => match &plan.source {
-            None => vec!["Result".to_owned()],
-            Some((table, access)) => vec![access.describe(table)],
-        },
-        Plan::Insert(plan) => vec![format!("Insert on {}", plan.table.name)],
-        Plan::Change(plan, word) => {
-            vec![format!("{} on {}", capitalized(word), plan.table.name), format!("  ->  {}", plan.describe())]
-        }
-        Plan::Joined(plan, word) => vec![format!("{} on {}", capitalized(word), plan.table.name)],
-        Plan::Empty | Plan::Utility | Plan::Rows(Source::Query(_)) => vec!["Utility Statement".to_owned()],
+    let running = session.running_plan(planned, params);
+    let changing = |verb: &str, table: &str, source: &crate::plan::QueryPlan| {
+        [vec![format!("{} on {table}", capitalized(verb))], source.explain(&running, 1)].concat()
     };
-    if analyze {
-        let start = session.shared.database.now()?;
-        let outcome = Box::pin(session.run(planned, statement, params)).await?;
-        let mut count = 0;
-        match outcome {
+    let mut lines = match &planned.plan {
+        Plan::Rows(plan, _) => plan.explain(&running, 0),
+        Plan::Insert(plan) => changing("INSERT", &plan.table.name, &plan.source),
+        Plan::Change(plan) => changing(plan.verb(), &plan.table.name, &plan.source),
+        Plan::Empty | Plan::Utility => vec!["Utility Statement".to_owned()],
+    };
+    if !analyze {
+        return Ok(lines);
+    }
+    let (start, mut count) = (session.shared.database.now()?, 0);
+    if let Plan::Rows(plan, None) = &planned.plan {
+        (lines, count) = Box::pin(plan.analyze(&running)).await?;
+    } else {
+        match Box::pin(session.run(planned, statement, params)).await? {
             Outcome::Rows { mut rows, .. } => {
                 while let Some(batch) = rows.next().await? {
                     count += batch.len();
                 }
             }
-            Outcome::Command { tag } => {
-                count = tag.rsplit(' ').next().and_then(|rows| rows.parse().ok()).unwrap_or(0);
-            }
+            Outcome::Command { tag } => count = tag.rsplit(' ').next().and_then(|rows| rows.parse().ok()).unwrap_or(0),
             _ => {}
         }
-        let took_ns = session.shared.database.now()?.wall_ns.saturating_sub(start.wall_ns);
-        lines.push(format!("Rows: {count}"));
-        lines.push(format!("Execution Time: {:.3} ms", took_ns as f64 / 1e6));
-        lines.push(ranges_line(&running.transaction.ranges_touched()));
     }
+    let took_ns = session.shared.database.now()?.wall_ns.saturating_sub(start.wall_ns);
+    lines.push(format!("Rows: {count}"));
+    lines.push(format!("Execution Time: {:.3} ms", took_ns as f64 / 1e6));
+    lines.push(ranges_line(&running.transaction.ranges_touched()));
     Ok(lines)
 }
 

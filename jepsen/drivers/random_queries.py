@@ -1,0 +1,260 @@
+"""Runs random statements on Meridian and on PostgreSQL, and prints the shortest of those whose answers differ.
+
+usage: random_queries.py MERIDIAN_PORT POSTGRESQL_PORT SEED COUNT
+
+The tables have NULLs, duplicates, equal values that are written differently, and indexes of several kinds; one is empty. Each statement
+runs on Meridian twice, row by row and through DataFusion. Compared are the types of the columns and the rows: in order where the statement
+has one, and numbers by value, since of `1.0` and `1.00` either may stand for their group. No statement can fail on its data, and none
+depends on an order that it does not say. It ends with status 1 if answers differ.
+"""
+
+import random
+import sys
+
+import psycopg
+
+VALUES = {
+    "int": ["0", "1", "2", "3", "5", "(-1)"],
+    "numeric": ["1.0", "1.00", "2.5", "0.0", "3::numeric", "(-0.5)"],
+    "text": ["'a'::text", "'ab'::text", "'b'::text", "''::text", "'abc'::text"],
+    "bool": ["true", "false"],
+    "date": ["date '2020-01-01'", "date '2020-01-02'", "date '1969-12-31'"],
+    "interval": ["interval '1 day'", "interval '24 hours'", "interval '1 hour'"],
+    "float8": ["0::float8", "'-0'::float8", "1.5::float8", "2::float8"],
+}
+COLUMNS = {"id": "int", "a": "int", "b": "int", "n": "numeric", "s": "text", "f": "bool", "d": "date", "i": "interval", "x": "float8"}
+# Rows, primary key, indexes.
+TABLES = {
+    "t1": (9, "id", ["a, b", "s", "d DESC"]),
+    "t2": (6, None, []),
+    "t3": (14, "b, id", ["a DESC NULLS LAST, s DESC", "n", "f, a NULLS FIRST", "x"]),
+    "t4": (0, "id", ["a"]),
+    "t5": (40, "id", ["b", "i"]),
+}
+COMPARISONS = ["=", "=", "=", "<>", "<", "<=", ">", ">="]
+
+
+class Generator(random.Random):
+    """A scope is a list of the columns that can be named, each with its type."""
+
+    names = 0
+
+    def chance(self, part):
+        return self.random() < part
+
+    def name(self):
+        self.names += 1
+        return f"r{self.names}"
+
+    def type(self):
+        return self.choice(["int"] * 6 + list(VALUES))
+
+    def types(self):
+        return [self.type() for _ in range(self.randint(1, 3))]
+
+    def literal(self, ty, nulls=0.1):
+        return f"NULL::{ty}" if self.chance(nulls) else self.choice(VALUES[ty])
+
+    def leaf(self, ty, scope):
+        columns = [name for name, of in scope if of == ty]
+        return self.choice(columns) if columns and self.chance(0.85) else self.literal(ty)
+
+    def value(self, ty, scope, depth):
+        if depth <= 0 or self.chance(0.55):
+            return self.leaf(ty, scope)
+        if ty == "bool":
+            return self.condition(scope, depth - 1)
+        one = lambda: self.value(ty, scope, depth - 1)
+        forms = [
+            lambda: f"coalesce({one()}, {one()})",
+            lambda: f"nullif({one()}, {one()})",
+            lambda: f"greatest({one()}, {one()})",
+            lambda: f"CASE WHEN {self.condition(scope, depth - 1)} THEN {one()} ELSE {one()} END",
+            lambda: f"CASE {self.value('int', scope, depth - 1)} WHEN 1 THEN {one()} WHEN 2 THEN {one()} END",
+            lambda: f"({self.body([ty], scope, depth - 1)} {self.order(1)} LIMIT 1)",
+            lambda: f"({self.select([ty], scope, depth - 1, 'total')})",
+        ]
+        if ty != "date":
+            forms += [lambda: f"({one()} {'||' if ty == 'text' else self.choice('+-')} {one()})"] * 2
+        return self.choice(forms)()
+
+    def condition(self, scope, depth):
+        ty, by, maybe = self.type(), self.choice(COMPARISONS), self.choice(["", "", "NOT "])
+        one = lambda of=ty: self.value(of, scope, depth)
+        other = lambda: self.condition(scope, depth - 1)
+        forms = [
+            lambda: f"{one()} {by} {one()}",
+            lambda: f"{one()} {by} {self.literal(ty)}",
+            lambda: f"{one('int')} {by} {self.literal(self.choice(['int', 'numeric', 'float8']))}",
+            lambda: f"{one('date')} {by} timestamp '2020-01-01 {self.choice(['00', '12'])}:00'",
+            lambda: f"{one()} IS {maybe}NULL",
+            lambda: f"{one()} IS {maybe}DISTINCT FROM {one()}",
+            lambda: f"{one()} {maybe}IN ({self.literal(ty)}, {self.literal(ty)}, {self.choice([self.literal(ty), one()])})",
+            lambda: f"{one()} {by} {self.choice(['ANY', 'ALL'])} (ARRAY[{self.literal(ty)}, {one()}])",
+            lambda: f"{one()} {maybe}BETWEEN {self.literal(ty)} AND {self.literal(ty)}",
+            lambda: f"({one('int')}, {one()}) {by} ({self.literal('int')}, {self.literal(ty)})",
+            lambda: f"{one('text')} {maybe}LIKE '{self.choice(['a%', 'ab', '_b%', 'a_', '%'])}'",
+            lambda: maybe + self.leaf("bool", scope),
+        ]
+        deeper = [
+            lambda: f"{other()} AND {other()}",
+            lambda: f"{other()} OR {other()}",
+            lambda: f"NOT ({other()} {self.choice(['AND', 'OR'])} {other()})",
+            lambda: f"{maybe}EXISTS ({self.query([ty], scope, depth - 1)})",
+            lambda: f"{one()} {maybe}IN ({self.query([ty], self.choice([scope, []]), depth - 1)})",
+            lambda: f"({one('int')}, {one()}) {maybe}IN ({self.query(['int', ty], scope, depth - 1)})",
+            lambda: f"{one()} {by} {self.choice(['ANY', 'ALL'])} ({self.query([ty], scope, depth - 1)})",
+        ]
+        return f"({self.choice(deeper if depth > 0 and self.chance(0.6) else forms)()})"
+
+    def link(self, one, other):
+        """An equality between columns of two scopes."""
+        pairs = [(a, b) for a, ty in one for b, of in other if ty == of]
+        return "{} = {}".format(*self.choice(pairs)) if pairs else "true"
+
+    def item(self, outer, before, depth):
+        name, types = self.name(), self.types()
+        if depth <= 0 or self.chance(0.65):
+            table = self.choices(list(TABLES), [6, 6, 4, 1, 1])[0]
+            return f"{table} {name}", [(f"{name}.{column}", ty) for column, ty in COLUMNS.items()]
+        if self.chance(0.15):
+            return f"generate_series(1, least(3, {self.leaf('int', outer + before)})) {name}(c0)", [(f"{name}.c0", "int")]
+        before = self.choice([before, []])
+        columns = [f"c{at}" for at in range(len(types))]
+        text = f"{'LATERAL ' if before else ''}({self.query(types, outer + before, depth - 1)}) {name}({', '.join(columns)})"
+        return text, [(f"{name}.{column}", ty) for column, ty in zip(columns, types)]
+
+    def source(self, outer, depth):
+        text, scope = self.item(outer, [], depth)
+        for _ in range(self.choice([0, 0, 1, 1, 2] if depth > 0 else [0, 0, 0, 1])):
+            kind = self.choice(["INNER", "INNER", "LEFT", "LEFT", "RIGHT", "FULL"])
+            is_sided = kind in ("INNER", "LEFT")
+            right, added = self.item(outer, scope if is_sided else [], depth)
+            on = [self.link(scope, added)] if not is_sided or self.chance(0.85) else []
+            if not on or (on != ["true"] and self.chance(0.4)):
+                on.append(self.condition(scope + added, depth - 1))
+            text, scope = f"{text} {kind} JOIN {right} ON {' AND '.join(on)}", scope + added
+        return text, scope
+
+    def aggregate(self, ty, scope, over=""):
+        names = {"int": ["count", "sum", "min", "max"], "bool": ["bool_and", "bool_or"], "text": ["min", "max"], "date": ["min", "max"]}
+        name = self.choice(names.get(ty, ["sum", "min", "max"]))
+        argument = self.leaf(self.type() if name == "count" else ty, scope)
+        distinct = "DISTINCT " if not over and self.chance(0.15) else ""
+        only = f" FILTER (WHERE {self.condition(scope, 0)})" if self.chance(0.15) else ""
+        return f"({name}({distinct}{argument}){only}{over})::{ty}"
+
+    def direction(self):
+        return self.choice(["", "", " DESC", " DESC", " NULLS FIRST", " DESC NULLS LAST"])
+
+    def window(self, ty, scope):
+        window = self.choice(["", f"PARTITION BY {self.choice(scope)[0]} "]) + f"ORDER BY {self.leaf('int', scope)}{self.direction()}"
+        if ty == "int" and self.chance(0.3):
+            return f"({self.choice(['rank', 'dense_rank'])}() OVER ({window}))::int"
+        bounds = ["UNBOUNDED PRECEDING", "2 PRECEDING", "1 PRECEDING", "CURRENT ROW", "1 FOLLOWING", "2 FOLLOWING", "UNBOUNDED FOLLOWING"]
+        start, end = sorted(self.sample(range(len(bounds)), 2))
+        frame = self.choice(["", *(f" {units} BETWEEN {bounds[start]} AND {bounds[end]}" for units in ("RANGE", "GROUPS"))])
+        return self.aggregate(ty, scope, f" OVER ({window}{frame})")
+
+    def select(self, types, outer, depth, kind=None):
+        kind = kind or self.choice(["plain"] * 5 + ["distinct", "total", "grouped", "grouped", "window"])
+        source, own = self.source(outer, depth)
+        conditions = [self.condition(own + own + outer, depth) for _ in range(self.choice([0, 0, 1, 1, 1, 2]))]
+        if outer and self.chance(0.6):
+            conditions.append(self.link(own, outer))
+        tail = f" WHERE {' AND '.join(conditions)}" if conditions else ""
+        if kind == "total":
+            items = [self.aggregate(ty, own) for ty in types]
+        elif kind == "grouped":
+            keys = self.sample(own, min(len(own), self.randint(1, 2)))
+            items = [self.value(ty, keys, depth) if self.chance(0.4) else self.aggregate(ty, own) for ty in types]
+            tail += f" GROUP BY {self.choice(['', '', '', 'ROLLUP ', 'CUBE '])}({', '.join(name for name, _ in keys)})"
+            tail += self.choice(["", "", " HAVING count(*) > 1", f" HAVING {self.condition(keys, 0)}"])
+        else:
+            items = [self.window(ty, own) if kind == "window" and self.chance(0.7) else self.value(ty, own * 3 + outer, depth) for ty in types]
+        return f"SELECT {'DISTINCT ' if kind == 'distinct' else ''}{', '.join(items)} FROM {source}{tail}"
+
+    def body(self, types, outer, depth):
+        if depth <= 0 or self.chance(0.8):
+            return self.select(types, outer, depth)
+        one = lambda: self.query(types, outer, depth - 1)
+        if self.chance(0.6):
+            return f"SELECT * FROM (({one()}) {self.choice(['UNION', 'INTERSECT', 'EXCEPT'])}{self.choice(['', ' ALL'])} ({one()})) {self.name()}"
+        name, columns = self.name(), ", ".join(f"c{at}" for at in range(len(types)))
+        if self.chance(0.4):
+            step = ", ".join(self.leaf(ty, [(f"e.{column}", of) for column, of in COLUMNS.items()]) for ty in types)
+            column = self.choice([column for column, ty in COLUMNS.items() if ty == types[0]])
+            return f"WITH RECURSIVE {name}({columns}) AS (({one()}) UNION SELECT {step} FROM t1 e JOIN {name} ON c0 = e.{column}) SELECT * FROM {name}"
+        again = self.choice(["", f" JOIN {name} q USING (c0)", f" WHERE c0 >= ALL (SELECT c0 FROM {name} WHERE c0 IS NOT NULL)"])
+        return f"WITH {name}({columns}) AS ({one()}) SELECT p.* FROM {name} p{again}"
+
+    def order(self, width):
+        return "ORDER BY " + ", ".join(f"{at + 1}{self.direction()}" for at in range(width))
+
+    def query(self, types, outer, depth):
+        limit = f" {self.order(len(types))} LIMIT {self.randint(0, 5)} OFFSET {self.choice([0, 0, 1])}" if self.chance(0.2) else ""
+        return self.body(types, outer, depth) + limit
+
+    def statement(self):
+        """A statement, and whether its rows have an order."""
+        self.names, types, depth = 0, self.types(), self.choice([0, 1, 1, 2, 2])
+        if self.chance(0.1):
+            table, scope = self.item([], [], 0)
+            change = self.choice([f"DELETE FROM {table}", f"UPDATE {table} SET a = {self.value('int', scope, depth)}"])
+            return f"{change} WHERE {self.condition(scope, depth)} RETURNING id, a, {self.value(types[0], scope, depth)}", False
+        if self.chance(0.4):
+            return f"{self.body(types, [], depth)} {self.order(len(types))}{self.choice(['', ' LIMIT 3', ' OFFSET 2'])}", True
+        return self.body(types, [], depth), False
+
+    def tables(self):
+        yield "DROP SCHEMA IF EXISTS random CASCADE; CREATE SCHEMA random; SET search_path = random"
+        for name, (rows, key, indexes) in TABLES.items():
+            columns = ", ".join(f"{column} {ty}" for column, ty in COLUMNS.items()) + (f", PRIMARY KEY ({key})" if key else "")
+            yield "; ".join([f"CREATE TABLE {name} ({columns})", *(f"CREATE INDEX ON {name} ({index})" for index in indexes)])
+            for row in range(rows):
+                rest = [self.literal(ty, 0 if column in (key or "").split(", ") else 0.2) for column, ty in COLUMNS.items()][1:]
+                yield f"INSERT INTO {name} VALUES ({row}, {', '.join(rest)})"
+
+
+def outcome(connection, statement, is_ordered):
+    try:
+        with connection.transaction(force_rollback=True):
+            cursor = connection.execute(statement.encode(), prepare=False)
+            rows = cursor.fetchall()
+            if not is_ordered:
+                rows.sort(key=lambda row: [(value is None, value) for value in row])
+            return [column.type_code for column in cursor.description], rows
+    except psycopg.Error as error:
+        if connection.closed:
+            raise
+        return f"ERROR {error.diag.sqlstate} {error.diag.message_primary}"
+
+
+def main():
+    ours, theirs, seed, count = map(int, sys.argv[1:])
+    connect = lambda port: psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True)
+    postgresql, engines, generator = connect(theirs), {"on": connect(ours), "always": connect(ours)}, Generator(seed)
+    for statement in generator.tables():
+        postgresql.execute(statement)
+        engines["on"].execute(statement)
+    postgresql.execute("SET jit = off")
+    for setting, connection in engines.items():
+        connection.execute(f"SET search_path = random; SET vectorize = {setting}")
+    differences, refused, with_rows = [], 0, 0
+    for _ in range(count):
+        statement, is_ordered = generator.statement()
+        expected = outcome(postgresql, statement, is_ordered)
+        if isinstance(expected, str):
+            refused += 1
+            continue
+        with_rows += bool(expected[1])
+        for setting, connection in engines.items():
+            if (found := outcome(connection, statement, is_ordered)) != expected:
+                differences.append(f"{statement}\n    vectorize = {setting}: {str(found)[:200]}\n    PostgreSQL: {str(expected)[:200]}")
+                break
+    print(*sorted(differences, key=len)[:5], sep="\n")
+    print(f"seed {seed}: {count} statements, {refused} refused by PostgreSQL, {with_rows} with rows, {len(differences)} differ")
+    sys.exit(1 if differences or refused > count // 10 else 0)
+
+
+main()

@@ -1,0 +1,50 @@
+//! Expressions over rows that come from no query: defaults, assignments, RETURNING.
+
+use std::sync::Arc;
+
+use super::{Execution, Result};
+use crate::bind::ColumnInfo;
+use crate::interrupt;
+use crate::plan::QueryPlan;
+use crate::session::{Row, Running};
+use crate::stack::contained_async;
+use crate::tree::{ColumnId, Expr, Rel, Traits};
+
+/// Makes one row of each.
+#[derive(Clone, Debug)]
+pub(crate) struct Projection {
+    /// The columns that the values of a given row are.
+    inputs: Vec<ColumnId>,
+    plan: Arc<QueryPlan>,
+}
+
+impl Projection {
+    pub fn new(inputs: Vec<ColumnId>, outputs: Vec<Expr>, columns: &[ColumnInfo]) -> Self {
+        Projection { inputs, plan: QueryPlan::new(Rel::default(), outputs, columns.to_vec()) }
+    }
+
+    /// What is costly is computed on a thread of its own, which writes nothing, so that it can be left behind at any time.
+    pub async fn apply(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>> {
+        if rows.len() > 1 {
+            Box::pin(running.prepare_sequences(&self.plan.outputs, rows.len())).await?;
+        }
+        if rows.is_empty() || !self.plan.traits.has(Traits::COSTLY | Traits::SUBQUERY) {
+            return self.apply_in(Execution::new(running, &self.plan), rows).await;
+        }
+        let (projection, owned) = (self.clone(), running.clone());
+        let apart = Box::pin(async move {
+            let work = owned.shared.apart.work(interrupt::current(), &owned.shared.memory);
+            let applied = projection.apply_in(projection.plan.apart(&owned, &work), rows);
+            interrupt::scope(work, contained_async(owned.levels, applied)).await
+        });
+        running.shared.apart.run(apart).await
+    }
+
+    async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
+        for row in &mut rows {
+            self.inputs.iter().zip(row.drain(..)).for_each(|(id, value)| run.row[*id] = value);
+            *row = run.eval_all(&self.plan.outputs).await?;
+        }
+        Ok(rows)
+    }
+}
