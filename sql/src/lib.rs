@@ -1,35 +1,20 @@
 //! Text to rows.
 
-mod apart;
-mod bind;
-pub mod catalog;
-mod check_table;
-pub mod copy;
-mod ddl;
-mod dml;
-pub mod error;
-mod execute;
-mod functions;
-mod index_scan;
-mod interrupt;
-mod memory;
-pub mod node;
-pub mod pg_catalog;
-mod plan;
-pub mod rowcodec;
-pub mod session;
-mod stack;
-mod tree;
-pub mod types;
+mod node;
 
-pub use copy::{CopyFormat, CopyIn};
-pub use error::SqlError;
-pub use memory::{ClientMemory, Hold, Meter, install_meter};
-pub use node::{
-    CheckView, ClusterView, ConformanceView, DEFAULT_QUERY_MEMORY_BYTES, DecisionView, NodeView, RangeView,
-    SettingView, SqlNode, SqlNodeConfig, SqlSettings,
+pub use node::SqlNode;
+pub use sql_catalog as catalog;
+pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
+pub use sql_context::{CancelToken, Column, Row, SessionView, Timeouts};
+pub use sql_error::{SqlError, code};
+pub use sql_execute::RowStream;
+pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
+pub use sql_parser::Statement;
+pub use sql_session::cluster::{
+    CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };
-pub use session::{
-    CancelToken, Column, CopyChunk, CopyStream, ExecuteOptions, Notice, Outcome, Prepared, Row, RowStream, RowsTag,
-    Session, SessionParams, SessionView, Statement, Timeouts, TransactionStatus,
+pub use sql_session::{
+    DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams,
+    SqlNodeConfig, SqlSettings, TransactionStatus,
 };
+pub use sql_types as types;

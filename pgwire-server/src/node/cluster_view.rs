@@ -60,9 +60,7 @@ impl ClusterView for View {
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionView>, SqlError> {
         let decisions = self.admin()?.explain_range(range_id).await.map_err(|error| match error {
-            kv::api::KvError::Invalid(invalid) => {
-                SqlError::new(sql::error::code::INVALID_PARAMETER_VALUE, invalid.message)
-            }
+            kv::api::KvError::Invalid(invalid) => SqlError::new(sql::code::INVALID_PARAMETER_VALUE, invalid.message),
             error => SqlError::from(txn::Error::from(error)),
         })?;
         let view = |decision: kv::node::DecisionInfo| DecisionView {
@@ -146,7 +144,7 @@ impl ClusterView for View {
     async fn set_setting(&self, name: &str, value: Option<&str>) -> Result<(), SqlError> {
         self.admin()?.set_setting(name, value).await.map_err(|error| match error {
             SettingError::Invalid(InvalidSetting::Unknown(name)) => SqlError::no_cluster_setting(&name),
-            SettingError::Invalid(error) => SqlError::new(sql::error::code::INVALID_PARAMETER_VALUE, error.to_string()),
+            SettingError::Invalid(error) => SqlError::new(sql::code::INVALID_PARAMETER_VALUE, error.to_string()),
             SettingError::Kv(error) => SqlError::from(txn::Error::from(error)),
         })
     }

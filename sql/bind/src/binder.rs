@@ -1,0 +1,101 @@
+//! The state of one statement while it is bound.
+
+mod aggregate;
+mod call;
+mod coerce;
+mod column_name;
+mod conditional;
+mod expression;
+mod from;
+mod grouping;
+mod literal;
+mod names;
+mod operator;
+mod order;
+mod params;
+mod query;
+mod scope;
+mod select;
+mod subquery;
+mod window;
+mod with;
+
+pub use names::{check_collation, find_table, name_parts, normalize};
+pub use query::{Output, Query, is_bare};
+pub use scope::{Clause, ColumnInfo};
+
+use std::collections::BTreeSet;
+
+use sql_error::SqlError;
+use sql_functions::FunctionContext;
+use sql_types::PgType;
+use sqlparser::tokenizer::Location;
+
+use params::ParamTypes;
+use scope::Scope;
+
+type Result<T, E = SqlError> = std::result::Result<T, E>;
+
+/// Binds one statement.
+pub struct Binder<'a> {
+    /// The catalog and the session that names are resolved in.
+    pub context: FunctionContext<'a>,
+    /// The statement's whole text, for the positions of errors.
+    text: &'a str,
+    /// The types of the parameters, as far as they are known.
+    pub params: ParamTypes,
+    /// All columns so far, by ID.
+    pub columns: Vec<ColumnInfo>,
+    /// The tables that were named, by ID.
+    pub tables: BTreeSet<u32>,
+    /// A function that was called and moves sequences.
+    pub moves_sequences: Option<&'static str>,
+    /// The queries that enclose what is being bound, the innermost last. Never empty.
+    scopes: Vec<Scope>,
+    /// The WITH queries that can be named, the innermost last.
+    named: Vec<with::Named>,
+    /// How many subqueries and WITH queries there were.
+    subplans: usize,
+    /// Within how many places this stands that constants say are never reached.
+    unreached: u32,
+}
+
+impl<'a> Binder<'a> {
+    /// For a statement of that text, whose client has fixed these types of parameters.
+    pub fn new(context: FunctionContext<'a>, text: &'a str, given: &[Option<PgType>]) -> Self {
+        Binder {
+            context,
+            text,
+            params: ParamTypes::given(given),
+            columns: Vec::new(),
+            tables: BTreeSet::new(),
+            moves_sequences: None,
+            scopes: vec![Scope::default()],
+            named: Vec::new(),
+            subplans: 0,
+            unreached: 0,
+        }
+    }
+
+    /// Gives an error a place in the text, unless it has one.
+    fn placed(&self, error: SqlError, location: Location) -> SqlError {
+        match sql_parser::position_of(self.text, location) {
+            Some(position) if error.position.is_none() => error.position(position),
+            _ => error,
+        }
+    }
+
+    fn next_subplan(&mut self) -> usize {
+        self.subplans += 1;
+        self.subplans
+    }
+}
+
+/// Refuses the first of these clauses that is there.
+fn refuse_any(clauses: &[(bool, &str)]) -> Result<()> {
+    clauses.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, name)| Err(SqlError::unsupported(name)))
+}
+
+fn fail<T>(code: &'static str, message: impl Into<String>) -> Result<T> {
+    Err(SqlError::new(code, message))
+}

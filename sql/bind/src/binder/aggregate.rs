@@ -1,0 +1,99 @@
+//! Calls of aggregates. One belongs to the innermost query whose columns it uses, wherever it is written.
+
+use sql_error::code;
+use sql_functions::AggregateFunction;
+use sql_types::PgType;
+use sqlparser::ast;
+
+use super::call::{CallSyntax, types_of};
+use super::coerce::check_comparable;
+use super::order::sort_key;
+use super::{Binder, Clause, Result, fail};
+use crate::tree::{AggregateCall, Expr};
+
+/// GROUPING gives a bit for each argument, in an integer.
+const GROUPING_ARGS_MAX: usize = 31;
+
+impl Binder<'_> {
+    pub(super) fn aggregate_call(&mut self, syntax: &CallSyntax<'_>) -> Result<Expr> {
+        let (call, direct) =
+            self.in_clause(Clause::Grouped("aggregate function calls"), |binder| binder.aggregate_parts(syntax))?;
+        let depth = self.owner(call.args.iter().chain(&call.filter))?;
+        let (ty, is_volatile) =
+            (call.function.result.clone(), call.args.iter().chain(&call.filter).any(Expr::is_volatile));
+        let value = self.intern(depth, |scope| &mut scope.aggregates, call, ty, is_volatile);
+        if syntax.within_group.is_empty() {
+            return Ok(value);
+        }
+        // The aggregate has gathered the values in their order; a function picks from them.
+        self.call(&syntax.name, direct.into_iter().chain([value]).collect())
+    }
+
+    /// The call, and the arguments before WITHIN GROUP.
+    pub(super) fn aggregate_parts(&mut self, syntax: &CallSyntax<'_>) -> Result<(AggregateCall, Vec<Expr>)> {
+        let name = &syntax.name;
+        let (mut args, mut direct, mut order) = (self.arguments(name, syntax.args)?, Vec::new(), Vec::new());
+        if !syntax.within_group.is_empty() {
+            direct = std::mem::replace(&mut args, self.bind_all(syntax.within_group.iter().map(|key| &key.expr))?);
+            order.push(sort_key(0, &syntax.within_group[0]));
+        }
+        let function = AggregateFunction::resolve(name, &types_of(&args))?;
+        let mistake = match (function.is_ordered_set(), syntax.within_group.is_empty()) {
+            (true, true) => Some(format!("WITHIN GROUP is required for ordered-set aggregate {name}")),
+            (false, false) => Some(format!("{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP")),
+            (true, _) if syntax.is_distinct => {
+                return fail(code::SYNTAX_ERROR, "cannot use DISTINCT with WITHIN GROUP");
+            }
+            _ if args.is_empty() && !syntax.is_star => {
+                Some(format!("{name}(*) must be used to call a parameterless aggregate function"))
+            }
+            _ => None,
+        };
+        mistake.map_or(Ok(()), |message| fail(code::WRONG_OBJECT_TYPE, message))?;
+        let written = if syntax.order.is_empty() { Vec::new() } else { args.clone() };
+        let mut args = self.coerce_all(args, &function.argument_types())?;
+        for key in syntax.order {
+            let expr = self.bind_resolved(&key.expr)?;
+            check_comparable(&expr.ty, "ordering")?;
+            let place = written.iter().position(|arg| *arg == expr);
+            order.push(sort_key(place.unwrap_or(args.len()), key));
+            if place.is_none() && syntax.is_distinct {
+                let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
+                return fail(code::INVALID_COLUMN_REFERENCE, message);
+            }
+            args.extend(place.is_none().then_some(expr));
+        }
+        if syntax.is_distinct {
+            args.iter().try_for_each(|arg| check_comparable(&arg.ty, "equality"))?;
+        }
+        let filter = syntax.filter.map(|filter| self.condition(filter, "FILTER")).transpose()?;
+        Ok((AggregateCall { function, args, order, is_distinct: syntax.is_distinct, filter }, direct))
+    }
+
+    /// `GROUPING(…)`.
+    pub(super) fn grouping_call(&mut self, args: &[ast::FunctionArg]) -> Result<Expr> {
+        if args.len() > GROUPING_ARGS_MAX {
+            return fail(code::TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments");
+        }
+        let args = self.arguments("grouping", args)?;
+        let depth = self.owner(args.iter())?;
+        Ok(self.intern(depth, |scope| &mut scope.groupings, args, PgType::Int4.into(), false))
+    }
+
+    /// The depth of the query that aggregates over these.
+    fn owner<'e>(&self, args: impl Iterator<Item = &'e Expr>) -> Result<usize> {
+        let used: Vec<_> = args.flat_map(Expr::columns).collect();
+        let depth = used.iter().map(|id| self.columns[*id].depth).max().unwrap_or(usize::MAX).min(self.depth());
+        let scope = &self.scopes[depth];
+        if !matches!(scope.clause, Clause::Output | Clause::Grouped(_)) {
+            return fail(
+                code::GROUPING_ERROR,
+                format!("aggregate functions are not allowed in {}", scope.clause.name()),
+            );
+        }
+        if used.iter().any(|id| scope.is_aggregate(*id)) {
+            return fail(code::GROUPING_ERROR, "aggregate function calls cannot be nested");
+        }
+        Ok(depth)
+    }
+}

@@ -1,0 +1,269 @@
+//! Calls of functions, and the syntax that stands for calls.
+
+use std::sync::Arc;
+
+use sql_error::{SqlError, code};
+use sql_functions::no_function;
+use sql_types::{CastContext, Datum, PgType, Type, cast_context};
+use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField};
+
+use super::coerce::check_comparable;
+use super::expression::row;
+use super::literal::{integer, string};
+use super::{Binder, Clause, Result, fail, name_parts, normalize, refuse_any};
+use crate::tree::{Effect, Expr, Op, SubqueryKind};
+
+/// A call as it is written.
+#[derive(Default)]
+pub(super) struct CallSyntax<'s> {
+    pub name: String,
+    pub args: &'s [FunctionArg],
+    pub is_star: bool,
+    pub is_distinct: bool,
+    pub order: &'s [ast::OrderByExpr],
+    pub within_group: &'s [ast::OrderByExpr],
+    pub filter: Option<&'s Ast>,
+}
+
+/// The functions that the executor computes itself: name, arguments, result.
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 8] = [
+    ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
+    ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
+    ("currval", &[PgType::Regclass], PgType::Int8, Effect::CurrVal),
+    ("lastval", &[], PgType::Int8, Effect::LastVal),
+    ("setval", &[PgType::Regclass, PgType::Int8], PgType::Int8, Effect::SetVal),
+    ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
+    ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
+    ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
+];
+
+impl Binder<'_> {
+    pub(super) fn function(&mut self, function: &ast::Function) -> Result<Expr> {
+        let (name, filter) = (function_name(&function.name)?, function.filter.as_deref());
+        let mut call = CallSyntax { name, filter, within_group: &function.within_group, ..CallSyntax::default() };
+        refuse_any(&[(function.null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS")])?;
+        match &function.args {
+            FunctionArguments::None => {}
+            FunctionArguments::Subquery(query) if call.name == "array" => {
+                return self.subquery(SubqueryKind::Array, query);
+            }
+            FunctionArguments::Subquery(_) => return fail(code::SYNTAX_ERROR, "syntax error at or near \"SELECT\""),
+            FunctionArguments::List(list) => {
+                call.is_star = matches!(list.args[..], [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]);
+                call.args = if call.is_star { &[] } else { &list.args };
+                call.is_distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct);
+                for clause in &list.clauses {
+                    let ast::FunctionArgumentClause::OrderBy(order) = clause else {
+                        return Err(SqlError::unsupported(format!("{clause} among the arguments of a function")));
+                    };
+                    call.order = order;
+                }
+            }
+        }
+        let bound = match &function.over {
+            Some(over) => self.window_call(&call, over),
+            None if sql_functions::is_aggregate(&call.name) => self.aggregate_call(&call),
+            None => call.check_plain().and_then(|()| self.plain_call(&call.name, call.args)),
+        };
+        let bound = bound.map_err(|error| match (error.code, function.name.0[0].as_ident()) {
+            (code::UNDEFINED_FUNCTION | code::GROUPING_ERROR, Some(first)) => self.placed(error, first.span.start),
+            _ => error,
+        })?;
+        if !matches!(&bound.op, Op::Call(function) if function.returns_set()) {
+            return Ok(bound);
+        }
+        match self.scope().clause {
+            Clause::Output | Clause::Sets(_) => {
+                let (ty, is_volatile) = (bound.ty.clone(), bound.is_volatile());
+                Ok(self.intern(self.depth(), |scope| &mut scope.set_functions, bound, ty, is_volatile))
+            }
+            other => fail(
+                code::FEATURE_NOT_SUPPORTED,
+                format!("set-returning functions are not allowed in {}", other.name()),
+            ),
+        }
+    }
+
+    /// A call that is neither an aggregate nor a window function.
+    pub(super) fn plain_call(&mut self, name: &str, args: &[FunctionArg]) -> Result<Expr> {
+        match name {
+            "row" => return self.row_constructor(args),
+            "grouping" => return self.grouping_call(args),
+            "coalesce" if !args.is_empty() => {
+                return self.coalesce(&args.iter().map(positional).collect::<Result<Vec<_>>>()?);
+            }
+            _ => {}
+        }
+        let mut args = self.arguments(name, args)?;
+        match (name, &args[..]) {
+            ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
+            ("greatest" | "least", [_, ..]) => {
+                let (args, ty) = self.unify(args, &name.to_uppercase())?;
+                check_comparable(&ty, "ordering")?;
+                self.call(name, args)
+            }
+            (
+                "current_timestamp" | "localtimestamp" | "localtime",
+                [Expr { op: Op::Const(Datum::Int4(digits)), .. }],
+            ) => {
+                let now = self.call(name, Vec::new())?;
+                let ty = Type::new(now.ty.base, (*digits).min(6));
+                self.cast(now, &ty, CastContext::Explicit)
+            }
+            (_, [only])
+                if !sql_functions::exists(name)
+                    && let Some(ty) = PgType::from_typname(name)
+                    && cast_context(only.ty.base, ty).is_some() =>
+            {
+                self.coerce(args.remove(0), ty)
+            }
+            _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
+            _ => self.call(name, args),
+        }
+    }
+
+    /// The arguments in their order. Those of `make_interval` may be given by name.
+    pub(super) fn arguments(&mut self, function: &str, args: &[FunctionArg]) -> Result<Vec<Expr>> {
+        const PARTS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+        let mut bound = Vec::with_capacity(args.len());
+        for arg in args {
+            match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => bound.push(self.row_named(name)?),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } if function == "make_interval" => {
+                    let Some(place) = PARTS.iter().position(|part| *part == normalize(name)) else {
+                        return fail(code::UNDEFINED_FUNCTION, format!("make_interval has no part {name}"));
+                    };
+                    bound.resize(bound.len().max(place + 1), integer(0));
+                    bound[place] = self.bind(expr)?;
+                }
+                other => bound.push(self.bind(positional(other)?)?),
+            }
+        }
+        Ok(bound)
+    }
+
+    fn row_constructor(&mut self, args: &[FunctionArg]) -> Result<Expr> {
+        let mut fields = Vec::new();
+        for arg in args {
+            match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
+                    fields.extend(self.columns_of(name)?.into_iter().map(|column| column.expr));
+                }
+                other => fields.push(self.bind(positional(other)?)?),
+            }
+        }
+        Ok(row(fields))
+    }
+
+    /// A function or an operator of the registry.
+    pub fn call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        let function = sql_functions::resolve(name, &types_of(&args))?;
+        let args = self.coerce_all(args, function.argument_types())?;
+        let ty = function.result.clone();
+        self.make(Op::Call(Arc::new(function)), args, ty)
+    }
+
+    pub(super) fn coerce_all(&mut self, args: Vec<Expr>, types: &[PgType]) -> Result<Vec<Expr>> {
+        args.into_iter().zip(types).map(|(arg, ty)| self.coerce(arg, *ty)).collect()
+    }
+
+    fn effect(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
+        let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
+        let fits = |wanted: &[PgType]| {
+            wanted.len() == given.len()
+                && given.iter().zip(wanted).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit))
+        };
+        let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(wanted));
+        let (name, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
+        if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
+            let (catalog, session) = (self.context.catalog, self.context.session);
+            let id = catalog.sequence_named(session.database_id, &session.search_path, sequence)?.id;
+            args[0] = Expr::constant(Datum::Oid(id), PgType::Regclass);
+        }
+        if matches!(effect, Effect::NextVal | Effect::SetVal) {
+            self.moves_sequences = Some(name);
+        }
+        Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
+    }
+
+    /// The functions that have a syntax of their own.
+    pub(super) fn special_call(&mut self, expr: &Ast) -> Result<Expr> {
+        let plain = ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime);
+        let (name, args) = match expr {
+            Ast::AtTimeZone { timestamp, time_zone } => ("timezone", self.bind_all([&**time_zone, timestamp])?),
+            Ast::Extract { field, expr, .. } => {
+                ("extract", vec![string(&field.to_string().trim_matches('\'').to_lowercase()), self.bind(expr)?])
+            }
+            Ast::Ceil { expr, field } if *field == plain => ("ceil", vec![self.bind(expr)?]),
+            Ast::Floor { expr, field } if *field == plain => ("floor", vec![self.bind(expr)?]),
+            Ast::Position { expr, r#in } => ("position", self.bind_all([&**r#in, expr])?),
+            Ast::Substring { expr, substring_from: from, substring_for: count, shorthand, .. } => {
+                let mut args = self.bind_all([&**expr].into_iter().chain(from.as_deref()).chain(count.as_deref()))?;
+                if from.is_none() && count.is_some() {
+                    args.insert(1, integer(1));
+                }
+                (if *shorthand { "substr" } else { "substring" }, args)
+            }
+            Ast::Trim { trim_where, trim_what, expr, trim_characters } => {
+                let args = [&**expr].into_iter().chain(trim_what.as_deref()).chain(trim_characters.iter().flatten());
+                (trim_function(*trim_where), self.bind_all(args)?)
+            }
+            Ast::Overlay { expr, overlay_what, overlay_from, overlay_for } => (
+                "overlay",
+                self.bind_all([&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()))?,
+            ),
+            other => return Err(SqlError::unsupported(format!("the expression {other}"))),
+        };
+        self.call(name, args)
+    }
+}
+
+impl CallSyntax<'_> {
+    /// Refuses what only an aggregate may have.
+    pub fn check_not_aggregate(&self) -> Result<()> {
+        let clauses = [
+            (self.is_star, "*"),
+            (self.is_distinct, "DISTINCT"),
+            (!self.order.is_empty(), "ORDER BY"),
+            (!self.within_group.is_empty(), "WITHIN GROUP"),
+            (self.filter.is_some(), "FILTER"),
+        ];
+        let Some((_, clause)) = clauses.iter().find(|(is_there, _)| *is_there) else { return Ok(()) };
+        refuse_any(&[(sql_functions::is_absent(&self.name), &format!("the function {}", self.name))])?;
+        fail(code::WRONG_OBJECT_TYPE, format!("{clause} specified, but {} is not an aggregate function", self.name))
+    }
+
+    fn check_plain(&self) -> Result<()> {
+        if super::window::by_name(&self.name).is_some() {
+            refuse_any(&[(!self.within_group.is_empty(), "a hypothetical-set aggregate")])?;
+            return fail(code::WRONG_OBJECT_TYPE, format!("window function {} requires an OVER clause", self.name));
+        }
+        self.check_not_aggregate()
+    }
+}
+
+pub(super) fn trim_function(side: Option<TrimWhereField>) -> &'static str {
+    match side {
+        Some(TrimWhereField::Leading) => "ltrim",
+        Some(TrimWhereField::Trailing) => "rtrim",
+        _ => "btrim",
+    }
+}
+
+pub(super) fn types_of(args: &[Expr]) -> Vec<Type> {
+    args.iter().map(|arg| arg.ty.clone()).collect()
+}
+
+/// The name by which the registry knows a function: with its schema, unless that is `pg_catalog`.
+pub(super) fn function_name(name: &ast::ObjectName) -> Result<String> {
+    let parts = name_parts(name)?;
+    Ok(parts[usize::from(parts.len() > 1 && parts[0] == "pg_catalog")..].join("."))
+}
+
+fn positional(arg: &FunctionArg) -> Result<&Ast> {
+    match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
+        FunctionArg::Unnamed(_) => fail(code::SYNTAX_ERROR, "syntax error at or near \"*\""),
+        _ => Err(SqlError::unsupported("an argument by name")),
+    }
+}

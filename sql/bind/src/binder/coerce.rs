@@ -1,0 +1,143 @@
+//! Casts: asked for, by assignment, and to the type that several values have in common. Constants are folded here.
+
+use sql_catalog::ColumnDescriptor;
+use sql_error::{SqlError, code};
+use sql_functions::Volatility;
+use sql_types::{CastContext, Datum, PgType, Type, cast_context, common_type, parse_text};
+use sqlparser::ast;
+
+use super::{Binder, Result, fail};
+use crate::tree::{EvalContext, Expr, Op, Traits};
+
+impl Binder<'_> {
+    /// An operation, or its value where that follows from constants.
+    pub(super) fn make(&self, op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Result<Expr> {
+        let expr = Expr::new(op, args, ty);
+        let is_immutable = match &expr.op {
+            Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
+            // The text may be 'now'. The time zone and the catalog do not change under a plan.
+            Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),
+            _ => true,
+        };
+        let is_constant = expr.args.iter().all(|arg| arg.as_const().is_some());
+        if !is_immutable || !is_constant || expr.traits.has(Traits::COSTLY | Traits::WAITS) {
+            return Ok(expr);
+        }
+        match expr.eval(&EvalContext::new(self.context)) {
+            Ok(value) => Ok(Expr::constant(value, expr.ty)),
+            Err(_) if self.unreached > 0 => Ok(expr),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn test(&self, op: Op, args: Vec<Expr>) -> Result<Expr> {
+        self.make(op, args, PgType::Bool)
+    }
+
+    pub(super) fn not_if(&self, negated: bool, condition: Expr) -> Result<Expr> {
+        if negated { self.test(Op::Not, vec![condition]) } else { Ok(condition) }
+    }
+
+    /// Casts a value as far as the context allows.
+    ///
+    /// # Errors
+    /// 42846 where it does not; what reading a literal meets.
+    pub(super) fn cast(&mut self, mut expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        if expr.ty.base == PgType::Unknown {
+            match &mut expr.op {
+                Op::Param(number) => expr.ty = self.params.infer(*number, to.base).into(),
+                Op::Const(value) => {
+                    if let Datum::Text(text) = value {
+                        *value = parse_text(text, to.base, -1, &self.context.session.types)?;
+                    }
+                    expr.ty = Type { typmod: -1, ..to.clone() };
+                }
+                _ => {}
+            }
+        }
+        if expr.ty.base == to.base && (to.typmod < 0 || to.typmod == expr.ty.typmod) {
+            return Ok(expr);
+        }
+        if !can_cast(&expr, to.base, how) {
+            return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {}", expr.ty.base, to.base));
+        }
+        // Only a modifier makes the context matter, and GROUP BY must know a cast however it came about.
+        self.make(Op::Cast(if to.typmod < 0 { CastContext::Explicit } else { how }), vec![expr], to.clone())
+    }
+
+    /// The cast that resolution has chosen.
+    pub(super) fn coerce(&mut self, expr: Expr, to: PgType) -> Result<Expr> {
+        self.cast(expr, &to.into(), CastContext::Explicit)
+    }
+
+    /// Gives the type text to what has met nothing.
+    pub(super) fn resolve_unknown(&mut self, expr: Expr) -> Result<Expr> {
+        let ty = match expr.op {
+            Op::Param(number) => self.params.infer(number, PgType::Text),
+            _ => expr.ty.base.or_text(),
+        };
+        self.coerce(expr, ty)
+    }
+
+    /// Binds a value to be stored in a column.
+    pub fn bind_assigned(&mut self, expr: &ast::Expr, column: &ColumnDescriptor) -> Result<Expr> {
+        let value = self.bind(expr)?;
+        self.assign(value, column)
+    }
+
+    /// Casts a value to be stored in a column.
+    pub fn assign(&mut self, expr: Expr, column: &ColumnDescriptor) -> Result<Expr> {
+        self.assign_to(expr, &column.full_type(), || format!("column \"{}\"", column.name))
+    }
+
+    /// Casts a value to be given to something of that type.
+    pub fn assign_to(&mut self, expr: Expr, to: &Type, what: impl FnOnce() -> String) -> Result<Expr> {
+        if !can_cast(&expr, to.base, CastContext::Assignment) {
+            let message = format!("{} is of type {} but expression is of type {}", what(), to.base, expr.ty.base);
+            let hint = "You will need to rewrite or cast the expression.";
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
+        }
+        self.cast(expr, to, CastContext::Assignment)
+    }
+
+    /// Binds the argument of a construct that wants one type.
+    pub(super) fn bind_as(&mut self, expr: &ast::Expr, ty: PgType, construct: &str) -> Result<Expr> {
+        let expr = self.bind(expr)?;
+        if !can_cast(&expr, ty, CastContext::Assignment) {
+            let message = format!("argument of {construct} must be type {ty}, not type {}", expr.ty.base);
+            return fail(code::DATATYPE_MISMATCH, message);
+        }
+        self.coerce(expr, ty)
+    }
+
+    /// Binds the condition of a construct.
+    pub fn condition(&mut self, expr: &ast::Expr, construct: &str) -> Result<Expr> {
+        self.bind_as(expr, PgType::Bool, construct)
+    }
+
+    /// Brings values to one type, as CASE, UNION and their like do.
+    pub(super) fn unify(&mut self, exprs: Vec<Expr>, construct: &str) -> Result<(Vec<Expr>, Type)> {
+        let base = common_type(exprs.iter().map(|expr| expr.ty.base)).or_else(|(one, other)| {
+            if one.category() == other.category() {
+                return fail(code::CANNOT_COERCE, format!("{construct} could not convert type {other} to {one}"));
+            }
+            fail(code::DATATYPE_MISMATCH, format!("{construct} types {one} and {other} cannot be matched"))
+        })?;
+        let exprs = exprs.into_iter().map(|expr| self.coerce(expr, base)).collect::<Result<Vec<_>>>()?;
+        let mut types = exprs.iter().filter(|expr| expr.as_const() != Some(&Datum::Null)).map(|expr| &expr.ty);
+        let ty = types.next().filter(|first| types.all(|ty| ty == *first)).cloned();
+        Ok((exprs, ty.unwrap_or_else(|| base.into())))
+    }
+}
+
+fn can_cast(expr: &Expr, to: PgType, how: CastContext) -> bool {
+    cast_context(expr.ty.base, to).is_some_and(|least| least <= how)
+}
+
+/// Refuses to sort (`ordering`) or group (`equality`) values that do not compare.
+pub(super) fn check_comparable(ty: &Type, operator: &str) -> Result<()> {
+    if ty.is_comparable() {
+        return Ok(());
+    }
+    fail(code::UNDEFINED_FUNCTION, format!("could not identify an {operator} operator for type {}", ty.base))
+}

@@ -1,0 +1,232 @@
+//! Expressions of every kind: where each is bound, and casts, arrays and rows.
+
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_types::{CastContext, Datum, PgType, Type, from_sqlparser};
+use sqlparser::ast::{self, AccessExpr, Expr as Ast, Subscript};
+
+use super::literal::{integer, interval_literal};
+use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
+use crate::tree::{Expr, Op, SubqueryKind};
+
+impl Binder<'_> {
+    /// Binds an expression. Its type may be left `unknown`.
+    pub fn bind(&mut self, expr: &Ast) -> Result<Expr> {
+        level(|| match expr {
+            Ast::Nested(inner) => self.bind(inner),
+            Ast::Identifier(ident) => self.word(ident),
+            Ast::CompoundIdentifier(parts) => self.identifier(parts),
+            Ast::CompoundFieldAccess { root, access_chain } => self.indirection(root, access_chain),
+            Ast::QualifiedWildcard(name, _) => self.row_named(name),
+            Ast::Value(value) => self.literal(&value.value),
+            Ast::Interval(interval) => interval_literal(interval),
+            Ast::TypedString(typed) => self.explicit_cast(&Ast::Value(typed.value.clone()), &typed.data_type),
+            Ast::Cast {
+                kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,
+                expr,
+                data_type,
+                format: None,
+                array: false,
+            } => self.explicit_cast(expr, data_type),
+            Ast::Collate { expr, collation } => check_collation(collation).and_then(|()| self.bind(expr)),
+            Ast::UnaryOp { op, expr: operand } => self.unary(expr, *op, operand),
+            Ast::BinaryOp { left, op, right } => self.binary(left, op, right),
+            Ast::Case { operand, conditions, else_result, .. } => {
+                self.case(operand.as_deref(), conditions, else_result.as_deref())
+            }
+            Ast::Function(function) => self.function(function),
+            Ast::Array(array) if array.named => self.array(&array.elem, None),
+            Ast::Tuple(fields) => self.bind_all(fields).map(row),
+            Ast::Subquery(query) => self.subquery(SubqueryKind::Scalar, query),
+            other => self.predicate(other),
+        })
+    }
+
+    pub(super) fn bind_all<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Ast>) -> Result<Vec<Expr>> {
+        exprs.into_iter().map(|expr| self.bind(expr)).collect()
+    }
+
+    /// Binds an expression; what has met nothing is text.
+    pub fn bind_resolved(&mut self, expr: &Ast) -> Result<Expr> {
+        let bound = self.bind(expr)?;
+        self.resolve_unknown(bound)
+    }
+
+    fn predicate(&mut self, expr: &Ast) -> Result<Expr> {
+        let (test, negated) = match expr {
+            Ast::IsNull(inner) => return self.null_test(inner, true),
+            Ast::IsNotNull(inner) => return self.null_test(inner, false),
+            Ast::IsTrue(inner) => (self.truth_test(inner, Op::Is(true), "IS TRUE"), false),
+            Ast::IsNotTrue(inner) => (self.truth_test(inner, Op::Is(true), "IS NOT TRUE"), true),
+            Ast::IsFalse(inner) => (self.truth_test(inner, Op::Is(false), "IS FALSE"), false),
+            Ast::IsNotFalse(inner) => (self.truth_test(inner, Op::Is(false), "IS NOT FALSE"), true),
+            Ast::IsUnknown(inner) => (self.truth_test(inner, Op::IsNull, "IS UNKNOWN"), false),
+            Ast::IsNotUnknown(inner) => (self.truth_test(inner, Op::IsNull, "IS NOT UNKNOWN"), true),
+            Ast::IsDistinctFrom(left, right) => (self.is_distinct(left, right), false),
+            Ast::IsNotDistinctFrom(left, right) => (self.is_distinct(left, right), true),
+            Ast::Between { expr, negated, low, high } => (self.between(expr, low, high), *negated),
+            Ast::InList { expr, list, negated } => (self.in_list(expr, list), *negated),
+            Ast::InSubquery { expr, subquery, negated } => (self.quantified_rows(expr, "=", subquery, false), *negated),
+            Ast::Exists { subquery, negated } => (self.subquery(SubqueryKind::Exists, subquery), *negated),
+            Ast::AnyOp { left, compare_op, right, .. } => return self.quantified(left, compare_op, right, false),
+            Ast::AllOp { left, compare_op, right } => return self.quantified(left, compare_op, right, true),
+            Ast::Like { negated, any: false, expr, pattern, escape_char } => {
+                (self.pattern_match("~~", expr, pattern, escape_char.as_ref()), *negated)
+            }
+            Ast::ILike { negated, any: false, expr, pattern, escape_char } => {
+                (self.pattern_match("~~*", expr, pattern, escape_char.as_ref()), *negated)
+            }
+            Ast::SimilarTo { negated, expr, pattern, escape_char } => {
+                (self.pattern_match("~", expr, pattern, escape_char.as_ref()), *negated)
+            }
+            other => return self.special_call(other),
+        };
+        self.not_if(negated, test?)
+    }
+
+    fn null_test(&mut self, inner: &Ast, wanted: bool) -> Result<Expr> {
+        let value = self.bind(inner)?;
+        match value.ty.base {
+            PgType::Record => self.test(Op::FieldsAreNull(wanted), vec![value]),
+            _ => self.not_if(!wanted, self.test(Op::IsNull, vec![value])?),
+        }
+    }
+
+    fn truth_test(&mut self, inner: &Ast, op: Op, construct: &str) -> Result<Expr> {
+        let value = self.condition(inner, construct)?;
+        self.test(op, vec![value])
+    }
+
+    /// A name, or one of the reserved words that are values.
+    fn word(&mut self, ident: &ast::Ident) -> Result<Expr> {
+        const VALUES: [&str; 6] =
+            ["current_role", "current_schema", "current_catalog", "current_user", "session_user", "user"];
+        let is = |word: &str| ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case(word);
+        match VALUES.into_iter().find(|word| is(word)) {
+            Some(function) => self.call(function, Vec::new()),
+            None if is("default") => fail(code::SYNTAX_ERROR, "DEFAULT is not allowed in this context"),
+            None => self.identifier(std::slice::from_ref(ident)),
+        }
+    }
+
+    /// `t.*` as one value.
+    pub(super) fn row_named(&self, name: &ast::ObjectName) -> Result<Expr> {
+        Ok(self.whole_row(self.item(&name_parts(name)?.pop().unwrap_or_default())?))
+    }
+
+    fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
+        let (base, typmod) = from_sqlparser(to)?;
+        let value = match (unnested(expr), base.element()) {
+            (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
+            _ => self.bind(expr)?,
+        };
+        self.cast(value, &Type::new(base, typmod), CastContext::Explicit)
+    }
+
+    fn array(&mut self, elements: &[Ast], cast_to: Option<PgType>) -> Result<Expr> {
+        let is_nested = elements.iter().any(|element| matches!(element, Ast::Array(_)));
+        super::refuse_any(&[(is_nested, "an array of arrays")])?;
+        let elements = self.bind_all(elements)?;
+        elements.iter().try_for_each(|element| element.ty.array().map(drop))?;
+        let (elements, ty) = match cast_to {
+            Some(ty) => (elements.into_iter().map(|one| self.coerce(one, ty)).collect::<Result<_>>()?, ty.into()),
+            None if elements.is_empty() => {
+                return Err(SqlError::new(code::INDETERMINATE_DATATYPE, "cannot determine type of empty array")
+                    .hint("Explicitly cast to the desired type, for example ARRAY[]::integer[]."));
+            }
+            None => self.unify(elements, "ARRAY")?,
+        };
+        self.make(Op::Array, elements, ty.array()?)
+    }
+
+    /// Subscripts and fields.
+    fn indirection(&mut self, root: &Ast, mut chain: &[AccessExpr]) -> Result<Expr> {
+        let mut value = match root {
+            Ast::Identifier(first) => {
+                let mut parts = vec![first.clone()];
+                while let [AccessExpr::Dot(Ast::Identifier(part)), rest @ ..] = chain {
+                    parts.push(part.clone());
+                    chain = rest;
+                }
+                self.identifier(&parts)?
+            }
+            other => self.bind(other)?,
+        };
+        for access in chain {
+            value = match access {
+                AccessExpr::Dot(Ast::Identifier(name)) => field_named(value, &normalize(name))?,
+                AccessExpr::Dot(other) => {
+                    return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\""));
+                }
+                AccessExpr::Subscript(subscript) => self.subscript(value, subscript)?,
+            };
+        }
+        Ok(value)
+    }
+
+    fn subscript(&mut self, value: Expr, subscript: &Subscript) -> Result<Expr> {
+        let ty = value.ty.base;
+        let mut bound = |index: Option<&Ast>, absent: i32| match index {
+            Some(index) => self.bind_as(index, PgType::Int4, "an array subscript"),
+            None => Ok(integer(absent)),
+        };
+        let args = match subscript {
+            Subscript::Index { index } if ty == PgType::Jsonb => {
+                let path = self.array(std::slice::from_ref(index), Some(PgType::Text))?;
+                return self.call("#>", vec![value, path]);
+            }
+            Subscript::Index { index } if ty.is_array() => vec![value, bound(Some(index), 0)?],
+            Subscript::Slice { lower_bound, upper_bound, stride: None } if ty.is_array() => {
+                vec![value, bound(lower_bound.as_ref(), 0)?, bound(upper_bound.as_ref(), i32::MAX)?]
+            }
+            _ => {
+                let message = format!("cannot subscript type {ty} because it does not support subscripting");
+                return fail(code::DATATYPE_MISMATCH, message);
+            }
+        };
+        self.call("[]", args)
+    }
+}
+
+/// What stands within parentheses.
+pub(super) fn unnested(mut expr: &Ast) -> &Ast {
+    while let Ast::Nested(inner) = expr {
+        expr = inner;
+    }
+    expr
+}
+
+/// `ROW(…)`.
+pub(super) fn row(fields: Vec<Expr>) -> Expr {
+    Output::row((1..).zip(fields).map(|(number, expr)| Output { name: format!("f{number}"), expr }).collect())
+}
+
+/// The fields of a row, each by itself.
+pub(super) fn fields_of(value: &Expr) -> Result<Vec<Output>> {
+    let fields = value.ty.fields.as_ref().filter(|_| value.ty.base == PgType::Record);
+    let Some(fields) = fields else {
+        return fail(code::WRONG_OBJECT_TYPE, format!("type {} is not composite", value.ty.base));
+    };
+    let field = |(place, field): (usize, &sql_types::Field)| Output {
+        name: field.name.clone(),
+        expr: match &value.op {
+            Op::Row => value.args[place].clone(),
+            Op::Const(Datum::Null) => Expr::constant(Datum::Null, field.ty.clone()),
+            _ => Expr::new(Op::Field(place), vec![value.clone()], field.ty.clone()),
+        },
+    };
+    Ok(fields.iter().enumerate().map(field).collect())
+}
+
+fn field_named(value: Expr, name: &str) -> Result<Expr> {
+    if value.ty.base != PgType::Record {
+        let message =
+            format!("column notation .{name} applied to type {}, which is not a composite type", value.ty.base);
+        return fail(code::WRONG_OBJECT_TYPE, message);
+    }
+    let fields = value.ty.fields.clone().unwrap_or_default();
+    match fields.iter().position(|field| field.name == name) {
+        Some(place) => Ok(Expr::new(Op::Field(place), vec![value], fields[place].ty.clone())),
+        None => fail(code::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type")),
+    }
+}

@@ -1,0 +1,291 @@
+//! FROM: tables, subqueries, functions, and the joins between them.
+
+use std::sync::Arc;
+
+use sql_catalog::pg_catalog::SystemTable;
+use sql_catalog::{RelationRef, Table, pg_catalog};
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_types::PgType;
+use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
+
+use super::call::function_name;
+use super::expression::fields_of;
+use super::names::undefined_table;
+use super::scope::{Item, only_column, visible};
+use super::{Binder, Clause, Output, Result, fail, name_parts, normalize, refuse_any};
+use crate::tree::{Access, ColumnId, Comparison, Expr, JoinKind, Node, Op, Rel, Scan};
+
+impl Binder<'_> {
+    /// Binds a FROM list, and makes what it names known in the scope at hand.
+    pub fn sources(&mut self, from: &[ast::TableWithJoins]) -> Result<Rel> {
+        self.in_clause(Clause::Row("FROM"), |binder| {
+            from.iter()
+                .try_fold(Rel::default(), |rel, next| Ok(rel.join(JoinKind::Inner, binder.joined(next)?, Vec::new())))
+        })
+    }
+
+    /// The same beside the table that a statement changes, which they cannot refer to.
+    pub fn sources_beside_target(&mut self, from: &[ast::TableWithJoins]) -> Result<Rel> {
+        let rel = self.without_items(1, |binder| binder.sources(from))?;
+        self.scope().items.split_off(1).into_iter().try_for_each(|item| self.add_item(item, None)).map(|()| rel)
+    }
+
+    /// Makes a table known under a name. Its columns get the next IDs, in their order.
+    pub fn add_table(&mut self, table: &Arc<Table>, name: &str) -> Result<Rel> {
+        let (rel, item) = self.scan(table);
+        self.add_item(Item { name: Some(name.to_owned()), ..item }, None).map(|()| rel)
+    }
+
+    fn scan(&mut self, table: &Arc<Table>) -> (Rel, Item) {
+        let (first, mut item) = (self.columns.len(), Item::default());
+        self.tables.insert(table.id);
+        for (position, column) in table.columns.iter().enumerate() {
+            let id = self.new_column(column.full_type());
+            self.columns[id].origin = Some((table.clone(), position));
+            item.columns.extend((!column.hidden).then(|| Output { name: column.name.clone(), expr: self.column(id) }));
+        }
+        item.key = table.primary_positions.iter().map(|position| first + position).collect();
+        (Rel::leaf(Node::Scan(Box::new(Scan { table: table.clone(), first, access: Access::default() }))), item)
+    }
+
+    fn joined(&mut self, from: &ast::TableWithJoins) -> Result<Rel> {
+        let start = self.scope().items.len();
+        let first = level(|| self.factor(&from.relation))?;
+        from.joins.iter().try_fold(first, |left, join| self.join(left, start, join))
+    }
+
+    /// Joins something to the items from `start` on.
+    fn join(&mut self, mut left: Rel, start: usize, join: &ast::Join) -> Result<Rel> {
+        use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
+        sql_context::interrupt::check()?;
+        let (keeps, constraint) = match &join.join_operator {
+            Join(on) | Inner(on) | CrossJoin(on) => ([false, false], on),
+            Left(on) | LeftOuter(on) => ([true, false], on),
+            Right(on) | RightOuter(on) => ([false, true], on),
+            FullOuter(on) => ([true, true], on),
+            _ => return Err(SqlError::unsupported(join)),
+        };
+        let middle = self.scope().items.len();
+        let mut right = level(|| self.factor(&join.relation))?;
+        let end = self.scope().items.len();
+        let on = match constraint {
+            JoinConstraint::None if matches!(join.join_operator, CrossJoin(_)) => Vec::new(),
+            JoinConstraint::None => return fail(code::SYNTAX_ERROR, "syntax error: a JOIN needs ON or USING"),
+            JoinConstraint::On(on) => {
+                self.without_items(start, |binder| binder.conditions(Some(on), Clause::Row("JOIN/ON")))?
+            }
+            JoinConstraint::Using(names) => {
+                let names = names.iter().map(|name| Ok(name_parts(name)?.join("."))).collect::<Result<_>>()?;
+                self.merge(start, middle, Some(names), keeps)?
+            }
+            JoinConstraint::Natural => self.merge(start, middle, None, keeps)?,
+        };
+        if keeps[0] {
+            right = self.mark_present(right, middle..end);
+        }
+        if keeps[1] {
+            let defined = left.defined();
+            if right.outer().iter().any(|id| defined.contains(id)) {
+                return fail(
+                    code::INVALID_COLUMN_REFERENCE,
+                    "the combining JOIN type must be INNER or LEFT for a LATERAL reference",
+                );
+            }
+            left = self.mark_present(left, start..middle);
+        }
+        Ok(match keeps {
+            [false, false] => left.join(JoinKind::Inner, right, on),
+            [true, false] => left.join(JoinKind::Left, right, on),
+            [false, true] => right.join(JoinKind::Left, left, on),
+            [true, true] => left.join(JoinKind::Full, right, on),
+        })
+    }
+
+    /// Adds a column by which a row of NULLs is told from one that an outer join has made up.
+    fn mark_present(&mut self, rel: Rel, items: std::ops::Range<usize>) -> Rel {
+        let id = self.new_column(PgType::Bool);
+        self.scope().items[items].iter_mut().for_each(|item| item.is_present = item.is_present.or(Some(id)));
+        rel.map(vec![(id, Expr::boolean(true))])
+    }
+
+    /// USING, or NATURAL without names: each pair of columns becomes one. Returns the conditions.
+    fn merge(
+        &mut self,
+        start: usize,
+        middle: usize,
+        names: Option<Vec<String>>,
+        keeps: [bool; 2],
+    ) -> Result<Vec<Expr>> {
+        let items = &mut self.scope().items;
+        let [left, right] =
+            [&items[start..middle], &items[middle..]].map(|side| visible(side).cloned().collect::<Vec<_>>());
+        items[start..].iter_mut().for_each(|item| item.is_merged = true);
+        let common =
+            left.iter().map(|column| column.name.clone()).filter(|name| right.iter().any(|other| other.name == *name));
+        let (names, mut on, mut columns) =
+            (names.unwrap_or_else(|| common.collect()), Vec::new(), Vec::<Output>::new());
+        for name in &names {
+            if columns.iter().any(|column| column.name == *name) {
+                return fail(
+                    code::DUPLICATE_COLUMN,
+                    format!("column name \"{name}\" appears more than once in USING clause"),
+                );
+            }
+            let find = |columns: &[Output], side: &str| match only_column(columns.iter(), name)? {
+                Some(column) => Ok(column.expr.clone()),
+                None => fail(
+                    code::UNDEFINED_COLUMN,
+                    format!("column \"{name}\" specified in USING clause does not exist in {side} table"),
+                ),
+            };
+            let (one, other) = (find(&left, "left")?, find(&right, "right")?);
+            let (mut both, ty) = self.unify(vec![one.clone(), other.clone()], "JOIN/USING")?;
+            on.push(self.compare(Comparison::Equal, one, other)?);
+            let expr = if keeps == [true, true] {
+                Expr::new(Op::Coalesce, both, ty)
+            } else {
+                both.remove(usize::from(keeps[1]))
+            };
+            columns.push(Output { name: name.clone(), expr });
+        }
+        columns.extend(left.into_iter().chain(right).filter(|column| !names.contains(&column.name)));
+        self.add_item(Item { columns, ..Item::default() }, None).map(|()| on)
+    }
+
+    fn factor(&mut self, factor: &TableFactor) -> Result<Rel> {
+        let start = self.scope().items.len();
+        let ((rel, item), alias) = match factor {
+            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
+                return Err(SqlError::unsupported("TABLESAMPLE"));
+            }
+            TableFactor::Table { name, alias, args: None, with_hints, with_ordinality, .. } => {
+                refuse_any(&[(!with_hints.is_empty() || *with_ordinality, "WITH behind a table")])?;
+                let location = name.0[0].as_ident().map(|first| first.span.start);
+                let found = self.relation(&name_parts(name)?);
+                (found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?, alias)
+            }
+            TableFactor::Table {
+                name,
+                alias,
+                args: Some(ast::TableFunctionArgs { args, .. }),
+                with_ordinality,
+                ..
+            }
+            | TableFactor::Function { name, alias, args, with_ordinality, .. } => {
+                let name = function_name(name)?;
+                let calls = match &*name {
+                    "unnest" => args.chunks(1).map(|array| self.plain_call(&name, array)).collect::<Result<_>>()?,
+                    _ => vec![self.plain_call(&name, args)?],
+                };
+                (self.functions(&name, calls, *with_ordinality, alias.as_ref())?, alias)
+            }
+            TableFactor::UNNEST { alias, array_exprs, with_offset: false, with_ordinality, .. } => {
+                let calls = self
+                    .bind_all(array_exprs)?
+                    .into_iter()
+                    .map(|array| self.call("unnest", vec![array]))
+                    .collect::<Result<_>>()?;
+                (self.functions("unnest", calls, *with_ordinality, alias.as_ref())?, alias)
+            }
+            TableFactor::Derived { lateral, subquery, alias, .. } => {
+                let query =
+                    self.without_items(if *lateral { 0 } else { start }, |binder| binder.resolved_query(subquery))?;
+                let (names, (rel, ids)) = (query.names(), self.materialize(query));
+                ((rel, Item { columns: self.named_columns(names, &ids), ..Item::default() }), alias)
+            }
+            TableFactor::NestedJoin { table_with_joins, alias: None } => return self.joined(table_with_joins),
+            TableFactor::NestedJoin { table_with_joins, alias } => {
+                let rel = self.joined(table_with_joins)?;
+                let columns = visible(&self.scope().items.split_off(start)).cloned().collect();
+                ((rel, Item { columns, ..Item::default() }), alias)
+            }
+            other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
+        };
+        self.add_item(item, alias.as_ref()).map(|()| rel)
+    }
+
+    /// What a name stands for: a WITH query, a system table, or a table.
+    fn relation(&mut self, parts: &[String]) -> Result<(Rel, Item)> {
+        let name = parts.last().cloned();
+        if let [only] = parts
+            && let Some((rel, columns)) = self.read_named(only)?
+        {
+            return Ok((rel, Item { name, columns, ..Item::default() }));
+        }
+        let (catalog, session) = (self.context.catalog, self.context.session);
+        let (parts, path) = (parts.iter().map(String::as_str).collect::<Vec<_>>(), &session.search_path);
+        let system = match parts[..] {
+            [only] if !path.iter().any(|schema| schema == "pg_catalog") => pg_catalog::table("pg_catalog", only),
+            [.., schema, last] => pg_catalog::table(schema, last),
+            _ => None,
+        };
+        if let Some(table) = system {
+            return Ok(self.system_scan(table));
+        }
+        match catalog.resolve_in_query(session.database_id, path, &parts)? {
+            Some(RelationRef::Table(id)) => {
+                let (rel, item) =
+                    self.scan(catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?);
+                Ok((rel, Item { name, ..item }))
+            }
+            Some(RelationRef::Index { .. }) => {
+                Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot open relation \"{}\"", parts.join(".")))
+                    .detail("This operation is not supported for indexes."))
+            }
+            Some(RelationRef::Sequence(_)) => Err(SqlError::unsupported("SELECT from a sequence")),
+            None => match path.iter().find_map(|schema| pg_catalog::table(schema, parts[0])) {
+                Some(table) if parts.len() == 1 => Ok(self.system_scan(table)),
+                _ => Err(undefined_table(&parts.join("."))),
+            },
+        }
+    }
+
+    fn system_scan(&mut self, table: &'static SystemTable) -> (Rel, Item) {
+        let first = self.columns.len();
+        let (names, ids): (_, Vec<_>) =
+            table.columns.iter().map(|column| (column.name.to_owned(), self.new_column(column.ty))).unzip();
+        let key = table.columns.first().filter(|column| column.name == "oid").map(|_| first).into_iter().collect();
+        let item = Item {
+            name: Some(table.name.to_owned()),
+            columns: self.named_columns(names, &ids),
+            key,
+            ..Item::default()
+        };
+        (Rel::leaf(Node::System(table, first)), item)
+    }
+
+    /// The rows of functions. A row that one returns is taken apart into columns.
+    fn functions(
+        &mut self,
+        name: &str,
+        calls: Vec<Expr>,
+        is_numbered: bool,
+        alias: Option<&ast::TableAlias>,
+    ) -> Result<(Rel, Item)> {
+        let calls: Vec<(ColumnId, Expr)> =
+            calls.into_iter().map(|call| (self.new_column(call.ty.clone()), call)).collect();
+        let (mut columns, mut fields) = (Vec::new(), Vec::new());
+        for (id, call) in &calls {
+            if call.ty.base == PgType::Record {
+                for Output { name, expr } in fields_of(&self.column(*id))? {
+                    let id = self.new_column(expr.ty.clone());
+                    fields.push((id, expr));
+                    columns.push(Output { name, expr: self.column(id) });
+                }
+                continue;
+            }
+            let declared = if let Op::Call(function) = &call.op { function.column_name() } else { None };
+            let name = match (declared, alias) {
+                (None, Some(alias)) if calls.len() == 1 => normalize(&alias.name),
+                _ => declared.unwrap_or(name).to_owned(),
+            };
+            columns.push(Output { name, expr: self.column(*id) });
+        }
+        let number = is_numbered.then(|| self.new_column(PgType::Int8));
+        columns.extend(number.map(|id| Output { name: "ordinality".to_owned(), expr: self.column(id) }));
+        let is_scalar = columns.len() == 1 && fields.is_empty();
+        let item = Item { name: name.rsplit('.').next().map(str::to_owned), columns, is_scalar, ..Item::default() };
+        Ok((Rel::leaf(Node::Functions(calls, number)).map(fields), item))
+    }
+}

@@ -1,0 +1,162 @@
+//! GROUP BY: its keys and sets, and the rule that what stands above it uses nothing else of the rows.
+
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_types::PgType;
+use sqlparser::ast::{self, Expr as Ast};
+
+use super::coerce::check_comparable;
+use super::expression::unnested;
+use super::literal::integer;
+use super::order::{Computed, output_named};
+use super::scope::{Scope, visible};
+use super::{Binder, Clause, Output, Result, fail, normalize};
+use crate::tree::{Aggregate, ColumnId, Comparison, Expr, Node, Op, Rel};
+
+/// PostgreSQL's limits.
+const SETS_MAX: usize = 4096;
+const CUBE_MAX: usize = 12;
+
+/// What a query groups by.
+pub(super) struct Grouping {
+    pub keys: Computed,
+    /// A plain GROUP BY has one.
+    sets: Vec<Vec<ColumnId>>,
+    pub is_written: bool,
+}
+
+impl Scope {
+    pub fn is_aggregate(&self, id: ColumnId) -> bool {
+        self.aggregates.iter().any(|(call, _)| *call == id) || self.groupings.iter().any(|(call, _)| *call == id)
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn group_by(&mut self, clause: &ast::GroupByExpr, outputs: &mut [Output]) -> Result<Grouping> {
+        let elements = match clause {
+            ast::GroupByExpr::Expressions(elements, modifiers) if modifiers.is_empty() => elements,
+            other => return Err(SqlError::unsupported(other)),
+        };
+        let mut grouping =
+            Grouping { keys: Computed::default(), sets: vec![Vec::new()], is_written: !elements.is_empty() };
+        for element in elements {
+            let sets = self
+                .in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(element, outputs, &mut grouping.keys))?;
+            if sets.len() * grouping.sets.len() > SETS_MAX {
+                return fail(
+                    code::STATEMENT_TOO_COMPLEX,
+                    format!("too many grouping sets present (maximum {SETS_MAX})"),
+                );
+            }
+            grouping.sets =
+                grouping.sets.iter().flat_map(|before| sets.iter().map(|set| [&before[..], set].concat())).collect();
+        }
+        Ok(grouping)
+    }
+
+    fn sets_of(&mut self, element: &Ast, outputs: &mut [Output], keys: &mut Computed) -> Result<Vec<Vec<ColumnId>>> {
+        let mut set =
+            |exprs: &[Ast]| exprs.iter().map(|expr| self.group_key(expr, outputs, keys)).collect::<Result<Vec<_>>>();
+        let lists: Vec<Vec<ColumnId>> = match unnested(element) {
+            Ast::GroupingSets(lists) | Ast::Rollup(lists) | Ast::Cube(lists) => {
+                lists.iter().map(|list| set(list)).collect::<Result<_>>()?
+            }
+            Ast::Tuple(list) => vec![set(list)?],
+            one => vec![set(std::slice::from_ref(one))?],
+        };
+        let subset = |bits: usize| {
+            lists.iter().enumerate().filter(|(at, _)| bits >> at & 1 == 0).flat_map(|(_, list)| list.clone()).collect()
+        };
+        Ok(match element {
+            Ast::Rollup(_) => (0..=lists.len()).rev().map(|count| lists[..count].concat()).collect(),
+            Ast::Cube(_) if lists.len() > CUBE_MAX => {
+                return fail(code::TOO_MANY_COLUMNS, "CUBE is limited to 12 elements");
+            }
+            Ast::Cube(_) => (0..1 << lists.len()).map(subset).collect(),
+            _ => lists,
+        })
+    }
+
+    /// A name is that of an input column before it is that of an output column.
+    fn group_key(&mut self, expr: &Ast, outputs: &mut [Output], keys: &mut Computed) -> Result<ColumnId> {
+        let is_input = matches!(unnested(expr), Ast::Identifier(name) if visible(&self.scope().items).any(|column| column.name == normalize(name)));
+        let place = if is_input { None } else { output_named(expr, outputs, "GROUP BY")? };
+        let key = self.key_expr(expr, place, outputs)?;
+        let scope = self.scope();
+        if key.uses(|id| scope.is_aggregate(id)) {
+            return fail(code::GROUPING_ERROR, "aggregate functions are not allowed in GROUP BY");
+        }
+        if key.uses(|id| scope.windows.iter().any(|(call, _)| *call == id)) {
+            return fail(code::WINDOWING_ERROR, "window functions are not allowed in GROUP BY");
+        }
+        check_comparable(&key.ty, "equality")?;
+        Ok(self.compute(keys, key))
+    }
+
+    /// Makes an expression over rows one over groups. `later` are the columns that operators above the groups add.
+    pub(super) fn regroup(&mut self, expr: &mut Expr, grouping: &mut Grouping, later: &[ColumnId]) -> Result<()> {
+        if let Some(id) = grouping.keys.find(expr).filter(|_| expr.as_const().is_none()) {
+            *expr = self.column(id);
+            return Ok(());
+        }
+        let used = match &expr.op {
+            Op::Column(id) => std::slice::from_ref(id),
+            Op::Subquery(subquery) => &subquery.outer,
+            _ => &[],
+        };
+        for id in used.iter().copied().filter(|id| !later.contains(id)) {
+            if self.columns[id].depth == self.depth()
+                && !self.scope().is_aggregate(id)
+                && !grouping.keys.ids().contains(&id)
+            {
+                self.add_dependent(id, grouping)?;
+            }
+        }
+        expr.args.iter_mut().try_for_each(|arg| level(|| self.regroup(arg, grouping, later)))
+    }
+
+    /// A column of a table whose primary key is grouped by has one value in each group: it is as good as a key.
+    fn add_dependent(&mut self, id: ColumnId, grouping: &mut Grouping) -> Result<()> {
+        let items = &self.scopes[self.depth()].items;
+        let found = items
+            .iter()
+            .find_map(|item| Some((item, item.columns.iter().find(|column| column.expr.as_column() == Some(id))?)));
+        let is_grouped = |key: &ColumnId| grouping.sets.iter().all(|set| set.contains(key));
+        let name = match found {
+            Some((item, _)) if !item.key.is_empty() && item.key.iter().all(is_grouped) => None,
+            Some((item, column)) => Some(format!("{}.{}", item.name.as_deref().unwrap_or("unnamed"), column.name)),
+            // It is part of a whole row, whose other columns are looked at too.
+            None if items.iter().any(|item| item.is_present == Some(id)) => None,
+            None => Some("?column?".to_owned()),
+        };
+        if let Some(name) = name {
+            let message =
+                format!("column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function");
+            return fail(code::GROUPING_ERROR, message);
+        }
+        self.compute(&mut grouping.keys, self.column(id));
+        grouping.sets.iter_mut().for_each(|set| set.push(id));
+        Ok(())
+    }
+
+    /// The operators that make the groups.
+    pub(super) fn aggregate(&mut self, rel: Rel, Grouping { keys, sets, .. }: Grouping) -> Result<Rel> {
+        let which = (sets.len() > 1).then(|| self.new_column(PgType::Int4));
+        let mut masks = Vec::new();
+        for (id, args) in std::mem::take(&mut self.scope().groupings) {
+            let Some(asked) = args.iter().map(|arg| keys.find(arg)).collect::<Option<Vec<_>>>() else {
+                let message = "arguments to GROUPING must be grouping expressions of the associated query level";
+                return fail(code::GROUPING_ERROR, message);
+            };
+            let arm = |(place, set): (i32, &Vec<ColumnId>)| {
+                let is_it = Expr::test(Op::Compare(Comparison::Equal), vec![self.column(which?), integer(place)]);
+                Some([is_it, integer(asked.iter().fold(0, |mask, key| mask << 1 | i32::from(!set.contains(key))))])
+            };
+            let arms = (0..).zip(&sets).filter_map(arm).flatten().chain([integer(0)]);
+            masks.push((id, Expr::new(Op::Case, arms.collect(), PgType::Int4)));
+        }
+        let calls = std::mem::take(&mut self.scope().aggregates);
+        let aggregate = Aggregate { keys: keys.ids(), sets: which.map(|which| (which, sets)), calls };
+        Ok(keys.over(rel).then(Node::Aggregate(Box::new(aggregate))).map(masks))
+    }
+}

@@ -1,0 +1,113 @@
+//! Literals and parameters.
+
+use sql_error::{SqlError, code};
+use sql_types::{Datum, Interval, PgType, interval};
+use sqlparser::ast::{self, DateTimeField, Value};
+
+use super::{Binder, Result, fail};
+use crate::tree::{Expr, Op};
+
+/// The most parameters that the protocol can carry.
+const PARAMS_MAX: usize = 65_535;
+
+impl Binder<'_> {
+    pub(super) fn literal(&mut self, value: &Value) -> Result<Expr> {
+        Ok(match value {
+            Value::Number(text, _) => number(text)?,
+            Value::SingleQuotedString(text)
+            | Value::EscapedStringLiteral(text)
+            | Value::UnicodeStringLiteral(text)
+            | Value::NationalStringLiteral(text) => string(text),
+            Value::DollarQuotedString(text) => string(&text.value),
+            Value::Boolean(value) => Expr::boolean(*value),
+            Value::Null => null(),
+            Value::Placeholder(name) => match name.strip_prefix('$').and_then(|digits| digits.parse().ok()) {
+                Some(number @ 1..=PARAMS_MAX) => {
+                    Expr::new(Op::Param(number - 1), Vec::new(), self.params.infer(number - 1, PgType::Unknown))
+                }
+                _ => return fail(code::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),
+            },
+            other => return Err(SqlError::unsupported(format!("the literal {other}"))),
+        })
+    }
+}
+
+pub(super) fn null() -> Expr {
+    Expr::constant(Datum::Null, PgType::Unknown)
+}
+
+pub(super) fn string(text: &str) -> Expr {
+    Expr::constant(text.into(), PgType::Unknown)
+}
+
+pub(super) fn integer(value: i32) -> Expr {
+    Expr::constant(Datum::Int4(value), PgType::Int4)
+}
+
+/// A number as PostgreSQL types it: integer, bigint, or numeric.
+fn number(text: &str) -> Result<Expr> {
+    let digits = text.replace('_', "");
+    Ok(match digits.parse::<i64>() {
+        Ok(value) => i32::try_from(value).map_or_else(|_| Expr::constant(Datum::Int8(value), PgType::Int8), integer),
+        Err(_) => Expr::constant(Datum::Numeric(digits.parse()?), PgType::Numeric),
+    })
+}
+
+/// A number with the minus signs before it, which are part of it: the smallest integers have no positive twin.
+pub(super) fn signed_number(mut expr: &ast::Expr) -> Option<Result<Expr>> {
+    let mut is_negative = false;
+    loop {
+        match expr {
+            ast::Expr::Nested(inner) => expr = inner,
+            ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr: inner } => {
+                (expr, is_negative) = (inner, !is_negative)
+            }
+            ast::Expr::Value(ast::ValueWithSpan { value: Value::Number(digits, _), .. }) => {
+                return Some(number(&format!("{}{digits}", if is_negative { "-" } else { "" })));
+            }
+            _ => return None,
+        }
+    }
+}
+
+/// `INTERVAL '…' DAY TO HOUR`: a bare number counts the last field, and what is smaller than that field is cut off.
+pub(super) fn interval_literal(literal: &ast::Interval) -> Result<Expr> {
+    let text = match &*literal.value {
+        ast::Expr::Value(value) => value.value.clone().into_string(),
+        _ => None,
+    };
+    let Some(mut text) = text else {
+        return fail(code::SYNTAX_ERROR, format!("an interval is written as a string, not as {}", literal.value));
+    };
+    let field = literal.last_field.as_ref().or(literal.leading_field.as_ref());
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let is_number = |word: &str| word.parse::<f64>().is_ok();
+    text = match (&words[..], &literal.leading_field, field) {
+        ([days, hours], _, Some(DateTimeField::Hour)) if is_number(days) && is_number(hours) => {
+            format!("{days} days {hours} hours")
+        }
+        ([.., last], _, Some(field)) if is_number(last) => format!("{text} {field}"),
+        ([before @ .., last], Some(DateTimeField::Minute), Some(DateTimeField::Second))
+            if last.matches(':').count() == 1 =>
+        {
+            let (sign, clock) = last.split_at(usize::from(last.starts_with(['-', '+'])));
+            format!("{} {sign}0:{clock}", before.join(" "))
+        }
+        _ => text,
+    };
+    let Interval { months, days, micros } = interval::parse(&text)?;
+    let value = match field {
+        Some(DateTimeField::Year) => Interval::new(months - months % 12, 0, 0),
+        Some(DateTimeField::Month) => Interval::new(months, 0, 0),
+        Some(DateTimeField::Day) => Interval::new(months, days, 0),
+        Some(DateTimeField::Hour) => Interval::new(months, days, micros - micros % 3_600_000_000),
+        Some(DateTimeField::Minute) => Interval::new(months, days, micros - micros % 60_000_000),
+        Some(DateTimeField::Second) | None => {
+            let digits = literal.fractional_seconds_precision.or(literal.leading_precision).unwrap_or(6).min(6);
+            let unit = 10_i64.pow(6 - digits as u32);
+            Interval::new(months, days, micros.saturating_add(micros.signum() * (unit / 2)) / unit * unit)
+        }
+        Some(other) => return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\"")),
+    };
+    Ok(Expr::constant(Datum::Interval(value), PgType::Interval))
+}

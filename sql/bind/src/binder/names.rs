@@ -1,0 +1,54 @@
+//! Identifiers.
+
+use std::sync::Arc;
+
+use sql_catalog::{Catalog, RelationRef, Table};
+use sql_context::SessionView;
+use sql_error::{SqlError, code};
+use sqlparser::ast::{Ident, ObjectName};
+
+/// There is one collation, byte order, which may be named.
+///
+/// # Errors
+/// 0A000 for any other.
+pub fn check_collation(collation: &ObjectName) -> Result<(), SqlError> {
+    let name = collation.0.last().and_then(|part| part.as_ident()).map(normalize).unwrap_or_default();
+    match name.as_str() {
+        "c" | "C" | "posix" | "POSIX" | "default" | "ucs_basic" => Ok(()),
+        _ => Err(SqlError::unsupported(format!("the collation {collation}"))),
+    }
+}
+
+/// An identifier as PostgreSQL takes it: folded to lower case unless quoted.
+pub fn normalize(ident: &Ident) -> String {
+    match ident.quote_style {
+        Some(_) => ident.value.clone(),
+        None => ident.value.to_lowercase(),
+    }
+}
+
+/// The parts of a possibly qualified name.
+///
+/// # Errors
+/// 42601 for parts that are not identifiers.
+pub fn name_parts(name: &ObjectName) -> Result<Vec<String>, SqlError> {
+    name.0
+        .iter()
+        .map(|part| part.as_ident().map(normalize).ok_or_else(|| SqlError::syntax(format!("\"{name}\" is not a name"))))
+        .collect()
+}
+
+/// The table of a possibly qualified name.
+pub fn find_table(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Arc<Table>, SqlError> {
+    let names: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let name = || parts.join(".");
+    match catalog.resolve(view.database_id, &view.search_path, &names)? {
+        Some(RelationRef::Table(id)) => catalog.table(id).cloned().ok_or_else(|| undefined_table(&name())),
+        Some(_) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name()))),
+        None => Err(undefined_table(&name())),
+    }
+}
+
+pub(super) fn undefined_table(name: &str) -> SqlError {
+    SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
+}

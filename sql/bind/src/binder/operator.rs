@@ -1,0 +1,289 @@
+//! Operators. Comparison and arithmetic are operations of their own; every other operator is a function that is named by its symbol.
+
+use sql_error::{SqlError, code};
+use sql_functions::{no_function, not_unique};
+use sql_types::{BinaryOperator, Datum, PgType, Type, common_type, compare, result_type};
+use sqlparser::ast::{self, Expr as Ast};
+
+use super::expression::unnested;
+use super::literal::signed_number;
+use super::{Binder, Result, fail};
+use crate::tree::{Comparison, Expr, Op};
+
+impl Binder<'_> {
+    pub(super) fn unary(&mut self, whole: &Ast, op: ast::UnaryOperator, operand: &Ast) -> Result<Expr> {
+        use ast::UnaryOperator::{Minus, Not, PGCubeRoot, PGSquareRoot, Plus};
+        if op == Not {
+            let condition = self.condition(operand, "NOT")?;
+            return self.not_if(true, condition);
+        }
+        if let Some(number) = signed_number(whole) {
+            return number;
+        }
+        let value = self.bind(operand)?;
+        match (op, value.ty.base) {
+            (Plus, ty) if ty.is_number() => Ok(value),
+            (Plus, PgType::Unknown) => self.coerce(value, PgType::Float8),
+            (Minus, ty) if ty.is_number() || ty == PgType::Interval => self.make(Op::Negate, vec![value], ty),
+            (Minus, PgType::Unknown) => Err(not_unique("-", &[PgType::Unknown])),
+            (PGSquareRoot | PGCubeRoot, ty) if ty.is_number() || ty == PgType::Unknown => {
+                let value = self.coerce(value, PgType::Float8)?;
+                self.call(if op == PGSquareRoot { "sqrt" } else { "cbrt" }, vec![value])
+            }
+            _ => self.call(&op.to_string(), vec![value]),
+        }
+    }
+
+    pub(super) fn binary(&mut self, left: &Ast, op: &ast::BinaryOperator, right: &Ast) -> Result<Expr> {
+        match op {
+            ast::BinaryOperator::And => return self.connective(Op::And, left, right),
+            ast::BinaryOperator::Or => return self.connective(Op::Or, left, right),
+            _ => {}
+        }
+        let (symbol, value) = (symbol_of(op), self.bind(left)?);
+        if let (Op::Row, Ast::Subquery(query), true) = (&value.op, unnested(right), is_constructor(left)) {
+            return self.compare_with_row_of(value, &symbol, query);
+        }
+        let other = self.bind(right)?;
+        match (op, Comparison::by_symbol(&symbol)) {
+            (ast::BinaryOperator::Overlaps, _) => self.overlaps(value, other),
+            // Whole rows compare as values do: NULL fields are equal.
+            (_, Some(by)) if !is_constructor(left) || !is_constructor(right) => self.compare_values(by, value, other),
+            _ => self.operator(&symbol, value, other),
+        }
+    }
+
+    pub(super) fn operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
+        use BinaryOperator::{Add, Divide, Modulo, Multiply, Power, Subtract};
+        if let Some(by) = Comparison::by_symbol(symbol) {
+            return self.compare(by, left, right);
+        }
+        let arithmetic = [Add, Subtract, Multiply, Divide, Modulo, Power].into_iter().find(|op| op.symbol() == symbol);
+        if let Some(op) = arithmetic
+            && let [of_left, of_right] = arithmetic_types(op, left.ty.base, right.ty.base)?
+            && let Some(ty) = result_type(op, of_left, of_right)
+        {
+            let args = vec![self.coerce(left, of_left)?, self.coerce(right, of_right)?];
+            return self.make(Op::Arithmetic(op), args, ty);
+        }
+        let negated = matches!(symbol, "!~" | "!~*" | "!~~" | "!~~*");
+        let call = self.call(&symbol[usize::from(negated)..], vec![left, right])?;
+        self.not_if(negated, call)
+    }
+
+    /// Both sides of a comparison, of types that compare, and whose keys are equal where the values are.
+    pub(super) fn comparable(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
+        let [of_left, of_right] = comparison_types(symbol, &left.ty, &right.ty)?;
+        Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])
+    }
+
+    fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+        let args = self.comparable(by.symbol(), left, right)?;
+        self.test(Op::Compare(by), args.into())
+    }
+
+    /// A comparison; of two rows, field by field.
+    pub(super) fn compare(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+        if left.op != Op::Row || right.op != Op::Row {
+            return self.compare_values(by, left, right);
+        }
+        let pairs = self.field_pairs(by.symbol(), left, right)?;
+        match by {
+            Comparison::Equal => self.for_each_pair(Op::And, &Op::Compare(by), pairs),
+            Comparison::NotEqual => self.for_each_pair(Op::Or, &Op::Compare(by), pairs),
+            _ => self.test(Op::CompareRows(by), pairs.into_flattened()),
+        }
+    }
+
+    fn field_pairs(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Vec<[Expr; 2]>> {
+        if left.args.len() != right.args.len() {
+            return fail(code::SYNTAX_ERROR, "unequal number of entries in row expressions");
+        }
+        left.args.into_iter().zip(right.args).map(|(left, right)| self.comparable(symbol, left, right)).collect()
+    }
+
+    fn for_each_pair(&self, connective: Op, test: &Op, pairs: Vec<[Expr; 2]>) -> Result<Expr> {
+        let tests = pairs.into_iter().map(|pair| self.test(test.clone(), pair.into()));
+        Ok(Expr::connect(connective, tests.collect::<Result<_>>()?))
+    }
+
+    pub(super) fn is_distinct(&mut self, left: &Ast, right: &Ast) -> Result<Expr> {
+        let (left, right) = (self.bind(left)?, self.bind(right)?);
+        let pairs = match (&left.op, &right.op) {
+            (Op::Row, Op::Row) => self.field_pairs("=", left, right)?,
+            (_, Op::Const(Datum::Null)) if right.ty.base == PgType::Unknown => vec![[left, right]],
+            _ => vec![self.comparable("=", left, right)?],
+        };
+        self.for_each_pair(Op::Or, &Op::Distinct, pairs)
+    }
+
+    pub(super) fn between(&mut self, value: &Ast, low: &Ast, high: &Ast) -> Result<Expr> {
+        let (value, low, high) = (self.bind(value)?, self.bind(low)?, self.bind(high)?);
+        self.sharing(value, |binder, value| {
+            let above = binder.compare(Comparison::GreaterOrEqual, value.clone(), low)?;
+            let below = binder.compare(Comparison::LessOrEqual, value.clone(), high)?;
+            binder.test(Op::And, vec![above, below])
+        })
+    }
+
+    /// One look into an array where the list has a type and does not depend on the row; else a comparison with each entry.
+    pub(super) fn in_list(&mut self, value: &Ast, list: &[Ast]) -> Result<Expr> {
+        if let [only] = list
+            && let Ast::Subquery(query) = unnested(only)
+        {
+            return self.quantified_rows(value, "=", query, false);
+        }
+        let (value, list) = (self.bind(value)?, self.bind_all(list)?);
+        if list.len() > 1
+            && !list.iter().any(|entry| self.uses_own_columns(entry))
+            && let Ok(ty) = common_type(std::iter::once(&value).chain(&list).map(|entry| entry.ty.base))
+            && let Some(array) = ty.array().filter(|_| ty != PgType::Record)
+        {
+            let elements = list.into_iter().map(|entry| self.coerce(entry, ty)).collect::<Result<_>>()?;
+            return self.in_array(value, self.make(Op::Array, elements, array)?);
+        }
+        self.sharing(value, |binder, value| {
+            let tests = list.into_iter().map(|entry| binder.compare(Comparison::Equal, value.clone(), entry));
+            Ok(Expr::connect(Op::Or, tests.collect::<Result<_>>()?))
+        })
+    }
+
+    fn in_array(&mut self, value: Expr, array: Expr) -> Result<Expr> {
+        let [of_value, element] = comparison_types("=", &value.ty, &element_of(&array)?)?;
+        let (value, mut array) =
+            (self.coerce(value, of_value)?, self.coerce(array, Type::from(element).array()?.base)?);
+        if let Op::Const(Datum::Array(array)) = &mut array.op {
+            array.values.sort_by(compare);
+        }
+        self.test(Op::In { is_sorted: array.as_const().is_some() }, vec![value, array])
+    }
+
+    /// `op ANY (…)`, and `op ALL (…)`, which holds unless the opposite holds for any.
+    pub(super) fn quantified(&mut self, left: &Ast, op: &ast::BinaryOperator, right: &Ast, all: bool) -> Result<Expr> {
+        let symbol = symbol_of(op);
+        if let Ast::Subquery(query) = unnested(right) {
+            return self.quantified_rows(left, &symbol, query, all);
+        }
+        let (mut value, mut array) = (self.bind(left)?, self.bind(right)?);
+        if symbol == if all { "<>" } else { "=" } {
+            let found = self.in_array(value, array)?;
+            return self.not_if(all, found);
+        }
+        if array.ty.base == PgType::Unknown {
+            array = self.coerce(array, Type::from(value.ty.base.or_text()).array()?.base)?;
+        }
+        let element = element_of(&array)?;
+        if value.ty.base == PgType::Unknown {
+            value = self.coerce(value, element.base)?;
+        }
+        let test = self.quantified_test(&symbol, operand(0, &value.ty), operand(1, &element), all)?;
+        self.not_if(all, Expr::test(Op::Any, vec![value, array, test]))
+    }
+
+    pub(super) fn quantified_test(&mut self, symbol: &str, left: Expr, right: Expr, all: bool) -> Result<Expr> {
+        let test = self.operator(symbol, left, right)?;
+        if test.ty.base != PgType::Bool {
+            return fail(code::WRONG_OBJECT_TYPE, "op ANY/ALL requires operator to yield boolean");
+        }
+        self.not_if(all, test)
+    }
+
+    /// LIKE (`~~`), ILIKE (`~~*`) and SIMILAR TO (`~`).
+    pub(super) fn pattern_match(
+        &mut self,
+        symbol: &str,
+        value: &Ast,
+        pattern: &Ast,
+        escape: Option<&ast::ValueWithSpan>,
+    ) -> Result<Expr> {
+        let (value, mut args) = (self.bind(value)?, vec![self.bind(pattern)?]);
+        args.extend(escape.map(|escape| self.literal(&escape.value)).transpose()?);
+        let pattern = match (symbol, escape) {
+            ("~", _) => self.call("similar_to_escape", args)?,
+            (_, Some(_)) => self.call("like_escape", args)?,
+            (_, None) => args.remove(0),
+        };
+        self.call(symbol, vec![value, pattern])
+    }
+
+    fn overlaps(&mut self, left: Expr, right: Expr) -> Result<Expr> {
+        for (side, period) in [("left", &left), ("right", &right)] {
+            if period.op != Op::Row || period.args.len() != 2 {
+                return fail(
+                    code::SYNTAX_ERROR,
+                    format!("wrong number of parameters on {side} side of OVERLAPS expression"),
+                );
+            }
+        }
+        self.call("overlaps", left.args.into_iter().chain(right.args).collect())
+    }
+}
+
+pub(super) fn operand(place: usize, ty: &Type) -> Expr {
+    Expr::new(Op::Operand(place), Vec::new(), ty.clone())
+}
+
+/// Whether a row, if this is one, is written field by field.
+pub(super) fn is_constructor(expr: &Ast) -> bool {
+    matches!(unnested(expr), Ast::Tuple(_) | Ast::Function(_))
+}
+
+fn symbol_of(op: &ast::BinaryOperator) -> String {
+    match op {
+        ast::BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
+        other => other.to_string(),
+    }
+}
+
+fn element_of(array: &Expr) -> Result<Type> {
+    match array.ty.base.element() {
+        Some(base) => Ok(Type { base, ..array.ty.clone() }),
+        None if array.ty.base == PgType::Unknown => Ok(array.ty.clone()),
+        None => fail(code::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side"),
+    }
+}
+
+/// What the operands of a comparison are cast to.
+fn comparison_types(symbol: &str, left: &Type, right: &Type) -> Result<[PgType; 2]> {
+    use PgType::{Bpchar, Float4, Float8, Interval, Text, Time, Unknown, Varchar};
+    let missing = || no_function(symbol, &[left.base, right.base]);
+    if !left.is_comparable() || !right.is_comparable() {
+        return Err(missing());
+    }
+    if !left.has_fields_like(right) {
+        return fail(code::DATATYPE_MISMATCH, "cannot compare records of dissimilar column types");
+    }
+    let is_whole = |ty: PgType| ty.is_integer() || ty.is_oid();
+    Ok(match [left.base, right.base] {
+        [Unknown, Varchar] => [Text, Varchar],
+        [Varchar, Unknown] => [Varchar, Text],
+        [Unknown, ty] | [ty, Unknown] => [ty.or_text(); 2],
+        [Bpchar, Varchar] | [Varchar, Bpchar] => [Bpchar; 2],
+        [Time, Interval] | [Interval, Time] => [Interval; 2],
+        both @ [one, other]
+            if one == other || (is_whole(one) && is_whole(other)) || (one.is_string() && other.is_string()) =>
+        {
+            both
+        }
+        [Float4, other] if other.is_number() => [Float4, Float8],
+        [other, Float4] if other.is_number() => [Float8, Float4],
+        both => [common_type(both.into_iter()).map_err(|_| missing())?; 2],
+    })
+}
+
+/// What the operands of arithmetic are cast to. Numbers of different types need no cast.
+fn arithmetic_types(op: BinaryOperator, left: PgType, right: PgType) -> Result<[PgType; 2], SqlError> {
+    use PgType::{Date, Float8, Interval, Timestamp, TimestampTz, Unknown};
+    Ok(match [left, right] {
+        [Unknown, Unknown] if op == BinaryOperator::Power => [Float8; 2],
+        [Unknown, Unknown] => return Err(not_unique(op.symbol(), &[left, right])),
+        [Date, Unknown] | [Unknown, Date] if op == BinaryOperator::Add => return Err(not_unique("+", &[left, right])),
+        both @ ([Unknown, known] | [known, Unknown]) => {
+            let alike = if op == BinaryOperator::Power && known != PgType::Numeric { Float8 } else { known };
+            let choices = [alike, Interval, Float8].map(|guess| both.map(|ty| if ty == Unknown { guess } else { ty }));
+            choices.into_iter().find(|[left, right]| result_type(op, *left, *right).is_some()).unwrap_or(both)
+        }
+        [TimestampTz, Timestamp | Date] | [Timestamp | Date, TimestampTz] => [TimestampTz; 2],
+        both => both,
+    })
+}

@@ -1,0 +1,224 @@
+//! What comes last in a query: DISTINCT, ORDER BY, LIMIT. Outputs that none of these needs are computed for the rows that are left.
+
+use sql_error::{SqlError, code};
+use sql_types::{Datum, PgType};
+use sqlparser::ast::{self, Expr as Ast};
+
+use super::coerce::check_comparable;
+use super::expression::unnested;
+use super::literal::signed_number;
+use super::{Binder, Clause, Output, Query, Result, fail, normalize, refuse_any};
+use crate::tree::{ColumnId, Expr, Node, Rel, SortKey};
+
+/// Expressions that an operator needs as columns, each once.
+#[derive(Default)]
+pub(super) struct Computed(Vec<(ColumnId, Expr)>);
+
+/// DISTINCT and ORDER BY.
+#[derive(Default)]
+pub(super) struct Ordering {
+    /// The keys have no columns yet.
+    keys: Vec<(Expr, SortKey)>,
+    is_distinct: bool,
+    distinct_on: Vec<Expr>,
+}
+
+impl Computed {
+    pub fn find(&self, expr: &Expr) -> Option<ColumnId> {
+        self.0.iter().find(|(_, known)| known == expr).map(|(id, _)| *id)
+    }
+
+    pub fn ids(&self) -> Vec<ColumnId> {
+        self.0.iter().map(|(id, _)| *id).collect()
+    }
+
+    pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.0.iter().map(|(_, expr)| expr)
+    }
+
+    /// Adds those to the rows that are no columns of them yet.
+    pub fn over(mut self, rel: Rel) -> Rel {
+        self.0.retain(|(id, expr)| expr.as_column() != Some(*id));
+        rel.map(self.0)
+    }
+}
+
+impl Ordering {
+    pub fn exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
+        self.keys.iter_mut().map(|(expr, _)| expr).chain(&mut self.distinct_on)
+    }
+}
+
+impl Binder<'_> {
+    /// The column that has the value of an expression.
+    pub(super) fn compute(&mut self, computed: &mut Computed, expr: Expr) -> ColumnId {
+        computed.find(&expr).unwrap_or_else(|| self.compute_anew(computed, expr))
+    }
+
+    fn compute_anew(&mut self, computed: &mut Computed, expr: Expr) -> ColumnId {
+        let own = expr.as_column().filter(|_| self.uses_own_columns(&expr));
+        let id = own.unwrap_or_else(|| self.new_column(expr.ty.clone()));
+        computed.0.push((id, expr));
+        id
+    }
+
+    /// A key: the output at that place, or else an expression over the input.
+    pub(super) fn key_expr(&mut self, expr: &Ast, place: Option<usize>, outputs: &mut [Output]) -> Result<Expr> {
+        let Some(place) = place else { return self.bind_resolved(expr) };
+        outputs[place].expr = self.resolve_unknown(outputs[place].expr.clone())?;
+        Ok(outputs[place].expr.clone())
+    }
+
+    pub(super) fn ordering(
+        &mut self,
+        order: Option<&ast::OrderBy>,
+        distinct: Option<&ast::Distinct>,
+        outputs: &mut [Output],
+    ) -> Result<Ordering> {
+        let keys = match order {
+            None => &[][..],
+            Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), interpolate: None }) => keys,
+            Some(other) => return Err(SqlError::unsupported(other)),
+        };
+        let mut bind = |expr: &Ast, clause: &str| {
+            let key = self.key_expr(expr, output_named(expr, outputs, clause)?, outputs)?;
+            check_comparable(&key.ty, "ordering").map(|()| key)
+        };
+        let mut ordering =
+            Ordering { is_distinct: matches!(distinct, Some(ast::Distinct::Distinct)), ..Ordering::default() };
+        for key in keys {
+            ordering.keys.push((bind(&key.expr, "ORDER BY")?, sort_key(0, key)));
+        }
+        if let Some(ast::Distinct::On(exprs)) = distinct {
+            ordering.distinct_on = exprs.iter().map(|expr| bind(expr, "DISTINCT ON")).collect::<Result<_>>()?;
+        }
+        Ok(ordering)
+    }
+
+    /// The operators for DISTINCT, ORDER BY and the LIMIT of `around`.
+    pub(super) fn finish(
+        &mut self,
+        Query { rel, mut outputs }: Query,
+        ordering: Ordering,
+        around: Option<&ast::Query>,
+    ) -> Result<Query> {
+        let (mut computed, mut keys) = (Computed::default(), Vec::<SortKey>::new());
+        for (expr, key) in ordering.keys {
+            if ordering.is_distinct && !outputs.iter().any(|output| output.expr == expr) {
+                return fail(
+                    code::INVALID_COLUMN_REFERENCE,
+                    "for SELECT DISTINCT, ORDER BY expressions must appear in select list",
+                );
+            }
+            let column = self.compute(&mut computed, expr);
+            if keys.iter().all(|known| known.column != column) {
+                keys.push(SortKey { column, ..key });
+            }
+        }
+        let written: Vec<ColumnId> = keys.iter().map(|key| key.column).collect();
+        let unique: Vec<ColumnId> =
+            ordering.distinct_on.into_iter().map(|expr| self.compute(&mut computed, expr)).collect();
+        keys.extend(computed.ids()[written.len()..].iter().copied().map(SortKey::ascending));
+        if !keys.is_sorted_by_key(|key| !unique.contains(&key.column)) {
+            return fail(
+                code::INVALID_COLUMN_REFERENCE,
+                "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
+            );
+        }
+        for output in &mut outputs {
+            if let Some(id) = computed
+                .find(&output.expr)
+                .filter(|id| !output.expr.is_volatile() || keys.iter().any(|key| key.column == *id))
+            {
+                output.expr = self.column(id);
+            } else if ordering.is_distinct {
+                check_comparable(&output.expr.ty, "equality")?;
+                let expr = self.resolve_unknown(output.expr.clone())?;
+                let id = self.compute_anew(&mut computed, expr);
+                output.expr = self.column(id);
+            }
+        }
+        let (all, mut rel) = (computed.ids(), computed.over(rel));
+        if ordering.is_distinct {
+            rel = rel.distinct(all);
+        }
+        rel = rel.sort(keys);
+        if !unique.is_empty() {
+            rel = rel.then(Node::Unique(unique));
+        }
+        if let Some(query) = around {
+            rel = self.limit(rel, query, written)?;
+        }
+        Ok(Query { rel, outputs })
+    }
+
+    fn limit(&mut self, rel: Rel, query: &ast::Query, order: Vec<ColumnId>) -> Result<Rel> {
+        let (mut count, offset) = match &query.limit_clause {
+            None if query.fetch.is_none() => return Ok(rel),
+            None => (None, None),
+            Some(ast::LimitClause::LimitOffset { limit, offset, limit_by }) if limit_by.is_empty() => {
+                (limit.as_ref(), offset.as_ref().map(|offset| &offset.value))
+            }
+            Some(other) => return Err(SqlError::unsupported(other)),
+        };
+        let (mut absent, mut ties) = (Datum::Null, Vec::new());
+        if let Some(fetch) = &query.fetch {
+            refuse_any(&[(fetch.percent, "FETCH … PERCENT")])?;
+            if count.is_some() {
+                return fail(code::SYNTAX_ERROR, "multiple LIMIT clauses not allowed");
+            }
+            if fetch.with_ties && order.is_empty() {
+                return fail(code::SYNTAX_ERROR, "WITH TIES cannot be specified without ORDER BY clause");
+            }
+            (count, absent, ties) =
+                (fetch.quantity.as_ref(), Datum::Int8(1), if fetch.with_ties { order } else { ties });
+        }
+        let mut bind = |expr: Option<&Ast>, clause, absent| match expr {
+            Some(expr) => self.row_count(expr, clause),
+            None => Ok(Expr::constant(absent, PgType::Int8)),
+        };
+        Ok(rel.then(Node::Limit(vec![bind(count, "LIMIT", absent)?, bind(offset, "OFFSET", Datum::Int8(0))?], ties)))
+    }
+
+    /// A number of rows, which is the same for all of them.
+    pub(super) fn row_count(&mut self, expr: &Ast, clause: &'static str) -> Result<Expr> {
+        let count = self.in_clause(Clause::Row(clause), |binder| binder.bind_as(expr, PgType::Int8, clause))?;
+        self.without_variables(count, clause)
+    }
+
+    pub(super) fn without_variables(&self, expr: Expr, clause: &str) -> Result<Expr> {
+        if self.uses_own_columns(&expr) {
+            return fail(code::INVALID_COLUMN_REFERENCE, format!("argument of {clause} must not contain variables"));
+        }
+        Ok(expr)
+    }
+}
+
+pub(super) fn sort_key(column: ColumnId, key: &ast::OrderByExpr) -> SortKey {
+    let descending = key.options.asc == Some(false);
+    SortKey { column, descending, nulls_first: key.options.nulls_first.unwrap_or(descending) }
+}
+
+/// The place of the output that a key names, by its name or by its number.
+pub(super) fn output_named(expr: &Ast, outputs: &[Output], clause: &str) -> Result<Option<usize>> {
+    let number = signed_number(expr).transpose()?;
+    match (unnested(expr), number.as_ref().and_then(Expr::as_const)) {
+        (_, Some(Datum::Int4(number))) => match usize::try_from(*number) {
+            Ok(number) if (1..=outputs.len()).contains(&number) => Ok(Some(number - 1)),
+            _ => fail(code::INVALID_COLUMN_REFERENCE, format!("{clause} position {number} is not in select list")),
+        },
+        (Ast::Value(value), _) if !matches!(value.value, ast::Value::Placeholder(_)) => {
+            fail(code::SYNTAX_ERROR, format!("non-integer constant in {clause}"))
+        }
+        (Ast::Identifier(name), _) => {
+            let name = normalize(name);
+            let mut named = outputs.iter().enumerate().filter(|(_, output)| output.name == name);
+            let Some((place, first)) = named.next() else { return Ok(None) };
+            if named.any(|(_, other)| other.expr != first.expr) {
+                return fail(code::AMBIGUOUS_COLUMN, format!("{clause} \"{name}\" is ambiguous"));
+            }
+            Ok(Some(place))
+        }
+        _ => Ok(None),
+    }
+}

@@ -1,0 +1,42 @@
+//! The types of a statement's parameters, found while binding.
+
+use sql_error::code;
+use sql_types::PgType;
+
+use super::{Result, fail};
+
+/// For each parameter its type; `Unknown` while it has met nothing, `None` while it was not mentioned.
+#[derive(Debug)]
+pub struct ParamTypes(Vec<Option<PgType>>);
+
+impl ParamTypes {
+    pub(super) fn given(types: &[Option<PgType>]) -> Self {
+        ParamTypes(types.to_vec())
+    }
+
+    /// The type of the parameter of this number (from 0), which becomes `wanted` if it had none.
+    pub(super) fn infer(&mut self, number: usize, wanted: PgType) -> PgType {
+        self.0.resize(self.0.len().max(number + 1), None);
+        let known = self.0[number].filter(|ty| *ty != PgType::Unknown);
+        *self.0[number].insert(known.unwrap_or(wanted))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// All types; text for those that have met nothing.
+    ///
+    /// # Errors
+    /// 42P18 for one that was left out.
+    pub fn finish(&self) -> Result<Vec<PgType>> {
+        let finish = |(number, ty): (usize, &Option<PgType>)| match ty {
+            Some(ty) => Ok(ty.or_text()),
+            None => fail(
+                code::INDETERMINATE_DATATYPE,
+                format!("could not determine data type of parameter ${}", number + 1),
+            ),
+        };
+        self.0.iter().enumerate().map(finish).collect()
+    }
+}

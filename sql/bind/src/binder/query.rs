@@ -1,0 +1,234 @@
+//! Queries: SELECT, VALUES, and the set operations between them.
+
+use sql_context::Column;
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_types::{Field, PgType, Type};
+use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
+
+use super::coerce::check_comparable;
+use super::scope::Item;
+use super::{Binder, Clause, Result, fail, refuse_any};
+use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel, SetKind, SetOperation};
+
+/// The most columns that the queries of one statement have together.
+const COLUMNS_MAX: usize = 200_000;
+
+/// A bound query.
+pub struct Query {
+    /// What gives its rows.
+    pub rel: Rel,
+    /// What it gives for each row. A literal among them may still take the type of what it meets.
+    pub outputs: Vec<Output>,
+}
+
+/// A value with a name.
+#[derive(Clone, Debug)]
+pub struct Output {
+    /// What its column is called.
+    pub name: String,
+    /// The value.
+    pub expr: Expr,
+}
+
+impl Output {
+    /// The row that has these as its fields.
+    pub(super) fn row(outputs: Vec<Output>) -> Expr {
+        let field = |Output { name, expr }: Output| {
+            (Field { name, ty: Type { base: expr.ty.base.or_text(), ..expr.ty.clone() } }, expr)
+        };
+        let (fields, args): (Vec<_>, _) = outputs.into_iter().map(field).unzip();
+        Expr::new(Op::Row, args, Type::record(fields.into()))
+    }
+}
+
+impl Query {
+    pub(super) fn names(&self) -> Vec<String> {
+        self.outputs.iter().map(|output| output.name.clone()).collect()
+    }
+}
+
+impl Binder<'_> {
+    /// Binds a query within the scope at hand.
+    pub fn query(&mut self, query: &ast::Query) -> Result<Query> {
+        sql_context::interrupt::check()?;
+        if let Some(lock) = query.locks.first() {
+            return Err(SqlError::unsupported(format!("SELECT … {lock}")));
+        }
+        refuse_any(&[(query.for_clause.is_some(), "FOR XML, FOR JSON or FOR BROWSE")])?;
+        level(|| {
+            self.with(query.with.as_ref(), |binder| match &*query.body {
+                SetExpr::Select(select) => binder.nested(|binder| binder.select(select, Some(query))),
+                body if is_bare(query) => binder.body(body),
+                body => binder.nested(|binder| binder.ordered_body(body, query)),
+            })
+        })
+    }
+
+    /// The same, where literals that have met nothing are text.
+    pub fn resolved_query(&mut self, query: &ast::Query) -> Result<Query> {
+        let Query { rel, outputs } = self.query(query)?;
+        Ok(Query { rel, outputs: self.resolve_outputs(outputs)? })
+    }
+
+    /// Gives the type text to outputs that have met nothing.
+    pub fn resolve_outputs(&mut self, outputs: Vec<Output>) -> Result<Vec<Output>> {
+        if self.columns.len() > COLUMNS_MAX {
+            return fail(code::STATEMENT_TOO_COMPLEX, format!("the statement has more than {COLUMNS_MAX} columns"));
+        }
+        outputs
+            .into_iter()
+            .map(|Output { name, expr }| Ok(Output { name, expr: self.resolve_unknown(expr)? }))
+            .collect()
+    }
+
+    /// What a client is told of outputs.
+    pub fn describe(&self, outputs: &[Output]) -> std::sync::Arc<[Column]> {
+        let describe = |Output { name, expr }: &Output| {
+            let origin = expr.as_column().and_then(|id| self.columns[id].origin.as_ref());
+            let (table_oid, number) =
+                origin.map_or((0, 0), |(table, position)| (table.id, table.columns[*position].id));
+            let column_number = i16::try_from(number).unwrap_or(0);
+            Column { name: name.clone(), ty: expr.ty.base, typmod: expr.ty.typmod, table_oid, column_number }
+        };
+        outputs.iter().map(describe).collect()
+    }
+
+    /// Gives each output of an inner query a column of its own, which belongs to the query at hand from now on.
+    pub(super) fn materialize(&mut self, Query { rel, outputs }: Query) -> (Rel, Vec<ColumnId>) {
+        let (mut ids, mut computed, mut taken, depth) = (Vec::new(), Vec::new(), Columns::new(), self.depth());
+        for Output { expr, .. } in outputs {
+            ids.push(match expr.as_column() {
+                Some(id) if self.columns[id].depth > depth && taken.insert(id) => id,
+                _ => {
+                    let id = self.new_column(expr.ty.clone());
+                    computed.push((id, expr));
+                    id
+                }
+            });
+        }
+        taken.into_iter().for_each(|id| self.columns[id].depth = depth);
+        (rel.map(computed), ids)
+    }
+
+    pub(super) fn named_columns(&self, names: Vec<String>, ids: &[ColumnId]) -> Vec<Output> {
+        names.into_iter().zip(ids).map(|(name, id)| Output { name, expr: self.column(*id) }).collect()
+    }
+
+    /// ORDER BY and LIMIT behind something else than a SELECT: they see its outputs only.
+    fn ordered_body(&mut self, body: &SetExpr, around: &ast::Query) -> Result<Query> {
+        let Query { rel, outputs } = self.body(body)?;
+        let query = Query { rel, outputs: self.resolve_outputs(outputs)? };
+        let (names, (rel, ids)) = (query.names(), self.materialize(query));
+        let mut outputs = self.named_columns(names, &ids);
+        self.add_item(Item { columns: outputs.clone(), ..Item::default() }, None)?;
+        self.scope().clause = Clause::Row("ORDER BY");
+        let mut ordering = self.ordering(around.order_by.as_ref(), None, &mut outputs)?;
+        if matches!(body, SetExpr::SetOperation { .. }) && ordering.exprs().any(|key| key.as_column().is_none()) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "invalid UNION/INTERSECT/EXCEPT ORDER BY clause")
+                .detail("Only result column names can be used, not expressions or functions."));
+        }
+        self.finish(Query { rel, outputs }, ordering, Some(around))
+    }
+
+    pub(super) fn body(&mut self, body: &SetExpr) -> Result<Query> {
+        level(|| match body {
+            SetExpr::Select(select) => self.nested(|binder| binder.select(select, None)),
+            SetExpr::Query(query) => self.query(query),
+            SetExpr::Values(values) => self.nested(|binder| binder.values(values)),
+            SetExpr::SetOperation { left, op, set_quantifier, right } => self.nested(|binder| {
+                let (left, right) = (binder.body(left)?, binder.body(right)?);
+                let kind = match op {
+                    SetOperator::Union => SetKind::Union,
+                    SetOperator::Intersect => SetKind::Intersect,
+                    SetOperator::Except => SetKind::Except,
+                    SetOperator::Minus => return Err(SqlError::unsupported(op)),
+                };
+                binder.set_operation(kind, *set_quantifier, [left, right])
+            }),
+            SetExpr::Table(_) => Err(SqlError::unsupported("TABLE within a query")),
+            _ => Err(SqlError::unsupported("a statement that changes rows within a query")),
+        })
+    }
+
+    fn values(&mut self, values: &ast::Values) -> Result<Query> {
+        self.scope().clause = Clause::Row("VALUES");
+        let width = values.rows.first().map_or(0, |row| row.len());
+        if values.rows.iter().any(|row| row.len() != width) {
+            return fail(code::SYNTAX_ERROR, "VALUES lists must all be the same length");
+        }
+        let (mut ids, mut rows) =
+            (Vec::new(), values.rows.iter().map(|_| Vec::with_capacity(width)).collect::<Vec<_>>());
+        for place in 0..width {
+            let column = self.bind_all(values.rows.iter().map(|row| &row[place]))?;
+            let (column, ty) = self.unify(column, "VALUES")?;
+            rows.iter_mut().zip(column).for_each(|(row, value)| row.push(value));
+            ids.push(self.new_column(ty));
+        }
+        let outputs = self.named_columns((1..=width).map(|number| format!("column{number}")).collect(), &ids);
+        Ok(Query { rel: Rel::leaf(Node::Values(ids, rows)), outputs })
+    }
+
+    pub(super) fn set_operation(
+        &mut self,
+        kind: SetKind,
+        quantifier: SetQuantifier,
+        mut sides: [Query; 2],
+    ) -> Result<Query> {
+        let all = match quantifier {
+            SetQuantifier::All => true,
+            SetQuantifier::None | SetQuantifier::Distinct => false,
+            other => return Err(SqlError::unsupported(other)),
+        };
+        let name = match kind {
+            SetKind::Union | SetKind::Recursive(_) => "UNION",
+            SetKind::Intersect => "INTERSECT",
+            SetKind::Except => "EXCEPT",
+        };
+        let ([left, right], mut columns) = (&mut sides, Vec::new());
+        if left.outputs.len() != right.outputs.len() {
+            return fail(code::SYNTAX_ERROR, format!("each {name} query must have the same number of columns"));
+        }
+        for (one, other) in left.outputs.iter_mut().zip(&mut right.outputs) {
+            let (mut both, ty) = self.unify(vec![one.expr.clone(), other.expr.clone()], name)?;
+            (one.expr, other.expr) = (both.remove(0), both.remove(0));
+            if !all || name != "UNION" {
+                check_comparable(&ty, "equality")?;
+            }
+            columns.push(self.new_column(ty));
+        }
+        let outputs = self.named_columns(left.names(), &columns);
+        let (mut inputs, mut sources) = (Vec::new(), Vec::new());
+        for side in sides {
+            let (rel, ids) = self.materialize(side);
+            match rel.node {
+                // A chain of UNION ALL is one operator.
+                Node::SetOperation(set)
+                    if inputs.is_empty() && [kind, set.kind] == [SetKind::Union; 2] && set.columns == ids =>
+                {
+                    (inputs, sources) = (rel.inputs, set.sources);
+                }
+                _ => {
+                    inputs.push(rel);
+                    sources.push(ids);
+                }
+            }
+        }
+        let set = SetOperation { kind, all: all || kind == SetKind::Union, columns: columns.clone(), sources };
+        let rel = Rel::new(Node::SetOperation(Box::new(set)), inputs);
+        Ok(Query { rel: if kind == SetKind::Union && !all { rel.distinct(columns) } else { rel }, outputs })
+    }
+
+    /// The rows of VALUES whose expressions have the types of their columns already.
+    pub fn rows(&mut self, rows: Vec<Vec<Expr>>) -> (Rel, Vec<Expr>) {
+        let types: Vec<PgType> = rows.first().into_iter().flatten().map(|value| value.ty.base).collect();
+        let ids: Vec<ColumnId> = types.into_iter().map(|ty| self.new_column(ty)).collect();
+        let outputs = ids.iter().map(|id| self.column(*id)).collect();
+        (Rel::leaf(Node::Values(ids, rows)), outputs)
+    }
+}
+
+/// Whether nothing stands behind the body of a query.
+pub fn is_bare(query: &ast::Query) -> bool {
+    query.order_by.is_none() && query.limit_clause.is_none() && query.fetch.is_none() && query.locks.is_empty()
+}

@@ -1,0 +1,242 @@
+//! What the names of columns refer to, and what may stand in the clause at hand.
+
+use std::sync::Arc;
+
+use sql_catalog::Table;
+use sql_error::code;
+use sql_types::{Datum, Type};
+use sqlparser::ast;
+
+use super::window::BoundWindow;
+use super::{Binder, Output, Result, fail, normalize};
+use crate::tree::{AggregateCall, ColumnId, Expr, Op};
+
+/// What is known of a column of the statement.
+#[derive(Clone, Debug)]
+pub struct ColumnInfo {
+    /// Its type.
+    pub ty: Type,
+    /// The table that it is read from, and its position there.
+    pub origin: Option<(Arc<Table>, usize)>,
+    /// The place among the scopes of the query that it belongs to.
+    pub(super) depth: usize,
+}
+
+/// One query, while it is bound.
+#[derive(Default)]
+pub(super) struct Scope {
+    pub items: Vec<Item>,
+    pub clause: Clause,
+    /// Calls that operators compute. Expressions refer to their columns.
+    pub aggregates: Vec<(ColumnId, AggregateCall)>,
+    pub groupings: Vec<(ColumnId, Vec<Expr>)>,
+    pub windows: Vec<(ColumnId, BoundWindow)>,
+    pub set_functions: Vec<(ColumnId, Expr)>,
+    pub named_windows: Vec<(String, ast::WindowSpec)>,
+}
+
+/// Something in FROM.
+#[derive(Clone, Default)]
+pub(super) struct Item {
+    pub name: Option<String>,
+    pub columns: Vec<Output>,
+    /// Its columns are found by their qualified names only: a join has merged them.
+    pub is_merged: bool,
+    /// Its name stands for its one value, not for a row.
+    pub is_scalar: bool,
+    /// The columns of its primary key, if it is a table that has one.
+    pub key: Vec<ColumnId>,
+    /// True unless an outer join has made its row up.
+    pub is_present: Option<ColumnId>,
+}
+
+/// Where an expression stands, with the words that errors have for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Clause {
+    /// The select list, ORDER BY, DISTINCT ON: anything may stand here.
+    Output,
+    /// Aggregates may, but no window functions and no set-returning ones.
+    Grouped(&'static str),
+    /// Set-returning functions may.
+    Sets(&'static str),
+    /// Subqueries may.
+    Row(&'static str),
+    /// Nothing of all that may.
+    Plain(&'static str),
+}
+
+impl Default for Clause {
+    fn default() -> Self {
+        Clause::Plain("this place")
+    }
+}
+
+impl Clause {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Clause::Output => "SELECT",
+            Clause::Grouped(name) | Clause::Sets(name) | Clause::Row(name) | Clause::Plain(name) => name,
+        }
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn depth(&self) -> usize {
+        self.scopes.len() - 1
+    }
+
+    pub(super) fn scope(&mut self) -> &mut Scope {
+        self.scopes.last_mut().expect("there is always a scope")
+    }
+
+    /// Binds something as a query within the one at hand.
+    pub fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.scopes.push(Scope::default());
+        let bound = bind(self);
+        self.scopes.pop();
+        bound
+    }
+
+    /// Binds something that stands in a clause.
+    pub fn in_clause<T>(&mut self, clause: Clause, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let former = std::mem::replace(&mut self.scope().clause, clause);
+        let bound = bind(self);
+        self.scope().clause = former;
+        bound
+    }
+
+    /// Binds something that does not see the first items of FROM.
+    pub(super) fn without_items<T>(&mut self, count: usize, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let hidden: Vec<Item> = self.scope().items.drain(..count).collect();
+        let bound = bind(self);
+        self.scope().items.splice(..0, hidden);
+        bound
+    }
+
+    /// A new column of the query at hand.
+    pub(super) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
+        self.columns.push(ColumnInfo { ty: ty.into(), origin: None, depth: self.depth() });
+        self.columns.len() - 1
+    }
+
+    /// A reference to a column.
+    pub fn column(&self, id: ColumnId) -> Expr {
+        Expr::column(id, self.columns[id].ty.clone())
+    }
+
+    /// The column of a call that an operator of the query at that depth computes: the one it has, if it was written before.
+    pub(super) fn intern<T: PartialEq>(
+        &mut self,
+        depth: usize,
+        list: fn(&mut Scope) -> &mut Vec<(ColumnId, T)>,
+        call: T,
+        ty: Type,
+        is_volatile: bool,
+    ) -> Expr {
+        let calls = list(&mut self.scopes[depth]);
+        if let Some((id, _)) = calls.iter().find(|(_, known)| !is_volatile && *known == call) {
+            return Expr::column(*id, ty);
+        }
+        calls.push((self.columns.len(), call));
+        self.columns.push(ColumnInfo { ty, origin: None, depth });
+        self.column(self.columns.len() - 1)
+    }
+
+    /// Whether an expression depends on the rows of the query at hand.
+    pub(super) fn uses_own_columns(&self, expr: &Expr) -> bool {
+        expr.uses(|id| self.columns[id].depth == self.depth())
+    }
+
+    /// A column, or a whole row, by its name.
+    pub(super) fn identifier(&self, parts: &[ast::Ident]) -> Result<Expr> {
+        let found = match parts {
+            [name] => self.unqualified(&normalize(name)),
+            [.., table, name] if parts.len() <= 4 => self.qualified(&normalize(table), &normalize(name)),
+            _ => fail(code::SYNTAX_ERROR, "improper qualified name (too many dotted names)"),
+        };
+        found.map_err(|error| self.placed(error, parts[0].span.start))
+    }
+
+    fn unqualified(&self, name: &str) -> Result<Expr> {
+        for scope in self.scopes.iter().rev() {
+            if let Some(found) = only_column(visible(&scope.items), name)? {
+                return Ok(found.expr.clone());
+            }
+        }
+        match self.item(name) {
+            Ok(item) => Ok(self.whole_row(item)),
+            Err(_) => fail(code::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")),
+        }
+    }
+
+    fn qualified(&self, table: &str, name: &str) -> Result<Expr> {
+        match only_column(self.item(table)?.columns.iter(), name)? {
+            Some(found) => Ok(found.expr.clone()),
+            None => fail(code::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist")),
+        }
+    }
+
+    /// What has this name in the FROM of the nearest query that has one.
+    pub(super) fn item(&self, name: &str) -> Result<&Item> {
+        let mut items = self.scopes.iter().rev().flat_map(|scope| &scope.items);
+        match items.find(|item| item.name.as_deref() == Some(name)) {
+            Some(item) => Ok(item),
+            None => fail(code::UNDEFINED_TABLE, format!("missing FROM-clause entry for table \"{name}\"")),
+        }
+    }
+
+    pub(super) fn whole_row(&self, item: &Item) -> Expr {
+        if item.is_scalar {
+            return item.columns[0].expr.clone();
+        }
+        let row = Output::row(item.columns.clone());
+        let Some(is_present) = item.is_present else { return row };
+        let ty = row.ty.clone();
+        Expr::new(Op::Case, vec![self.column(is_present), row, Expr::constant(Datum::Null, ty.clone())], ty)
+    }
+
+    /// Makes something known in the query at hand, by its alias if it has one.
+    pub(super) fn add_item(&mut self, mut item: Item, alias: Option<&ast::TableAlias>) -> Result<()> {
+        if let Some(alias) = alias {
+            rename(item.columns.iter_mut().map(|column| &mut column.name), alias, "table")?;
+            item.name = Some(normalize(&alias.name));
+        }
+        if let Some(name) = &item.name
+            && self.scope().items.iter().any(|known| known.name == item.name)
+        {
+            return fail(code::DUPLICATE_ALIAS, format!("table name \"{name}\" specified more than once"));
+        }
+        self.scope().items.push(item);
+        Ok(())
+    }
+}
+
+/// The columns that `*` stands for.
+pub(super) fn visible(items: &[Item]) -> impl Iterator<Item = &Output> {
+    items.iter().filter(|item| !item.is_merged).flat_map(|item| &item.columns)
+}
+
+pub(super) fn only_column<'c>(columns: impl Iterator<Item = &'c Output>, name: &str) -> Result<Option<&'c Output>> {
+    let mut found = columns.filter(|column| column.name == name);
+    match (found.next(), found.next()) {
+        (first, None) => Ok(first),
+        _ => fail(code::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous")),
+    }
+}
+
+/// Gives the first columns the names that an alias has for them.
+pub(super) fn rename<'n>(
+    names: impl ExactSizeIterator<Item = &'n mut String>,
+    alias: &ast::TableAlias,
+    what: &str,
+) -> Result<()> {
+    let (there, given) = (names.len(), alias.columns.len());
+    super::refuse_any(&[(alias.columns.iter().any(|column| column.data_type.is_some()), "a column definition list")])?;
+    if given > there {
+        let name = normalize(&alias.name);
+        let message = format!("{what} \"{name}\" has {there} columns available but {given} columns specified");
+        return fail(code::INVALID_COLUMN_REFERENCE, message);
+    }
+    names.zip(&alias.columns).for_each(|(name, given)| *name = normalize(&given.name));
+    Ok(())
+}

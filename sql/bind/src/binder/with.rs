@@ -1,0 +1,176 @@
+//! WITH, and WITH RECURSIVE, whose columns have the types that its first term gives them.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_types::{PgType, Type};
+use sqlparser::ast::{self, SetExpr};
+
+use super::scope::rename;
+use super::{Binder, Output, Query, Result, fail, is_bare, name_parts, normalize, refuse_any};
+use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind};
+
+/// A query that FROM can name.
+pub(super) struct Named {
+    name: String,
+    columns: Vec<(String, Type)>,
+    rows: Rows,
+}
+
+enum Rows {
+    Bound(Arc<Cte>),
+    /// It is being bound, and may name itself once here. The column counts its rounds.
+    WorkTable(ColumnId),
+    /// It is being bound, and must not name itself here: in what way, in words.
+    Forbidden(&'static str),
+}
+
+impl Binder<'_> {
+    /// Binds something that may name the queries of a WITH.
+    pub fn with<T>(&mut self, with: Option<&ast::With>, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let Some(with) = with else { return bind(self) };
+        let before = self.named.len();
+        let mut todo: Vec<&ast::Cte> = with.cte_tables.iter().collect();
+        while !todo.is_empty() {
+            let cte = todo.remove(if with.recursive { first_ready(&todo)? } else { 0 });
+            let name = normalize(&cte.alias.name);
+            if self.named[before..].iter().any(|known| known.name == name) {
+                return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
+            }
+            let query = if with.recursive { self.recursive(cte, &name)? } else { self.resolved_query(&cte.query)? };
+            let (columns, (rel, ids)) = (columns_of(&query, cte)?, self.materialize(query));
+            let (id, outer, traits) = (self.next_subplan(), rel.outer(), rel.traits());
+            let is_fenced = cte.materialized == Some(ast::CteAsMaterialized::Materialized);
+            let cte = Cte { id, name: name.clone(), rel, columns: ids, outer, traits, is_fenced };
+            self.named.push(Named { name, columns, rows: Rows::Bound(Arc::new(cte)) });
+        }
+        let bound = bind(self);
+        self.named.truncate(before);
+        bound
+    }
+
+    /// Reads the WITH query of this name, if there is one.
+    pub(super) fn read_named(&mut self, name: &str) -> Result<Option<(Rel, Vec<Output>)>> {
+        let Some(place) = self.named.iter().rposition(|named| named.name == name) else { return Ok(None) };
+        let (names, ids): (_, Vec<_>) =
+            self.named[place].columns.clone().into_iter().map(|(name, ty)| (name, self.new_column(ty))).unzip();
+        let columns = self.named_columns(names, &ids);
+        let node = match &self.named[place].rows {
+            Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
+            Rows::Forbidden(how) => return Err(misplaced(name, how)),
+            &Rows::WorkTable(round) => {
+                self.named[place].rows = Rows::Forbidden("more than once");
+                Node::WorkTable(round, ids)
+            }
+        };
+        Ok(Some((Rel::leaf(node), columns)))
+    }
+
+    fn recursive(&mut self, cte: &ast::Cte, name: &str) -> Result<Query> {
+        let (own, mut query) = (self.named.len(), &*cte.query);
+        while let (SetExpr::Query(inner), None, true) = (&*query.body, &query.with, is_bare(query)) {
+            query = inner;
+        }
+        let rows = Rows::Forbidden("outside the second term of its UNION");
+        self.named.push(Named { name: name.to_owned(), columns: Vec::new(), rows });
+        let bound = match &*query.body {
+            SetExpr::SetOperation { left, op: ast::SetOperator::Union, set_quantifier, right }
+                if mentions(&**right, name) =>
+            {
+                refuse_any(&[(!is_bare(query), "ORDER BY, LIMIT or a lock in a recursive query")])?;
+                let terms = |binder: &mut Self| binder.recursive_union(cte, own, [left, right], *set_quantifier);
+                self.with(query.with.as_ref(), |binder| binder.nested(terms))
+            }
+            _ => self.resolved_query(query),
+        };
+        self.named.truncate(own);
+        bound
+    }
+
+    fn recursive_union(
+        &mut self,
+        cte: &ast::Cte,
+        own: usize,
+        terms: [&SetExpr; 2],
+        quantifier: ast::SetQuantifier,
+    ) -> Result<Query> {
+        let Query { rel, outputs } = self.body(terms[0])?;
+        let first = Query { rel, outputs: self.resolve_outputs(outputs)? };
+        let round = self.new_column(PgType::Int8);
+        (self.named[own].columns, self.named[own].rows) = (columns_of(&first, cte)?, Rows::WorkTable(round));
+        let step = self.body(terms[1])?;
+        if matches!(self.named[own].rows, Rows::WorkTable(_)) {
+            // The name was another's.
+            return self.set_operation(SetKind::Union, quantifier, [first, step]);
+        }
+        let query = self.set_operation(SetKind::Recursive(round), quantifier, [first, step])?;
+        let Named { name, columns, .. } = &self.named[own];
+        reads_work_table(&query.rel.inputs[1], round).map_err(|how| misplaced(name, how))?;
+        for (number, ((_, first), overall)) in (1..).zip(columns.iter().zip(&query.outputs)) {
+            let overall = &overall.expr.ty;
+            if first.base != overall.base || (first.fields.is_some() && overall.fields.is_none()) {
+                let (first, overall) = (first.base, overall.base);
+                let message = format!(
+                    "recursive query \"{name}\" column {number} has type {first} in non-recursive term but type {overall} overall"
+                );
+                let hint = "Cast the output of the non-recursive term to the correct type.";
+                return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
+            }
+        }
+        Ok(query)
+    }
+}
+
+fn columns_of(query: &Query, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
+    let mut columns: Vec<_> =
+        query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect();
+    rename(columns.iter_mut().map(|(name, _)| name), &cte.alias, "WITH query")?;
+    Ok(columns)
+}
+
+fn mentions(tree: &impl ast::Visit, name: &str) -> bool {
+    let is_it = |relation: &ast::ObjectName| name_parts(relation).is_ok_and(|parts| parts == [name]);
+    ast::visit_relations(
+        tree,
+        |relation| if is_it(relation) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
+    )
+    .is_break()
+}
+
+/// Under RECURSIVE a query may name a later one, which is then bound before it.
+fn first_ready(todo: &[&ast::Cte]) -> Result<usize> {
+    let waits = |at: usize| {
+        (0..todo.len()).any(|other| other != at && mentions(&todo[at].query, &normalize(&todo[other].alias.name)))
+    };
+    (0..todo.len()).find(|at| !waits(*at)).ok_or_else(|| SqlError::unsupported("mutual recursion between WITH items"))
+}
+
+fn misplaced(name: &str, how: &str) -> SqlError {
+    SqlError::new(code::INVALID_RECURSION, format!("recursive reference to query \"{name}\" must not appear {how}"))
+}
+
+/// Whether an operator reads the rows of the last round; where, in words, if more of them could make for fewer results there.
+fn reads_work_table(rel: &Rel, round: ColumnId) -> Result<bool, &'static str> {
+    let reads =
+        rel.inputs.iter().map(|input| level(|| reads_work_table(input, round))).collect::<Result<Vec<_>, _>>()?;
+    let mut in_subquery = false;
+    rel.node.for_each_expr(|expr| {
+        expr.walk(&mut |part| {
+            if let Op::Subquery(subquery) = &part.op {
+                in_subquery |= subquery.outer.contains(&round) && reads_work_table(&subquery.rel, round) != Ok(false);
+            }
+        });
+    });
+    match (&rel.node, &reads[..]) {
+        _ if in_subquery => Err("within a subquery"),
+        (Node::WorkTable(own, _), _) => Ok(*own == round),
+        (Node::Join(JoinKind::Left | JoinKind::Full, _), [_, true]) | (Node::Join(JoinKind::Full, _), [true, _]) => {
+            Err("within an outer join")
+        }
+        (Node::SetOperation(set), [_, true]) if set.kind == SetKind::Except => Err("within EXCEPT"),
+        (Node::Aggregate(aggregate), [true]) if !aggregate.calls.is_empty() => Err("below an aggregate function"),
+        _ => Ok(reads.contains(&true)),
+    }
+}

@@ -1,0 +1,20 @@
+//! The binder: names, overloads and types resolved by PostgreSQL's rules, from a syntax tree to the typed trees of [`crate::tree`].
+//!
+//! ```text
+//!   query ─▶ with ─▶ select ─▶ from ─▶ scope          expression ─▶ operator, call, conditional, subquery ─▶ coerce
+//!                       └▶ grouping, window, order
+//! ```
+//!
+//! A string literal, a NULL and a parameter have the type `unknown` until they meet something, so parameters are typed in the one pass
+//! there is. What follows from constants is computed at once, and fails at once, unless constants say that it is never reached.
+//!
+//! It is a pure function of the statement, the catalog and the session's settings. What it does not know it refuses by name (0A000).
+//!
+//! Source: PostgreSQL 15 manual, chapters 4.2 (value expressions), 7 (queries) and 10 (type conversion).
+
+mod binder;
+pub mod tree;
+
+pub use binder::{
+    Binder, Clause, ColumnInfo, Output, Query, check_collation, find_table, is_bare, name_parts, normalize,
+};

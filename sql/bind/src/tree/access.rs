@@ -1,0 +1,106 @@
+//! Which parts of a table's indexes a scan reads, in terms of values that are known when it starts.
+
+use sql_catalog::{IndexDescriptor, Table};
+
+use super::{Comparison, Expr};
+
+/// How the rows of a table are found.
+#[derive(Clone, Debug)]
+pub struct Access {
+    /// The rows that any of these leads to, each once.
+    pub paths: Vec<Path>,
+    /// From the end of the index to its start.
+    pub reverse: bool,
+    /// No condition relies on it: it may read more than its paths say.
+    pub is_rechecked: bool,
+    /// How many rows are likely to be asked for, as terms of a sum; empty for all.
+    pub wanted: Vec<Expr>,
+}
+
+/// A part of an index.
+#[derive(Clone, Debug, Default)]
+pub struct Path {
+    /// Its place among the secondary indexes; `None` for the primary one.
+    pub index: Option<usize>,
+    /// What the first columns are.
+    pub equal: Vec<Equal>,
+    /// What holds for those that follow.
+    pub bounds: Vec<Bound>,
+}
+
+/// The values of one column.
+#[derive(Clone, Debug)]
+pub enum Equal {
+    /// One value.
+    Value(Expr),
+    /// The elements of an array.
+    Any(Expr),
+    /// The rows of this `IN` subquery.
+    Rows(Expr),
+    /// NULL, for IS NULL.
+    Null,
+}
+
+/// A limit to the columns behind those that are fixed.
+#[derive(Clone, Debug)]
+pub enum Bound {
+    /// They compare so with these values, as rows do.
+    Compare(Comparison, Vec<Expr>),
+    /// The next one matches this pattern of LIKE.
+    Like(Expr),
+    /// The next one is not NULL.
+    NotNull,
+}
+
+impl Default for Access {
+    /// The whole table.
+    fn default() -> Self {
+        Access { paths: vec![Path::default()], reverse: false, is_rechecked: true, wanted: Vec::new() }
+    }
+}
+
+impl Access {
+    /// The expressions that its keys are made of.
+    pub fn for_each_expr<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
+        for path in &self.paths {
+            for equal in &path.equal {
+                if let Equal::Value(expr) | Equal::Any(expr) | Equal::Rows(expr) = equal {
+                    visit(expr);
+                }
+            }
+            for bound in &path.bounds {
+                match bound {
+                    Bound::Compare(_, values) => values.iter().for_each(&mut *visit),
+                    Bound::Like(pattern) => visit(pattern),
+                    Bound::NotNull => {}
+                }
+            }
+        }
+    }
+
+    /// Whether it finds one row at most.
+    pub fn is_point(&self, table: &Table) -> bool {
+        let [path] = &self.paths[..] else { return false };
+        path.is_unique(table) && path.equal.iter().all(|equal| matches!(equal, Equal::Value(_)))
+    }
+}
+
+impl Path {
+    /// The index that it is a part of.
+    pub fn index<'t>(&self, table: &'t Table) -> &'t IndexDescriptor {
+        self.index.map_or(&table.primary, |at| &table.indexes[at])
+    }
+
+    /// Whether it is all of its index.
+    pub fn is_whole(&self) -> bool {
+        self.equal.is_empty() && self.bounds.iter().all(|bound| matches!(bound, Bound::NotNull))
+    }
+
+    /// Whether each combination of its values is that of one row at most.
+    pub fn is_unique(&self, table: &Table) -> bool {
+        let index = self.index(table);
+        (self.index.is_none() || index.unique)
+            && self.equal.len() == index.columns.len()
+            && !self.equal.iter().any(|equal| matches!(equal, Equal::Null))
+    }
+}

@@ -1,0 +1,199 @@
+//! The value of an expression for one row. What may wait is left to the executor, which shares [`Expr::step`] and [`Expr::apply`].
+
+use std::borrow::{Borrow, Cow};
+use std::cmp::Ordering;
+
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_types::{Datum, PgType, arithmetic_in_zone, cast, compare, compare_sql, negate};
+
+use super::{Expr, Op};
+
+/// What an expression is evaluated in.
+#[derive(Clone, Copy)]
+pub struct EvalContext<'a> {
+    /// The columns' values, by ID.
+    pub row: &'a [Datum],
+    /// The values of the statement's parameters, `$1` first.
+    pub params: &'a [Datum],
+    /// What [`Op::Operand`] stands for.
+    pub operands: &'a [Datum],
+    /// What functions know of where they are called.
+    pub functions: FunctionContext<'a>,
+}
+
+/// How an expression goes on that computes only the arguments which it reaches.
+pub enum Step {
+    /// The argument at this place is needed.
+    Next(usize),
+    /// This is its value.
+    Done(Datum),
+}
+
+impl<'a> EvalContext<'a> {
+    /// Without a row and parameters.
+    pub fn new(functions: FunctionContext<'a>) -> Self {
+        EvalContext { row: &[], params: &[], operands: &[], functions }
+    }
+}
+
+impl Expr {
+    /// Its value. REQUIRES: it has nothing that [`super::Traits::WAITS`].
+    pub fn eval(&self, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
+        self.eval_ref(context).map(Cow::into_owned)
+    }
+
+    /// The value, borrowed where it lies somewhere already.
+    pub fn eval_ref<'a>(&'a self, context: &EvalContext<'a>) -> Result<Cow<'a, Datum>, SqlError> {
+        Ok(Cow::Borrowed(match &self.op {
+            Op::Const(value) => value,
+            Op::Column(id) => &context.row[*id],
+            Op::Operand(place) => &context.operands[*place],
+            Op::Param(number) => context.params.get(*number).ok_or_else(|| {
+                SqlError::new(code::UNDEFINED_PARAMETER, format!("there is no parameter ${}", number + 1))
+            })?,
+            _ => return level(|| self.compute(context)).map(Cow::Owned),
+        }))
+    }
+
+    fn compute(&self, context: &EvalContext<'_>) -> Result<Datum, SqlError> {
+        if self.is_conditional() {
+            let (mut at, mut met_null) = (0, false);
+            loop {
+                match self.step(at, self.args[at].eval(context)?, &mut met_null) {
+                    Step::Next(next) => at = next,
+                    Step::Done(value) => return Ok(value),
+                }
+            }
+        }
+        match self.operands() {
+            [only] => self.apply(&mut [only.eval_ref(context)?], context),
+            [left, right] => self.apply(&mut [left.eval_ref(context)?, right.eval_ref(context)?], context),
+            args => {
+                let mut values = args.iter().map(|arg| arg.eval_ref(context)).collect::<Result<Vec<_>, _>>()?;
+                self.apply(&mut values, context)
+            }
+        }
+    }
+
+    /// Whether it is computed by [`Expr::step`], from its first argument on.
+    pub fn is_conditional(&self) -> bool {
+        matches!(self.op, Op::And | Op::Or | Op::Case | Op::Coalesce)
+    }
+
+    /// What follows from the value of one argument.
+    pub fn step(&self, at: usize, value: Datum, met_null: &mut bool) -> Step {
+        let is_last = at + 1 == self.args.len();
+        *met_null |= value.is_null();
+        match (&self.op, value) {
+            (Op::Case, value) if is_last || at % 2 == 1 => Step::Done(value),
+            (Op::Case, Datum::Bool(true)) => Step::Next(at + 1),
+            (Op::Case, _) => Step::Next(at + 2),
+            (Op::Coalesce, value) if !value.is_null() => Step::Done(value),
+            (Op::And, value @ Datum::Bool(false)) | (Op::Or, value @ Datum::Bool(true)) => Step::Done(value),
+            (_, value) if is_last => Step::Done(if *met_null { Datum::Null } else { value }),
+            _ => Step::Next(at + 1),
+        }
+    }
+
+    /// The arguments that are computed before it is applied: all but one that has them as its operands.
+    pub fn operands(&self) -> &[Expr] {
+        let has_body = match &self.op {
+            Op::Subquery(subquery) => subquery.kind == super::SubqueryKind::Any,
+            op => matches!(op, Op::Let | Op::Any),
+        };
+        &self.args[..self.args.len() - usize::from(has_body)]
+    }
+
+    /// The value, given those of [`Expr::operands`].
+    pub fn apply(&self, values: &mut [Cow<'_, Datum>], context: &EvalContext<'_>) -> Result<Datum, SqlError> {
+        let settings = &context.functions.session.types;
+        let take = |value: &mut Cow<'_, Datum>| std::mem::take(value).into_owned();
+        let take_all = |values: &mut [Cow<'_, Datum>]| values.iter_mut().map(take).collect::<Vec<_>>();
+        Ok(match (&self.op, values) {
+            (Op::Compare(by), [left, right]) => truth(compare_sql(left, right).map(|order| by.holds(order))),
+            (Op::Arithmetic(operator), [left, right]) => {
+                arithmetic_in_zone(*operator, left, right, &settings.timezone)?
+            }
+            (Op::Negate, [value]) => negate(value)?,
+            (Op::CompareRows(by), pairs) => truth(compare_rows(pairs).map(|order| by.holds(order))),
+            (Op::Distinct, [left, right]) => Datum::Bool(compare(left, right).is_ne()),
+            (Op::Not, [value]) => truth(value.as_bool().map(|value| !value)),
+            (Op::IsNull, [value]) => Datum::Bool(value.is_null()),
+            (Op::FieldsAreNull(wanted), [value]) => Datum::Bool(match &**value {
+                Datum::Record(record) => record.values.iter().all(|field| field.is_null() == *wanted),
+                _ => *wanted,
+            }),
+            (Op::Is(wanted), [value]) => Datum::Bool(value.as_bool() == Some(*wanted)),
+            (Op::Cast(how), [value]) => {
+                cast(take(value), self.args[0].ty.base, self.ty.base, self.ty.typmod, *how, settings)?
+            }
+            (Op::Call(function), values) => function.call(context.functions, &take_all(values))?,
+            (Op::In { is_sorted }, [value, array]) => match &**array {
+                Datum::Array(array) => truth(is_among(value, &array.values, *is_sorted)),
+                _ => Datum::Null,
+            },
+            (Op::Any, [value, array]) => {
+                let Datum::Array(array) = &**array else { return Ok(Datum::Null) };
+                let rows = array.values.iter().map(|element| Ok(vec![element.clone()]));
+                self.holds_for_any(vec![take(value)], rows, context)?
+            }
+            (Op::Let, values) => {
+                self.args[values.len()].eval(&EvalContext { operands: &take_all(values), ..*context })?
+            }
+            (Op::Array, values) => Datum::array(self.ty.base.element().unwrap_or(PgType::Text), take_all(values)),
+            (Op::Row, values) => Datum::record(self.ty.fields.clone().unwrap_or_default(), take_all(values))?,
+            (Op::Field(place), [value]) => match &**value {
+                Datum::Record(record) => record.values.get(*place).cloned().unwrap_or_default(),
+                _ => Datum::Null,
+            },
+            (Op::Effect(_), _) => {
+                return Err(SqlError::unsupported("a function of sequences or of the clock in this place"));
+            }
+            _ => return Err(SqlError::internal("an expression cannot be evaluated by itself")),
+        })
+    }
+
+    /// Whether its last argument holds for some row, with that behind the given operands; NULL if that is not known.
+    pub fn holds_for_any(
+        &self,
+        mut operands: Vec<Datum>,
+        rows: impl Iterator<Item = Result<Vec<Datum>, SqlError>>,
+        context: &EvalContext<'_>,
+    ) -> Result<Datum, SqlError> {
+        let (given, mut otherwise) = (operands.len(), Datum::Bool(false));
+        for row in rows {
+            operands.truncate(given);
+            operands.append(&mut row?);
+            match self.args[self.args.len() - 1].eval(&EvalContext { operands: &operands, ..*context })? {
+                Datum::Bool(false) => {}
+                Datum::Null => otherwise = Datum::Null,
+                holds => return Ok(holds),
+            }
+        }
+        Ok(otherwise)
+    }
+}
+
+fn truth(value: Option<bool>) -> Datum {
+    value.map_or(Datum::Null, Datum::Bool)
+}
+
+/// The first pair that is not equal decides.
+fn compare_rows(pairs: &[impl Borrow<Datum>]) -> Option<Ordering> {
+    let mut orders = pairs.chunks(2).map(|pair| compare_sql(pair[0].borrow(), pair[1].borrow()));
+    orders.find(|order| *order != Some(Ordering::Equal)).unwrap_or(Some(Ordering::Equal))
+}
+
+fn is_among(value: &Datum, elements: &[Datum], is_sorted: bool) -> Option<bool> {
+    let has = |wanted: &Datum| match is_sorted {
+        true => elements.binary_search_by(|element| compare(element, wanted)).is_ok(),
+        false => elements.iter().any(|element| compare(element, wanted).is_eq()),
+    };
+    match value {
+        Datum::Null => elements.is_empty().then_some(false),
+        value if has(value) => Some(true),
+        _ => (!has(&Datum::Null)).then_some(false),
+    }
+}

@@ -1,0 +1,370 @@
+//! Expressions. Binding has put a cast wherever one is needed.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use sql_error::stack::level;
+use sql_functions::{Resolved, Volatility};
+use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
+
+use super::{ColumnId, Columns, Rel};
+
+/// An operation on arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Expr {
+    /// What is done.
+    pub op: Op,
+    /// What it is done with.
+    pub args: Vec<Expr>,
+    /// The type of its value.
+    pub ty: Type,
+    /// Of itself and all that it is made of.
+    pub traits: Traits,
+}
+
+/// What an expression does with its arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Op {
+    /// This value.
+    Const(Datum),
+    /// The value of a column in the row at hand.
+    Column(ColumnId),
+    /// By its number, from 0.
+    Param(usize),
+    /// The last argument, in which [`Op::Operand`] stands for the others: they are computed once however often they are used.
+    Let,
+    /// A value of the nearest [`Op::Let`], [`Op::Any`] or quantified subquery around it, by its place.
+    Operand(usize),
+    /// `+`, `-`, `*`, `/`, `%` or `^`.
+    Arithmetic(BinaryOperator),
+    /// `-` before one argument.
+    Negate,
+    /// A comparison of two arguments; NULL if either is.
+    Compare(Comparison),
+    /// `<`, `<=`, `>` or `>=` of two rows, whose fields are the arguments pair by pair.
+    CompareRows(Comparison),
+    /// `IS DISTINCT FROM`.
+    Distinct,
+    /// AND of any number of arguments, from the left.
+    And,
+    /// OR likewise.
+    Or,
+    /// NOT.
+    Not,
+    /// `IS NULL`, of a value as a whole.
+    IsNull,
+    /// Whether all fields of a row are NULL (`true`), or none is.
+    FieldsAreNull(bool),
+    /// `IS TRUE`, `IS FALSE`.
+    Is(bool),
+    /// Conditions and results in turn, then the result for none.
+    Case,
+    /// The first argument that is not NULL.
+    Coalesce,
+    /// To the expression's type.
+    Cast(CastContext),
+    /// A function or an operator of the registry.
+    Call(Arc<Resolved>),
+    /// Whether a value equals an element of an array.
+    In {
+        /// The elements are in order, and can be searched by halves.
+        is_sorted: bool,
+    },
+    /// A value, an array, and a test of the value and an element as operands: whether it holds for any.
+    Any,
+    /// `ARRAY[…]`.
+    Array,
+    /// `ROW(…)`.
+    Row,
+    /// The field of a row at this place, from 0.
+    Field(usize),
+    /// A function that the executor computes itself.
+    Effect(Effect),
+    /// What is made of the rows of a query.
+    Subquery(Arc<Subquery>),
+}
+
+/// The functions that need more of the node than a row's values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// `nextval`.
+    NextVal,
+    /// `setval`.
+    SetVal,
+    /// `currval`.
+    CurrVal,
+    /// `lastval`.
+    LastVal,
+    /// `pg_sleep` and `pg_sleep_for`.
+    Sleep,
+    /// `clock_timestamp`.
+    ClockTimestamp,
+}
+
+/// A comparison operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// `=`.
+    Equal,
+    /// `<>`.
+    NotEqual,
+    /// `<`.
+    Less,
+    /// `<=`.
+    LessOrEqual,
+    /// `>`.
+    Greater,
+    /// `>=`.
+    GreaterOrEqual,
+}
+
+/// A query within an expression.
+#[derive(Clone, Debug)]
+pub struct Subquery {
+    /// Tells it from the statement's other ones.
+    pub id: usize,
+    /// Of its text: a subquery in GROUP BY is recognised where it is written again.
+    pub fingerprint: u64,
+    /// What is made of its rows.
+    pub kind: SubqueryKind,
+    /// What gives them.
+    pub rel: Rel,
+    /// The columns that it selects.
+    pub columns: Vec<ColumnId>,
+    /// The columns of enclosing queries that it depends on.
+    pub outer: Vec<ColumnId>,
+    /// Of all that it computes.
+    pub traits: Traits,
+}
+
+/// What is made of a subquery's rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SubqueryKind {
+    /// Whether there is one.
+    Exists,
+    /// The value of the only one; NULL for none, 21000 for more.
+    Scalar,
+    /// An array of their values.
+    Array,
+    /// Whether one equals the arguments.
+    In,
+    /// Whether the last argument holds for one, with the other arguments and the row as its operands.
+    Any,
+}
+
+/// What must be known of a computation to move it, repeat it, or choose where it runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traits(u8);
+
+impl Traits {
+    /// It may differ from call to call.
+    pub const VOLATILE: Traits = Traits(1);
+    /// It does something besides giving a value, so that it must not be begun again.
+    pub const EFFECTS: Traits = Traits(2);
+    /// It may wait, and so needs the executor.
+    pub const WAITS: Traits = Traits(4);
+    /// Its time or memory may be out of proportion to its arguments.
+    pub const COSTLY: Traits = Traits(8);
+    /// It has a subquery.
+    pub const SUBQUERY: Traits = Traits(16);
+
+    /// Whether it has any of these.
+    pub fn has(self, any: Traits) -> bool {
+        self.0 & any.0 != 0
+    }
+
+    fn when(self, holds: bool) -> Traits {
+        if holds { self } else { Traits::default() }
+    }
+}
+
+impl std::ops::BitOr for Traits {
+    type Output = Traits;
+
+    fn bitor(self, other: Traits) -> Traits {
+        Traits(self.0 | other.0)
+    }
+}
+
+impl PartialEq for Subquery {
+    fn eq(&self, other: &Self) -> bool {
+        (self.fingerprint, self.kind, &self.outer) == (other.fingerprint, other.kind, &other.outer)
+    }
+}
+
+impl Op {
+    fn traits(&self) -> Traits {
+        match self {
+            Op::Call(function) => {
+                Traits::COSTLY.when(!function.is_cheap())
+                    | Traits::VOLATILE.when(function.volatility() >= Volatility::Volatile)
+                    | Traits::EFFECTS.when(function.volatility() == Volatility::Effects)
+            }
+            Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
+            Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
+            Op::Subquery(subquery) => subquery.traits | Traits::SUBQUERY | Traits::WAITS,
+            _ => Traits::default(),
+        }
+    }
+}
+
+impl Expr {
+    /// An operation whose value has this type.
+    pub fn new(op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Expr {
+        let ty = ty.into();
+        // The text of a row within a row has each quote twice.
+        let own = op.traits() | Traits::COSTLY.when(ty.base == PgType::Record);
+        let traits = args.iter().fold(own, |traits, arg| traits | arg.traits);
+        Expr { op, args, ty, traits }
+    }
+
+    /// A value of this type.
+    pub fn constant(value: Datum, ty: impl Into<Type>) -> Expr {
+        Expr::new(Op::Const(value), Vec::new(), ty)
+    }
+
+    /// A reference to a column of this type.
+    pub fn column(id: ColumnId, ty: impl Into<Type>) -> Expr {
+        Expr::new(Op::Column(id), Vec::new(), ty)
+    }
+
+    /// TRUE or FALSE.
+    pub fn boolean(value: bool) -> Expr {
+        Expr::constant(Datum::Bool(value), PgType::Bool)
+    }
+
+    /// An operation whose result is a boolean.
+    pub fn test(op: Op, args: Vec<Expr>) -> Expr {
+        Expr::new(op, args, PgType::Bool)
+    }
+
+    /// AND or OR of any number of conditions.
+    pub fn connect(op: Op, mut parts: Vec<Expr>) -> Expr {
+        match parts.len() {
+            0 => Expr::boolean(op == Op::And),
+            1 => parts.remove(0),
+            _ => Expr::test(op, parts),
+        }
+    }
+
+    /// The operands of nested ANDs, or ORs, side by side.
+    pub fn split(self, op: &Op) -> Vec<Expr> {
+        let (mut parts, mut todo) = (Vec::new(), vec![self]);
+        while let Some(next) = todo.pop() {
+            if next.op == *op { todo.extend(next.args.into_iter().rev()) } else { parts.push(next) }
+        }
+        parts
+    }
+
+    /// Its value, if it is a constant.
+    pub fn as_const(&self) -> Option<&Datum> {
+        if let Op::Const(value) = &self.op { Some(value) } else { None }
+    }
+
+    /// The column, if it is a reference to one.
+    pub fn as_column(&self) -> Option<ColumnId> {
+        if let Op::Column(id) = self.op { Some(id) } else { None }
+    }
+
+    /// Whether it is a constant, a column or a parameter: nothing is lost by computing it twice.
+    pub fn is_leaf(&self) -> bool {
+        matches!(self.op, Op::Const(_) | Op::Column(_) | Op::Param(_))
+    }
+
+    /// Whether it may differ from one evaluation to the next.
+    pub fn is_volatile(&self) -> bool {
+        self.traits.has(Traits::VOLATILE)
+    }
+
+    /// Visits itself and its arguments, but not the inside of subqueries.
+    pub fn walk<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
+        visit(self);
+        for arg in &self.args {
+            level(|| arg.walk(visit));
+        }
+    }
+
+    /// As [`Expr::walk`], arguments first.
+    pub fn walk_mut(&mut self, visit: &mut impl FnMut(&mut Expr)) {
+        for arg in &mut self.args {
+            level(|| arg.walk_mut(visit));
+        }
+        visit(self);
+    }
+
+    /// Visits the columns that it depends on, through its subqueries too.
+    pub fn for_each_column(&self, mut visit: impl FnMut(ColumnId)) {
+        self.walk(&mut |part| match &part.op {
+            Op::Column(id) => visit(*id),
+            Op::Subquery(subquery) => subquery.outer.iter().copied().for_each(&mut visit),
+            _ => {}
+        });
+    }
+
+    /// The columns that it depends on, through its subqueries too.
+    pub fn columns(&self) -> Columns {
+        let mut columns = Columns::new();
+        self.for_each_column(|id| _ = columns.insert(id));
+        columns
+    }
+
+    /// Whether it depends on such a column.
+    pub fn uses(&self, is_such: impl Fn(ColumnId) -> bool) -> bool {
+        let mut found = false;
+        self.for_each_column(|id| found |= is_such(id));
+        found
+    }
+
+    /// The sequence that it is the next value of, if a constant names that.
+    pub fn drawn_sequence(&self) -> Option<u32> {
+        match (&self.op, self.args.first()?.as_const()) {
+            (Op::Cast(_), _) => self.args[0].drawn_sequence(),
+            (Op::Effect(Effect::NextVal), Some(Datum::Oid(id))) => Some(*id),
+            _ => None,
+        }
+    }
+}
+
+impl Comparison {
+    const SYMBOLS: [(Comparison, &str); 6] = [
+        (Comparison::Equal, "="),
+        (Comparison::NotEqual, "<>"),
+        (Comparison::Less, "<"),
+        (Comparison::LessOrEqual, "<="),
+        (Comparison::Greater, ">"),
+        (Comparison::GreaterOrEqual, ">="),
+    ];
+
+    /// The comparison that is written so, if there is one.
+    pub fn by_symbol(symbol: &str) -> Option<Comparison> {
+        Self::SYMBOLS.iter().find(|(_, known)| *known == symbol).map(|(comparison, _)| *comparison)
+    }
+
+    /// How it is written.
+    pub fn symbol(self) -> &'static str {
+        Self::SYMBOLS[self as usize].1
+    }
+
+    /// The operator that holds for swapped operands.
+    pub fn swapped(self) -> Comparison {
+        match self {
+            Comparison::Less => Comparison::Greater,
+            Comparison::LessOrEqual => Comparison::GreaterOrEqual,
+            Comparison::Greater => Comparison::Less,
+            Comparison::GreaterOrEqual => Comparison::LessOrEqual,
+            same => same,
+        }
+    }
+
+    /// Whether it holds for operands that compare so.
+    pub fn holds(self, ordering: Ordering) -> bool {
+        match self {
+            Comparison::Equal => ordering.is_eq(),
+            Comparison::NotEqual => ordering.is_ne(),
+            Comparison::Less => ordering.is_lt(),
+            Comparison::LessOrEqual => ordering.is_le(),
+            Comparison::Greater => ordering.is_gt(),
+            Comparison::GreaterOrEqual => ordering.is_ge(),
+        }
+    }
+}

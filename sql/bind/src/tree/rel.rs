@@ -1,0 +1,452 @@
+//! Operators over rows.
+
+use std::sync::Arc;
+
+use sql_catalog::Table;
+use sql_catalog::pg_catalog::SystemTable;
+use sql_error::stack::level;
+use sql_functions::AggregateFunction;
+
+use super::{Access, ColumnId, Columns, Expr, Traits};
+
+/// An operator and its inputs.
+#[derive(Clone, Debug, Default)]
+pub struct Rel {
+    /// What it does.
+    pub node: Node,
+    /// What it does that with.
+    pub inputs: Vec<Rel>,
+    /// Its columns that are used above it; known once it is planned.
+    pub columns: Vec<ColumnId>,
+    /// Whether DataFusion may execute it; known once it is planned.
+    pub is_vectorized: bool,
+}
+
+/// What an operator does.
+#[derive(Clone, Debug, Default)]
+pub enum Node {
+    /// One row of no columns.
+    #[default]
+    Unit,
+    /// The rows of a table.
+    Scan(Box<Scan>),
+    /// A system table, whose columns are numbered from this one.
+    System(&'static SystemTable, ColumnId),
+    /// Rows that are written out, under these columns.
+    Values(Vec<ColumnId>, Vec<Vec<Expr>>),
+    /// The rows of set-returning functions side by side, and their number.
+    Functions(Vec<(ColumnId, Expr)>, Option<ColumnId>),
+    /// The rows of a WITH query, under these columns.
+    Cte(Arc<Cte>, Vec<ColumnId>),
+    /// The rows of the last round of the recursion that counts its rounds in this column.
+    WorkTable(ColumnId, Vec<ColumnId>),
+    /// The rows for which all of these hold.
+    Filter(Vec<Expr>),
+    /// Adds columns.
+    Map(Vec<(ColumnId, Expr)>),
+    /// Each row of the first input with the rows of the second, which may depend on it. The planner moves the conditions into the
+    /// second input, but for a full join.
+    Join(JoinKind, Vec<Expr>),
+    /// The right side of a hash join or of a look-up join.
+    Probe(Box<Probe>),
+    /// A row for each group.
+    Aggregate(Box<Aggregate>),
+    /// Its input is sorted by partition and order.
+    Window(Box<Window>),
+    /// The keys, and the terms of a sum of how many rows are needed; none for all.
+    Sort(Vec<SortKey>, Vec<Expr>),
+    /// The first of each run of rows that agree in these columns.
+    Unique(Vec<ColumnId>),
+    /// The count and the offset, either of which may be NULL; and what WITH TIES compares.
+    Limit(Vec<Expr>, Vec<ColumnId>),
+    /// UNION, INTERSECT or EXCEPT of its inputs.
+    SetOperation(Box<SetOperation>),
+}
+
+/// Reads a table.
+#[derive(Clone, Debug)]
+pub struct Scan {
+    /// Which one.
+    pub table: Arc<Table>,
+    /// The table's columns are numbered from this one.
+    pub first: ColumnId,
+    /// How its rows are found; all of them until it is planned.
+    pub access: Access,
+}
+
+/// A WITH query: computed once however often it is read, and only as far as it is read.
+#[derive(Clone, Debug)]
+pub struct Cte {
+    /// Tells it from the statement's other ones, and from its subqueries.
+    pub id: usize,
+    /// What the statement calls it.
+    pub name: String,
+    /// What gives its rows.
+    pub rel: Rel,
+    /// The columns that it selects.
+    pub columns: Vec<ColumnId>,
+    /// The columns of enclosing queries that it depends on.
+    pub outer: Vec<ColumnId>,
+    /// Of all that it computes.
+    pub traits: Traits,
+    /// It was said to be MATERIALIZED.
+    pub is_fenced: bool,
+}
+
+/// What a join does with rows that have no partner. A right join is a left one with its sides swapped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinKind {
+    /// It drops them.
+    Inner,
+    /// It keeps those of its first input.
+    Left,
+    /// It keeps those of both.
+    Full,
+    /// An inner join whose second input is computed anew for each row of the first, in their order.
+    Expand,
+}
+
+/// The rows of its first input whose keys have given values, from a hash table that is built once for all who ask. A second input,
+/// if there is one, finds the same rows in the table itself.
+#[derive(Clone, Debug)]
+pub struct Probe {
+    /// Over the input.
+    pub keys: Vec<Expr>,
+    /// Over outer columns.
+    pub values: Vec<Expr>,
+    /// The second input reads a part of an index only.
+    pub is_indexed: bool,
+    /// What the first input itself depends on: the table is built anew when one of these changes.
+    pub outer: Vec<ColumnId>,
+}
+
+/// Groups, and what is computed for each.
+#[derive(Clone, Debug, Default)]
+pub struct Aggregate {
+    /// What is grouped by; with none there is one group.
+    pub keys: Vec<ColumnId>,
+    /// The column that tells the grouping set of a row by its place, and the keys of each set.
+    pub sets: Option<(ColumnId, Vec<Vec<ColumnId>>)>,
+    /// The aggregates, each with the column that it gives.
+    pub calls: Vec<(ColumnId, AggregateCall)>,
+}
+
+/// One aggregate as it is called.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AggregateCall {
+    /// Which one.
+    pub function: AggregateFunction,
+    /// Its arguments, then what it is ordered by.
+    pub args: Vec<Expr>,
+    /// The keys name places in `args`.
+    pub order: Vec<SortKey>,
+    /// Rows with the same arguments count once.
+    pub is_distinct: bool,
+    /// Only the rows count for which this holds.
+    pub filter: Option<Expr>,
+}
+
+/// One key of an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SortKey {
+    /// What is compared.
+    pub column: ColumnId,
+    /// The largest comes first.
+    pub descending: bool,
+    /// NULL comes before all values, whatever the direction.
+    pub nulls_first: bool,
+}
+
+/// The calls of window functions that share a partition and an order.
+#[derive(Clone, Debug)]
+pub struct Window {
+    /// PARTITION BY.
+    pub partition: Vec<ColumnId>,
+    /// ORDER BY.
+    pub order: Vec<SortKey>,
+    /// The functions, each with the column that it gives.
+    pub calls: Vec<(ColumnId, WindowCall)>,
+}
+
+/// One window function as it is called.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WindowCall {
+    /// Which one.
+    pub function: WindowFunction,
+    /// Its arguments.
+    pub args: Vec<Expr>,
+    /// Only the rows count for which this holds.
+    pub filter: Option<Expr>,
+    /// The rows that it sees.
+    pub frame: Frame,
+}
+
+/// What can be called with OVER.
+#[derive(Clone, Debug, PartialEq)]
+pub enum WindowFunction {
+    /// `row_number`.
+    RowNumber,
+    /// `rank`.
+    Rank,
+    /// `dense_rank`.
+    DenseRank,
+    /// `percent_rank`.
+    PercentRank,
+    /// `cume_dist`.
+    CumeDist,
+    /// `ntile`.
+    Ntile,
+    /// `lag`.
+    Lag,
+    /// `lead`.
+    Lead,
+    /// `first_value`.
+    FirstValue,
+    /// `last_value`.
+    LastValue,
+    /// `nth_value`.
+    NthValue,
+    /// An aggregate over the frame.
+    Aggregate(AggregateFunction),
+}
+
+/// The rows of a partition that a window function sees.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Frame {
+    /// What its offsets count.
+    pub units: FrameUnits,
+    /// Its start and its end, each with its offset if it has one.
+    pub bounds: [(FrameBound, Option<Expr>); 2],
+}
+
+/// What the offsets of a frame count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameUnits {
+    /// Rows.
+    Rows,
+    /// The difference in the one key of the order.
+    Range,
+    /// Groups of peers.
+    Groups,
+}
+
+/// Where a frame starts or ends, in the order of these places.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FrameBound {
+    /// UNBOUNDED PRECEDING.
+    First,
+    /// An offset PRECEDING.
+    Preceding,
+    /// CURRENT ROW.
+    Current,
+    /// An offset FOLLOWING.
+    Following,
+    /// UNBOUNDED FOLLOWING.
+    Last,
+}
+
+/// Makes one set of rows of those of its inputs.
+#[derive(Clone, Debug)]
+pub struct SetOperation {
+    /// How.
+    pub kind: SetKind,
+    /// Duplicates are kept.
+    pub all: bool,
+    /// The columns that it gives.
+    pub columns: Vec<ColumnId>,
+    /// Which columns of each input these are.
+    pub sources: Vec<Vec<ColumnId>>,
+}
+
+/// Which rows a set operation gives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SetKind {
+    /// Those of all inputs.
+    Union,
+    /// Those of the first input that the second has too.
+    Intersect,
+    /// Those of the first input that the second has not.
+    Except,
+    /// The second input runs again and again, over the rows of the round before. The column counts the rounds.
+    Recursive(ColumnId),
+}
+
+impl SortKey {
+    /// The smallest first, and NULL last.
+    pub fn ascending(column: ColumnId) -> SortKey {
+        SortKey { column, descending: false, nulls_first: false }
+    }
+}
+
+impl Scan {
+    /// The position in the table of one of its columns.
+    pub fn position(&self, id: ColumnId) -> Option<usize> {
+        id.checked_sub(self.first).filter(|position| *position < self.table.columns.len())
+    }
+}
+
+/// Visits the expressions of a node, by shared or by mutable reference.
+macro_rules! each_expr {
+    ($node:expr, $visit:ident, $iter:ident) => {
+        match $node {
+            Node::Values(_, rows) => rows.$iter().flatten().for_each($visit),
+            Node::Functions(list, _) | Node::Map(list) => list.$iter().for_each(|(_, expr)| $visit(expr)),
+            Node::Filter(list) | Node::Join(_, list) | Node::Limit(list, _) => list.$iter().for_each($visit),
+            Node::Probe(probe) => probe.keys.$iter().chain(probe.values.$iter()).for_each($visit),
+            Node::Aggregate(aggregate) => aggregate
+                .calls
+                .$iter()
+                .flat_map(|(_, call)| call.args.$iter().chain(call.filter.$iter()))
+                .for_each($visit),
+            Node::Window(window) => {
+                for (_, call) in window.calls.$iter() {
+                    let offsets = call.frame.bounds.$iter().flat_map(|(_, offset)| offset);
+                    call.args.$iter().chain(call.filter.$iter()).chain(offsets).for_each(&mut $visit);
+                }
+            }
+            _ => {}
+        }
+    };
+}
+
+impl Node {
+    /// Visits its expressions, but not their arguments.
+    pub fn for_each_expr<'a>(&'a self, mut visit: impl FnMut(&'a Expr)) {
+        if let Node::Scan(scan) = self {
+            scan.access.for_each_expr(&mut visit);
+        }
+        each_expr!(self, visit, iter);
+    }
+
+    /// The same before access paths are chosen.
+    pub fn for_each_expr_mut(&mut self, mut visit: impl FnMut(&mut Expr)) {
+        each_expr!(self, visit, iter_mut);
+    }
+
+    /// Adds the columns that it gives values.
+    pub fn add_defined(&self, to: &mut impl Extend<ColumnId>) {
+        match self {
+            Node::Scan(scan) => to.extend(scan.first..scan.first + scan.table.columns.len()),
+            Node::System(table, first) => to.extend(*first..first + table.columns.len()),
+            Node::Values(ids, _) | Node::Cte(_, ids) | Node::WorkTable(_, ids) => to.extend(ids.iter().copied()),
+            Node::Functions(list, number) => to.extend(list.iter().map(|(id, _)| *id).chain(*number)),
+            Node::Map(list) => to.extend(list.iter().map(|(id, _)| *id)),
+            Node::Aggregate(aggregate) => {
+                to.extend(aggregate.calls.iter().map(|(id, _)| *id).chain(aggregate.sets.as_ref().map(|sets| sets.0)));
+            }
+            Node::Window(window) => to.extend(window.calls.iter().map(|(id, _)| *id)),
+            Node::SetOperation(set) => {
+                to.extend(set.columns.iter().copied());
+                if let SetKind::Recursive(round) = set.kind {
+                    to.extend([round]);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds the columns that it reads.
+    pub fn add_used(&self, to: &mut Columns) {
+        self.for_each_expr(|expr| expr.for_each_column(|id| _ = to.insert(id)));
+        match self {
+            Node::Cte(cte, _) => to.extend(&cte.outer),
+            Node::WorkTable(round, _) => to.extend([round]),
+            Node::Aggregate(aggregate) => to.extend(&aggregate.keys),
+            Node::Window(window) => to.extend(window.order.iter().map(|key| &key.column).chain(&window.partition)),
+            Node::Sort(keys, _) => to.extend(keys.iter().map(|key| key.column)),
+            Node::Unique(ids) | Node::Limit(_, ids) => to.extend(ids),
+            Node::SetOperation(set) => to.extend(set.sources.iter().flatten()),
+            _ => {}
+        }
+    }
+}
+
+impl Rel {
+    /// An operator over these inputs.
+    pub fn new(node: Node, inputs: Vec<Rel>) -> Rel {
+        Rel { node, inputs, ..Rel::default() }
+    }
+
+    /// An operator without inputs.
+    pub fn leaf(node: Node) -> Rel {
+        Rel::new(node, Vec::new())
+    }
+
+    /// An operator over this one.
+    pub fn then(self, node: Node) -> Rel {
+        Rel::new(node, vec![self])
+    }
+
+    /// Its rows for which all of these hold.
+    pub fn filter(self, conditions: Vec<Expr>) -> Rel {
+        if conditions.is_empty() { self } else { self.then(Node::Filter(conditions)) }
+    }
+
+    /// Its rows with these columns added.
+    pub fn map(self, columns: Vec<(ColumnId, Expr)>) -> Rel {
+        if columns.is_empty() { self } else { self.then(Node::Map(columns)) }
+    }
+
+    /// Its rows in this order.
+    pub fn sort(self, keys: Vec<SortKey>) -> Rel {
+        if keys.is_empty() { self } else { self.then(Node::Sort(keys, Vec::new())) }
+    }
+
+    /// One row for each value of these columns.
+    pub fn distinct(self, keys: Vec<ColumnId>) -> Rel {
+        match keys.is_empty() {
+            true => self.then(Node::Unique(keys)),
+            false => self.then(Node::Aggregate(Box::new(Aggregate { keys, ..Aggregate::default() }))),
+        }
+    }
+
+    /// Its rows joined to those of another operator.
+    pub fn join(self, kind: JoinKind, right: Rel, on: Vec<Expr>) -> Rel {
+        match (&self.node, kind) {
+            (Node::Unit, JoinKind::Inner | JoinKind::Expand) => right.filter(on),
+            _ => Rel::new(Node::Join(kind, on), vec![self, right]),
+        }
+    }
+
+    /// Its conditions if it is a filter, and what is below them.
+    pub fn unfiltered(&self) -> (&[Expr], &Rel) {
+        match &self.node {
+            Node::Filter(conditions) => (conditions, &self.inputs[0]),
+            _ => (&[], self),
+        }
+    }
+
+    /// Visits itself and its inputs, but not subqueries and WITH queries.
+    pub fn walk<'a>(&'a self, visit: &mut impl FnMut(&'a Rel)) {
+        visit(self);
+        for input in &self.inputs {
+            level(|| input.walk(visit));
+        }
+    }
+
+    /// The columns that it or its inputs define.
+    pub fn defined(&self) -> Columns {
+        let mut defined = Columns::new();
+        self.walk(&mut |rel| rel.node.add_defined(&mut defined));
+        defined
+    }
+
+    /// The columns that it reads and does not define.
+    pub fn outer(&self) -> Vec<ColumnId> {
+        let mut used = Columns::new();
+        self.walk(&mut |rel| rel.node.add_used(&mut used));
+        used.difference(&self.defined()).copied().collect()
+    }
+
+    /// Of all that it and its inputs compute.
+    pub fn traits(&self) -> Traits {
+        let mut traits = Traits::default();
+        self.walk(&mut |rel| match &rel.node {
+            Node::Cte(cte, _) => traits = traits | cte.traits,
+            // All of its rows are made at once.
+            Node::System(..) => traits = traits | Traits::COSTLY,
+            node => node.for_each_expr(|expr| traits = traits | expr.traits),
+        });
+        traits
+    }
+}

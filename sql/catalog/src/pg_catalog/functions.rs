@@ -1,0 +1,68 @@
+//! The functions that look things up in the catalog.
+
+mod describe;
+mod lookup;
+mod privilege;
+mod size;
+
+use sql_types::{Datum, Names, PgType};
+
+use super::Context;
+
+/// One function: its name, its result's type, what it does.
+pub struct Definition {
+    pub name: &'static str,
+    pub result: PgType,
+    /// Fewest and most arguments.
+    pub arguments: (usize, usize),
+    /// Called with NULL arguments too; otherwise one NULL makes the result NULL.
+    pub takes_null: bool,
+    pub compute: fn(&Context, &[Datum]) -> Datum,
+}
+
+/// A function that is NULL for a NULL argument.
+const fn strict(
+    name: &'static str,
+    result: PgType,
+    arguments: (usize, usize),
+    compute: fn(&Context, &[Datum]) -> Datum,
+) -> Definition {
+    Definition { name, result, arguments, takes_null: false, compute }
+}
+
+/// All of them.
+pub fn functions() -> impl Iterator<Item = &'static Definition> {
+    [lookup::FUNCTIONS, describe::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS].into_iter().flatten()
+}
+
+/// An argument that is an OID, or the text of one.
+fn oid_argument(arguments: &[Datum], place: usize) -> Option<u32> {
+    let datum = arguments.get(place)?;
+    match datum.as_i64() {
+        Some(number) => u32::try_from(number).ok(),
+        None => datum.as_str()?.trim().parse().ok(),
+    }
+}
+
+/// An argument that is a relation's OID, or its name.
+fn relation_argument(context: &Context, arguments: &[Datum], place: usize) -> Option<u32> {
+    oid_argument(arguments, place).or_else(|| context.relation_oid(arguments.get(place)?.as_str()?))
+}
+
+fn optional(value: Option<impl Into<String>>) -> Datum {
+    value.map_or(Datum::Null, |value| Datum::Text(value.into()))
+}
+
+fn null(_: &Context, _: &[Datum]) -> Datum {
+    Datum::Null
+}
+
+/// What the function of that name answers, without a plan around it.
+#[cfg(test)]
+pub(super) fn compute(name: &str, context: &Context, arguments: &[Datum]) -> Datum {
+    let definition = functions().find(|definition| definition.name == name).expect("a function of the catalog");
+    if !definition.takes_null && arguments.iter().any(Datum::is_null) {
+        return Datum::Null;
+    }
+    (definition.compute)(context, arguments)
+}

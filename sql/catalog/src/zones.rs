@@ -1,0 +1,98 @@
+//! From the zones of databases, tables and indexes to those of spans, which is all that ranges know.
+//!
+//! ```text
+//!   RANGE default ─┬─ RANGE system
+//!                  └─ DATABASE ── TABLE ── INDEX ── PARTITION        each inherits what it does not set
+//! ```
+//!
+//! A database's spans are worked out anew in each transaction that changes it, so that they follow whatever is created, dropped or
+//! rewritten, and commit with it. The guard of the catalog's part keeps other writers away from the row.
+
+use bytes::Bytes;
+use sql_error::SqlError;
+use txn::zone::{SpanConfig, SpanConfigs, ZoneOptions};
+use txn::{ScanRequest, Transaction};
+
+use super::{Catalog, IndexDescriptor, Table};
+
+/// A zone that belongs to no database. The numbers own rows, as the OIDs of databases do, which are higher.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NamedZone {
+    /// Everything.
+    Default = 0,
+    /// The directory, the catalog, the nodes.
+    System = 1,
+}
+
+impl NamedZone {
+    /// What it sets.
+    pub async fn read(self, transaction: &Transaction) -> Result<ZoneOptions, SqlError> {
+        Ok(read(transaction, self as u64).await?.pop().map(|span| span.options).unwrap_or_default())
+    }
+
+    /// Replaces what it sets. REQUIRES: the transaction has entered [`super::CatalogPart::Databases`].
+    pub async fn write(self, transaction: &Transaction, options: ZoneOptions) -> Result<(), SqlError> {
+        let end = match self {
+            NamedZone::Default => txn::keys::MAX,
+            NamedZone::System => &[txn::keys::TABLE],
+        };
+        write(transaction, self as u64, vec![SpanConfig { start: txn::keys::MIN.into(), end: end.into(), options }])
+            .await
+    }
+}
+
+/// Makes the spans of a database say what its descriptors do.
+pub(super) async fn publish(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
+    let inherited = catalog.database_by_id(database_id).map(|database| database.zone.clone()).unwrap_or_default();
+    let mut spans = Vec::new();
+    for table in catalog.tables_of(database_id) {
+        spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
+        spans.extend(table.all_indexes().flat_map(|index| of_index(table, index, ZoneOptions::new())));
+    }
+    write(transaction, database_id.into(), spans).await
+}
+
+/// The spans of an index with all that it inherits in its database, for when that is gone.
+pub(super) fn of_index_alone(catalog: &Catalog, table_id: u32, index_id: u32) -> Option<Vec<SpanConfig>> {
+    let table = catalog.table(table_id)?;
+    let database = catalog.database_by_id(catalog.schema_by_id(table.schema_id)?.database_id)?;
+    let inherited = database.zone.clone().into_iter().chain(table.zone.clone()).collect();
+    Some(of_index(table, table.all_indexes().find(|index| index.index_id == index_id)?, inherited))
+}
+
+/// The span of an index, and those of its partitions in each bucket.
+fn of_index(table: &Table, index: &IndexDescriptor, mut inherited: ZoneOptions) -> Vec<SpanConfig> {
+    inherited.extend(index.zone.clone());
+    let mut spans = vec![span(table.index_span(index), inherited)];
+    for partition in &index.partitions {
+        for prefix in table.keys(index).bucket_prefixes() {
+            let key = |behind: &[u8]| Bytes::from([&prefix, behind].concat());
+            let end = |end: &[u8]| if end.is_empty() { txn::keys::prefix_end(&prefix) } else { key(end) };
+            spans.extend(partition.spans.iter().map(|(from, to)| span((key(from), end(to)), partition.zone.clone())));
+        }
+    }
+    spans
+}
+
+fn span((start, end): (Bytes, Bytes), options: ZoneOptions) -> SpanConfig {
+    SpanConfig { start, end, options }
+}
+
+async fn read(transaction: &Transaction, owner: u64) -> Result<Vec<SpanConfig>, SqlError> {
+    let key = txn::keys::zones(owner);
+    let request = ScanRequest { guarded: true, ..ScanRequest::over(key.clone(), txn::keys::next(&key)) };
+    let Some(row) = transaction.scan(&request).await?.rows.pop() else { return Ok(Vec::new()) };
+    let configs = SpanConfigs::from_value(row.value);
+    configs.map(|configs| configs.spans).ok_or_else(|| SqlError::internal("a zone configuration cannot be read"))
+}
+
+pub(super) async fn write(transaction: &Transaction, owner: u64, mut spans: Vec<SpanConfig>) -> Result<(), SqlError> {
+    spans.retain(|span| !span.options.is_empty());
+    if read(transaction, owner).await? == spans {
+        return Ok(());
+    }
+    if spans.is_empty() {
+        return Ok(transaction.delete(txn::keys::zones(owner)).await?);
+    }
+    Ok(transaction.put(txn::keys::zones(owner), SpanConfigs { spans }.to_value()).await?)
+}

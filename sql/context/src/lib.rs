@@ -1,0 +1,16 @@
+//! What a statement runs in, whichever room works on it: its session's settings, its cancel token and deadline, its memory, its thread.
+//!
+//! Knows nothing of tables, syntax and plans.
+
+pub mod apart;
+mod cancel;
+mod column;
+pub mod interrupt;
+pub mod memory;
+pub mod timeouts;
+mod view;
+
+pub use cancel::CancelToken;
+pub use column::{Column, Row};
+pub use timeouts::{Deadline, Timeouts, timed_out};
+pub use view::{AskedSettings, RowIds, SERVER_VERSION, SessionBase, SessionView, VERSION};

@@ -1,0 +1,8 @@
+//! How a statement fails: the error that a client is told, and what turns too deep a tree or a panic into one.
+//!
+//! Every other room of `sql` sees this one.
+
+mod error;
+pub mod stack;
+
+pub use error::{ErrorFields, RetryScope, SqlError, code};

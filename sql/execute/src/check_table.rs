@@ -1,0 +1,150 @@
+//! CHECK TABLE: whether rows, indexes and constraints agree, at one snapshot and without locks.
+//!
+//! ```text
+//!   each row    ─▶ readable? under its own key? NOT NULL and CHECK? ─▶ its entry in each index: there, and its own?
+//!   each entry  ─▶ its row: there, and of these values?
+//! ```
+//!
+//! It answers a row for each thing that is wrong, and none for a table that is sound. It holds a page at a time.
+
+use bytes::Bytes;
+use clock::TimeSlice;
+use sql_bind::tree::EvalContext;
+use sql_catalog::{IndexDescriptor, Table, readable_key};
+use sql_context::Row;
+use sql_error::SqlError;
+use sql_types::Datum;
+use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest};
+
+use crate::Running;
+use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
+use crate::dml::rules::Rules;
+
+/// How much is read at a time.
+const PAGE_ROWS: u64 = 512;
+const PAGE_BYTES: usize = 1 << 20;
+
+/// With the page that brings so many problems the check ends, and says so.
+const PROBLEMS_MAX: usize = 10_000;
+
+/// What is wrong with a table: the kind of problem, the key that has it, and a sentence.
+///
+/// # Errors
+/// As any read.
+pub async fn check_table(running: &Running, table: &Table) -> Result<Vec<Row>, SqlError> {
+    // Older rows may break a constraint that is NOT VALID.
+    let mut valid = table.descriptor().clone();
+    valid.checks.retain(|check| !check.not_valid);
+    let rules = Rules::bind(&Table::new(valid, table.valid_from).into(), &running.catalog, &running.view)?;
+    let mut check = Check { running, table, rules, problems: Vec::new(), slice: TimeSlice::begin() };
+    for index in table.all_indexes() {
+        let (start, end) = table.index_span(index);
+        let mut request =
+            ScanRequest { max_rows: PAGE_ROWS, max_bytes: PAGE_BYTES as u64, ..ScanRequest::over(start, end) };
+        loop {
+            let page = running.transaction.scan(&request).await?;
+            if index.index_id == table.primary.index_id {
+                check.rows(&page.rows).await?;
+            } else {
+                check.entries(index, &page.rows).await?;
+            }
+            let Some(rest) = page.resume else { break };
+            if check.problems.len() >= PROBLEMS_MAX {
+                check.report("incomplete", &rest.start, "there are too many problems to check on from here".to_owned());
+                return Ok(check.problems);
+            }
+            request = request.resumed(rest);
+        }
+    }
+    Ok(check.problems)
+}
+
+struct Check<'a> {
+    running: &'a Running,
+    table: &'a Table,
+    rules: Rules,
+    problems: Vec<Row>,
+    slice: TimeSlice,
+}
+
+impl Check<'_> {
+    async fn rows(&mut self, page: &[KeyValue]) -> Result<(), SqlError> {
+        let (table, mut expected) = (self.table, Vec::new());
+        for found in page {
+            self.slice.give_way().await;
+            let Some(row) = self.row(found) else { continue };
+            for index in &table.indexes {
+                expected.push((&found.key, index, index_entry(table, index, &row)?));
+            }
+        }
+        let keys = expected.iter().map(|(_, _, (key, ..))| key.clone()).collect();
+        let entries = self.running.transaction.get_many(keys, LockStrength::None).await?;
+        for ((row, index, (key, value, _)), entry) in expected.into_iter().zip(entries) {
+            if entry.as_ref() == Some(&value) {
+                continue;
+            }
+            let other = entry.map(|entry| row_key_of_entry(table, &entry));
+            if let Some(other) = other
+                && let Some(twin) = self.running.transaction.get(other.clone(), LockStrength::None).await?
+                && self.entry_key(index, &twin).as_ref() == Some(&key)
+            {
+                let detail = format!("{} has the same values in index \"{}\"", self.named(&other), index.name);
+                self.report("unique_violation", row, detail);
+            } else {
+                self.report("missing_index_entry", row, format!("it has no entry at {}", self.named(&key)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a row by itself; its values, if they are a row of this key.
+    fn row(&mut self, found: &KeyValue) -> Option<Row> {
+        let decoded = decode_row(self.table, &found.value).and_then(|row| Ok((row_key(self.table, &row)?, row)));
+        match decoded {
+            Err(error) => self.report("unreadable_row", &found.key, error.message.clone()),
+            Ok((key, _)) if key != found.key => {
+                self.report("misplaced_row", &found.key, format!("its values belong at {}", self.named(&key)));
+            }
+            Ok((_, row)) => {
+                if let Err(error) =
+                    self.rules.verify(self.table, &EvalContext { row: &row, ..self.running.eval_context() })
+                {
+                    self.report("constraint_violation", &found.key, error.message.clone());
+                }
+                return Some(row);
+            }
+        }
+        None
+    }
+
+    async fn entries(&mut self, index: &IndexDescriptor, page: &[KeyValue]) -> Result<(), SqlError> {
+        let keys: Vec<Bytes> = page.iter().map(|entry| row_key_of_entry(self.table, &entry.value)).collect();
+        let mut at = 0;
+        while at < keys.len() {
+            for row in
+                self.running.transaction.get_within(&keys[at..], LockStrength::None, OwnWrites::All, PAGE_BYTES).await?
+            {
+                self.slice.give_way().await;
+                if row.as_ref().and_then(|row| self.entry_key(index, row)).as_ref() != Some(&page[at].key) {
+                    let why = if row.is_some() { "has other values" } else { "does not exist" };
+                    self.report("dangling_index_entry", &page[at].key, format!("{} {why}", self.named(&keys[at])));
+                }
+                at += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Where a stored row's entry belongs, if the row can be read.
+    fn entry_key(&self, index: &IndexDescriptor, row: &[u8]) -> Option<Bytes> {
+        index_entry(self.table, index, &decode_row(self.table, row).ok()?).ok().map(|(key, ..)| key)
+    }
+
+    fn named(&self, key: &[u8]) -> String {
+        readable_key(&self.running.catalog, key)
+    }
+
+    fn report(&mut self, problem: &str, key: &[u8], detail: String) {
+        self.problems.push([problem.to_owned(), self.named(key), detail].map(Datum::Text).into());
+    }
+}

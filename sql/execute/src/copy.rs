@@ -1,0 +1,23 @@
+//! COPY: rows in and out as text or CSV, streamed in bounded memory.
+//!
+//! ```text
+//!   FROM STDIN   chunks ─▶ Fields (text | CSV) ─▶ datums, defaults, checks ─▶ batches of rows written
+//!   TO STDOUT    query ─▶ rows ─▶ lines (text | CSV) ─▶ chunks
+//! ```
+//!
+//! Rows for a table that nobody else can see yet go straight to the ranges, past the transaction's buffer.
+//!
+//! Knows nothing of the wire's messages.
+//!
+//! Sources: PostgreSQL 15 manual, COPY, "File Formats".
+
+mod fields;
+mod input;
+mod options;
+mod output;
+#[cfg(test)]
+mod tests;
+
+pub use input::CopyIn;
+pub use options::{CopyFormat, CopyOptions};
+pub use output::{CopyChunk, CopyStream};

@@ -1,0 +1,231 @@
+//! What the statements that change rows have in common: their table, SET, RETURNING.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
+use sql_bind::{Binder, Clause, find_table, name_parts, normalize};
+use sql_catalog::Table;
+use sql_context::{Column, Row};
+use sql_error::{SqlError, code};
+use sql_types::Datum;
+use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr};
+
+use super::rules::{default_of, refuse_generated_update};
+use crate::executor::Projection;
+use crate::{KeptRows, Running};
+
+/// The table that a statement changes, made known to its binder.
+pub(super) struct Target {
+    pub table: Arc<Table>,
+    pub rel: Rel,
+    /// One for each of the table's.
+    pub columns: Vec<ColumnId>,
+}
+
+impl Target {
+    pub fn bind(target: &ast::TableWithJoins, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        match (&target.relation, &target.joins[..]) {
+            (ast::TableFactor::Table { name, alias, args: None, sample: None, .. }, [])
+                if alias.iter().all(|alias| alias.columns.is_empty()) =>
+            {
+                let table = find_table(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
+                Target::named(&table, alias.as_ref().map(|alias| normalize(&alias.name)).as_deref(), binder)
+            }
+            _ => Err(SqlError::syntax("only a table can be changed")),
+        }
+    }
+
+    pub fn named(table: &Arc<Table>, alias: Option<&str>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let rel = binder.add_table(table, alias.unwrap_or(&table.name))?;
+        Ok(Target { table: table.clone(), columns: rel.defined().into_iter().collect(), rel })
+    }
+}
+
+/// Where the values of SET go.
+pub(super) struct Assignments(Vec<Assigned>);
+
+enum Assigned {
+    Column(usize),
+    /// The value is a row, or NULL for all of these.
+    Columns(Vec<usize>),
+}
+
+impl Assignments {
+    /// Returns the values too, cast to their columns' types.
+    pub fn bind(
+        list: &[ast::Assignment],
+        table: &Table,
+        binder: &mut Binder<'_>,
+    ) -> Result<(Assignments, Vec<Expr>), SqlError> {
+        let (mut assigned, mut values) = (Vec::new(), Vec::new());
+        binder.in_clause(Clause::Row("UPDATE"), |binder| {
+            for ast::Assignment { target, value } in list {
+                let (names, given) = match target {
+                    AssignmentTarget::ColumnName(name) => (std::slice::from_ref(name), Some(vec![value])),
+                    AssignmentTarget::Tuple(names) => (&names[..], fields(value)),
+                };
+                let positions = names.iter().map(|name| target_column(table, name)).collect::<Result<Vec<_>, _>>()?;
+                match (given, value) {
+                    (Some(given), _) if given.len() == positions.len() => {
+                        for (position, value) in positions.into_iter().zip(given) {
+                            values.push(new_value(value, table, position, binder)?);
+                            assigned.push(Assigned::Column(position));
+                        }
+                    }
+                    (Some(_), _) => return Err(SqlError::syntax("number of columns does not match number of values")),
+                    (None, ast::Expr::Subquery(query)) => {
+                        let columns: Vec<_> = positions.iter().map(|position| &table.columns[*position]).collect();
+                        columns.iter().try_for_each(|column| refuse_generated_update(column))?;
+                        values.push(binder.assigned_row(query, &columns)?);
+                        assigned.push(Assigned::Columns(positions));
+                    }
+                    _ => {
+                        return Err(SqlError::unsupported(
+                            "a source for several columns that is no subquery and no ROW()",
+                        ));
+                    }
+                }
+            }
+            Ok(())
+        })?;
+        let (assignments, mut seen) = (Assignments(assigned), Columns::new());
+        if let Some(twice) = assignments.positions().find(|position| !seen.insert(*position)) {
+            return Err(SqlError::syntax(format!(
+                "multiple assignments to same column \"{}\"",
+                table.columns[twice].name
+            )));
+        }
+        Ok((assignments, values))
+    }
+
+    fn positions(&self) -> impl Iterator<Item = usize> {
+        let lists = self.0.iter().map(|assigned| match assigned {
+            Assigned::Column(position) => std::slice::from_ref(position),
+            Assigned::Columns(positions) => positions,
+        });
+        lists.flatten().copied()
+    }
+
+    pub fn touches(&self, positions: &[usize]) -> bool {
+        self.positions().any(|position| positions.contains(&position))
+    }
+
+    /// A row with its new values, of which it takes as many as there are assignments.
+    pub fn apply(&self, mut row: Row, values: &mut impl Iterator<Item = Datum>) -> Row {
+        for (assigned, value) in self.0.iter().zip(values) {
+            match (assigned, value) {
+                (Assigned::Column(position), value) => row[*position] = value,
+                (Assigned::Columns(all), Datum::Record(record)) => {
+                    all.iter().zip(record.values).for_each(|(at, value)| row[*at] = value)
+                }
+                (Assigned::Columns(all), _) => all.iter().for_each(|at| row[*at] = Datum::Null),
+            }
+        }
+        row
+    }
+}
+
+fn new_value(value: &ast::Expr, table: &Table, position: usize, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
+    let column = &table.columns[position];
+    if is_default(value) {
+        return default_of(column, binder.context.catalog, binder.context.session);
+    }
+    refuse_generated_update(column)?;
+    binder.bind_assigned(value, column)
+}
+
+/// The fields of `(a, b)` or of `ROW(a, b)`.
+fn fields(row: &ast::Expr) -> Option<Vec<&ast::Expr>> {
+    match row {
+        ast::Expr::Tuple(fields) => Some(fields.iter().collect()),
+        ast::Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. })
+            if name_parts(name).ok()? == ["row"] =>
+        {
+            list.args
+                .iter()
+                .map(
+                    |arg| if let FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) = arg { Some(field) } else { None },
+                )
+                .collect()
+        }
+        _ => None,
+    }
+}
+
+/// Whether an expression is the word DEFAULT.
+pub(super) fn is_default(expr: &ast::Expr) -> bool {
+    matches!(expr, ast::Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
+}
+
+pub(super) fn target_column(table: &Table, name: &ast::ObjectName) -> Result<usize, SqlError> {
+    find_column(table, &name_parts(name)?.join("."))
+}
+
+/// The position of a column that a statement names as a target.
+pub fn find_column(table: &Table, name: &str) -> Result<usize, SqlError> {
+    let missing = || {
+        SqlError::new(
+            code::UNDEFINED_COLUMN,
+            format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
+        )
+    };
+    table.position(name).ok_or_else(missing)
+}
+
+/// RETURNING: over the table's row as it is or was, and behind that the columns of other tables.
+pub struct Returning {
+    /// What a client is told of them.
+    pub columns: Arc<[Column]>,
+    pub(super) others: Vec<ColumnId>,
+    projection: Projection,
+}
+
+impl Returning {
+    pub(super) fn bind(
+        items: Option<&[ast::SelectItem]>,
+        own: &[ColumnId],
+        binder: &mut Binder<'_>,
+    ) -> Result<Option<Self>, SqlError> {
+        let Some(items) = items else { return Ok(None) };
+        let outputs = binder.in_clause(Clause::Row("RETURNING"), |binder| binder.outputs(items))?;
+        let outputs = binder.resolve_outputs(outputs)?;
+        let (columns, exprs) =
+            (binder.describe(&outputs), outputs.into_iter().map(|output| output.expr).collect::<Vec<_>>());
+        let others =
+            Vec::from_iter(exprs.iter().flat_map(Expr::columns).filter(|id| !own.contains(id)).collect::<Columns>());
+        Ok(Some(Returning {
+            columns,
+            projection: Projection::new([own, &others].concat(), exprs, &binder.columns),
+            others,
+        }))
+    }
+}
+
+/// What a statement that writes came to.
+#[derive(Debug)]
+pub struct Changed {
+    /// Rows written.
+    pub rows: u64,
+    /// What RETURNING gives.
+    pub returned: KeptRows,
+}
+
+impl Changed {
+    pub(super) fn nothing(running: &Running) -> Self {
+        Changed { rows: 0, returned: KeptRows::new(&running.memory) }
+    }
+
+    /// Adds what RETURNING makes of rows.
+    pub(super) async fn give(
+        &mut self,
+        running: &Running,
+        returning: Option<&Returning>,
+        rows: Vec<Row>,
+    ) -> Result<(), SqlError> {
+        let Some(returning) = returning else { return Ok(()) };
+        Box::pin(returning.projection.apply(running, rows))
+            .await?
+            .into_iter()
+            .try_for_each(|row| self.returned.push(row))
+    }
+}

@@ -1,0 +1,209 @@
+//! INSERT.
+
+use std::sync::Arc;
+
+use clock::TimeSlice;
+use sql_bind::tree::{EvalContext, Expr, Rel};
+use sql_bind::{Binder, Clause, Query, find_table, is_bare, name_parts, normalize};
+use sql_catalog::Table;
+use sql_context::Row;
+use sql_error::{SqlError, code};
+use sql_plan::QueryPlan;
+use sqlparser::ast::{self, SetExpr, TableObject};
+
+use super::clauses::{Changed, Returning, Target, is_default, target_column};
+use super::rules::{Rules, default_of, refuse_generated};
+use super::upsert::{OnConflict, Touched};
+use super::writer::Writer;
+use crate::Running;
+use crate::executor::{Projection, execute};
+
+/// Rows handled at a time.
+const BATCH_ROWS: usize = 1024;
+
+/// A planned INSERT.
+pub struct InsertPlan {
+    /// The table that gets the rows.
+    pub table: Arc<Table>,
+    /// Gives the values that the statement names.
+    pub source: Arc<QueryPlan>,
+    new_rows: NewRows,
+    conflict: Option<OnConflict>,
+    /// What is returned of each row.
+    pub returning: Option<Returning>,
+}
+
+/// Makes the rows of a table from the values of some of its columns.
+pub struct NewRows {
+    /// Adds the defaults; none where all columns are given, in their order.
+    projection: Option<Projection>,
+    /// What each row must satisfy.
+    pub rules: Rules,
+}
+
+impl NewRows {
+    /// For values of the columns at these positions.
+    pub fn bind(
+        table: &Arc<Table>,
+        given: &[usize],
+        context: sql_functions::FunctionContext<'_>,
+    ) -> Result<Self, SqlError> {
+        let rules = Rules::bind(table, context.catalog, context.session)?;
+        if given.iter().copied().eq(0..table.columns.len()) {
+            return Ok(NewRows { projection: None, rules });
+        }
+        let mut binder = Binder::new(context, "", &[]);
+        binder.add_table(table, &table.name)?;
+        let value = |(position, column)| {
+            if given.contains(&position) {
+                Ok(binder.column(position))
+            } else {
+                default_of(column, context.catalog, context.session)
+            }
+        };
+        let values = table.columns.iter().enumerate().map(value).collect::<Result<_, _>>()?;
+        Ok(NewRows { projection: Some(Projection::new(given.to_vec(), values, &binder.columns)), rules })
+    }
+
+    /// Whole rows of the values that were given. Sequences are drawn from for the defaults.
+    pub async fn complete(&self, running: &Running, given: Vec<Row>) -> Result<Vec<Row>, SqlError> {
+        match &self.projection {
+            Some(projection) => projection.apply(running, given).await,
+            None => Ok(given),
+        }
+    }
+}
+
+/// The rows that a statement gives: values for the columns at these positions.
+#[derive(Default)]
+struct Given {
+    rel: Rel,
+    values: Vec<Expr>,
+    positions: Vec<usize>,
+}
+
+impl InsertPlan {
+    /// The parser's `overwrite` stands for OVERRIDING SYSTEM VALUE.
+    pub fn bind(insert: &ast::Insert, binder: &mut Binder<'_>) -> Result<InsertPlan, SqlError> {
+        let TableObject::TableName(name) = &insert.table else {
+            return Err(SqlError::unsupported(format!("INSERT INTO {}", insert.table)));
+        };
+        let table = find_table(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
+        let Given { rel, values, positions } = match insert.source.as_deref() {
+            None => Given::default(),
+            Some(query) if let (SetExpr::Values(values), None, true) = (&*query.body, &query.with, is_bare(query)) => {
+                binder.nested(|binder| from_values(insert, &table, values, binder))?
+            }
+            Some(query) => from_query(insert, &table, query, binder)?,
+        };
+        if !insert.overwrite {
+            positions.iter().try_for_each(|position| refuse_generated(&table.columns[*position]))?;
+        }
+        let alias = insert.table_alias.as_ref().map(|alias| normalize(&alias.alias));
+        let (mut returning, mut conflict) = (None, None);
+        binder.tables.insert(table.id);
+        if insert.returning.is_some() || insert.on.is_some() {
+            let target = Target::named(&table, alias.as_deref(), binder)?;
+            returning = Returning::bind(insert.returning.as_deref(), &target.columns, binder)?;
+            conflict = match &insert.on {
+                None => None,
+                Some(ast::OnInsert::OnConflict(conflict)) => Some(OnConflict::bind(conflict, &target, binder)?),
+                Some(_) => return Err(SqlError::unsupported("ON DUPLICATE KEY UPDATE")),
+            };
+        }
+        let (source, new_rows) =
+            (QueryPlan::new(rel, values, binder.columns.clone()), NewRows::bind(&table, &positions, binder.context)?);
+        Ok(InsertPlan { table, source, new_rows, conflict, returning })
+    }
+
+    /// Writes the rows. After an error the caller takes back what the statement has written.
+    pub async fn execute(&self, running: &Running) -> Result<Changed, SqlError> {
+        let (mut changed, mut touched, mut slice) =
+            (Changed::nothing(running), Touched::new(running), TimeSlice::begin());
+        let (mut stream, rules) = (execute(&self.source, running).await?, &self.new_rows.rules);
+        while let Some(mut given) = stream.next().await? {
+            for given in given.chunks_mut(BATCH_ROWS) {
+                let mut rows = self.new_rows.complete(running, given.iter_mut().map(std::mem::take).collect()).await?;
+                rows.iter()
+                    .try_for_each(|row| rules.verify(&self.table, &EvalContext { row, ..running.eval_context() }))?;
+                match &self.conflict {
+                    None => Writer::new(running, &self.table).insert(&rows).await?,
+                    Some(conflict) => {
+                        for row in std::mem::take(&mut rows) {
+                            rows.extend(Box::pin(conflict.upsert(running, rules, row, &mut touched)).await?);
+                        }
+                    }
+                }
+                changed.rows += rows.len() as u64;
+                changed.give(running, self.returning.as_ref(), rows).await?;
+                slice.give_way().await;
+            }
+        }
+        Ok(changed)
+    }
+}
+
+/// The positions of the columns that rows of so many values are for.
+fn targets(insert: &ast::Insert, table: &Table, width: usize) -> Result<Vec<usize>, SqlError> {
+    let mut targets = if insert.columns.is_empty() {
+        table.visible_positions.iter().copied().take(width).collect()
+    } else {
+        Vec::new()
+    };
+    for name in &insert.columns {
+        let position = target_column(table, name)?;
+        if targets.contains(&position) {
+            let message = format!("column \"{}\" specified more than once", table.columns[position].name);
+            return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+        }
+        targets.push(position);
+    }
+    match width.cmp(&targets.len()) {
+        std::cmp::Ordering::Greater => Err(SqlError::syntax("INSERT has more expressions than target columns")),
+        std::cmp::Ordering::Less => Err(SqlError::syntax("INSERT has more target columns than expressions")),
+        std::cmp::Ordering::Equal => Ok(targets),
+    }
+}
+
+fn from_query(
+    insert: &ast::Insert,
+    table: &Table,
+    query: &ast::Query,
+    binder: &mut Binder<'_>,
+) -> Result<Given, SqlError> {
+    let Query { rel, outputs } = binder.query(query)?;
+    let positions = targets(insert, table, outputs.len())?;
+    let values = outputs
+        .into_iter()
+        .zip(&positions)
+        .map(|(output, position)| binder.assign(output.expr, &table.columns[*position]));
+    Ok(Given { rel, values: values.collect::<Result<_, _>>()?, positions })
+}
+
+/// Each value takes the type of its column by itself. A column that is DEFAULT in all rows is not given.
+fn from_values(
+    insert: &ast::Insert,
+    table: &Table,
+    values: &ast::Values,
+    binder: &mut Binder<'_>,
+) -> Result<Given, SqlError> {
+    let width = values.rows.first().map_or(0, |row| row.len());
+    if values.rows.iter().any(|row| row.len() != width) {
+        return Err(SqlError::syntax("VALUES lists must all be the same length"));
+    }
+    let is_given = |(place, _): &(usize, usize)| !values.rows.iter().all(|row| is_default(&row[*place]));
+    let given: Vec<_> = targets(insert, table, width)?.into_iter().enumerate().filter(is_given).collect();
+    let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
+    let mut rows: Vec<Vec<Expr>> = Vec::with_capacity(values.rows.len());
+    for row in &values.rows {
+        let bound = rows.push_mut(Vec::with_capacity(given.len()));
+        for (value, column) in given.iter().map(|(place, position)| (&row[*place], &table.columns[*position])) {
+            bound.push(match is_default(value) {
+                true => default_of(column, binder.context.catalog, binder.context.session)?,
+                false => binder.in_clause(clause, |binder| binder.bind_assigned(value, column))?,
+            });
+        }
+    }
+    let (rel, values) = if rows.len() == 1 { (binder.take_set_functions(), rows.remove(0)) } else { binder.rows(rows) };
+    Ok(Given { rel, values, positions: given.into_iter().map(|(_, position)| position).collect() })
+}

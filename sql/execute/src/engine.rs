@@ -1,0 +1,106 @@
+//! DataFusion: how it is set up, where its memory is counted, and what its errors mean.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
+use datafusion::execution::runtime_env::RuntimeEnvBuilder;
+use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+use datafusion::prelude::SessionConfig;
+use sql_context::memory::Account;
+use sql_error::{SqlError, code};
+
+/// What the sorts and aggregates of all queries may put on disk together when there is no room for it in memory.
+const SPILLED_BYTES_MAX: u64 = 8 << 30;
+
+/// What a sort reserves before its first row, for merging what it may put on disk. DataFusion's ten megabytes would be most of what is
+/// left for small sorts beside large ones.
+const SORT_BYTES_MIN: usize = 2 << 20;
+
+/// DataFusion, as the sessions of a node share it.
+pub(crate) struct Engine(SessionState);
+
+impl Engine {
+    pub fn new() -> Result<Engine, SqlError> {
+        let config = SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN);
+        let runtime = RuntimeEnvBuilder::new().with_max_temp_directory_size(SPILLED_BYTES_MAX);
+        let state = SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(runtime.build_arc().map_err(from_datafusion)?);
+        Ok(Engine(state.with_physical_optimizer_rules(vec![Arc::new(CombinePartialFinalAggregate::new())]).build()))
+    }
+
+    /// Starts a plan. Its operators reserve what they hold in the account, and spill or fail with 53200 where that refuses.
+    pub async fn start(&self, plan: &LogicalPlan, account: Arc<Account>) -> Result<SendableRecordBatchStream> {
+        let Engine(state) = self;
+        let physical = state.query_planner().create_physical_plan(plan, state).await?;
+        let mut runtime = (**state.runtime_env()).clone();
+        runtime.memory_pool = Arc::new(QueryPool { account, reserved_bytes: AtomicUsize::new(0) });
+        physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(Arc::new(runtime))))
+    }
+}
+
+/// A query's account as DataFusion sees it.
+#[derive(Debug)]
+struct QueryPool {
+    account: Arc<Account>,
+    reserved_bytes: AtomicUsize,
+}
+
+impl fmt::Display for QueryPool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl MemoryPool for QueryPool {
+    fn name(&self) -> &str {
+        "a query's account"
+    }
+
+    fn grow(&self, _: &MemoryReservation, bytes: usize) {
+        self.account.reserve(bytes);
+        self.reserved_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    fn shrink(&self, _: &MemoryReservation, bytes: usize) {
+        self.account.release(bytes);
+        self.reserved_bytes.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    fn try_grow(&self, _: &MemoryReservation, bytes: usize) -> Result<()> {
+        // Operators spill on this kind of error alone.
+        let exhausted =
+            |refused: SqlError| DataFusionError::ResourcesExhausted(refused.detail.clone().unwrap_or_default());
+        self.account.try_reserve(bytes).map_err(exhausted)?;
+        self.reserved_bytes.fetch_add(bytes, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn reserved(&self) -> usize {
+        self.reserved_bytes.load(Ordering::Relaxed)
+    }
+}
+
+/// What a client is told of an error of DataFusion's, or of one of ours that has passed through it.
+pub(crate) fn from_datafusion(error: DataFusionError) -> SqlError {
+    match error.find_root() {
+        DataFusionError::External(inner) if let Some(own) = inner.downcast_ref::<SqlError>() => own.clone(),
+        DataFusionError::ResourcesExhausted(said) => {
+            SqlError::new(code::OUT_OF_MEMORY, "out of memory").detail(said.lines().next().unwrap_or_default())
+        }
+        other => {
+            let mut causes = std::iter::successors(Some(other as &dyn std::error::Error), |error| error.source());
+            match causes.find_map(|cause| cause.downcast_ref::<std::io::Error>()) {
+                Some(cause) if cause.kind() == std::io::ErrorKind::StorageFull => {
+                    SqlError::new(code::DISK_FULL, format!("could not write to a temporary file: {cause}"))
+                }
+                _ => SqlError::internal(other),
+            }
+        }
+    }
+}

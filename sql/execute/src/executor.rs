@@ -1,0 +1,149 @@
+//! The executor: runs a [`QueryPlan`] in a transaction.
+//!
+//! ```text
+//!   plan ─▶ row by row, on the session's thread, within a budget ─ done ─▶ rows
+//!              └ budget spent, or costly ─▶ anew on a thread of its own ─▶ rows as they come
+//!                                              └ large sorts, aggregates and hash joins ─▶ DataFusion
+//! ```
+//!
+//! An execution has one row with a place for every column of its statement. An operator's `next` writes its columns there, so that an
+//! inner query finds the outer row without being told, and nothing is computed before it is asked for.
+//!
+//! Invariants:
+//! - An operator writes only the columns of its own subtree, and finds them as it left them when it is called again.
+//! - `engines_agree`: the rows are the same whichever engine computes them; the setting `vectorize` lets tests hold that.
+//!
+//! Source: Graefe, "Volcano" (1994); the registers of SQLite's virtual machine.
+
+mod aggregate;
+mod buffer;
+mod cursor;
+mod explain;
+mod expression;
+mod join;
+mod pipeline;
+mod projection;
+mod query;
+mod scan;
+mod set_operation;
+mod sort;
+mod source;
+mod spans;
+mod subquery;
+mod vectorized;
+mod window;
+
+pub use explain::{analyze, explain};
+pub use projection::Projection;
+pub use query::execute;
+pub use scan::Reader;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::tree::{ColumnId, Rel};
+use sql_context::interrupt;
+use sql_context::memory::Account;
+use sql_error::{SqlError, code};
+use sql_plan::QueryPlan;
+use sql_types::Datum;
+
+use crate::Running;
+use buffer::RowBuffer;
+
+type Result<T, E = SqlError> = std::result::Result<T, E>;
+
+/// So many bytes count as much work as one row in one operator.
+const BYTES_A_STEP: usize = 64;
+
+/// One run of a plan.
+pub struct Execution<'p> {
+    running: &'p Running,
+    plan: &'p QueryPlan,
+    /// The value of each column, by ID.
+    row: Vec<Datum>,
+    /// The work done so far, when it was last looked whether to go on, and how much it may be.
+    steps: usize,
+    looked_at: usize,
+    budget: usize,
+    /// Whether DataFusion takes what it may.
+    vectorizes: bool,
+    /// Its statement has not written anything yet, and will not before this is over.
+    is_before_writes: bool,
+    /// Where its memory is counted.
+    account: Option<Arc<Account>>,
+    /// What outlives the operators that made it: by subquery, by WITH query, by operator, by recursion.
+    subqueries: BTreeMap<usize, subquery::Cache>,
+    spools: BTreeMap<usize, source::Spool<'p>>,
+    probes: BTreeMap<usize, join::ProbeState<'p>>,
+    work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
+    /// For EXPLAIN ANALYZE, by operator.
+    statistics: Option<BTreeMap<usize, explain::Statistics>>,
+}
+
+impl<'p> Execution<'p> {
+    /// Row by row, without a budget.
+    pub fn new(running: &'p Running, plan: &'p QueryPlan) -> Self {
+        Execution {
+            running,
+            plan,
+            row: vec![Datum::Null; plan.columns.len()],
+            steps: 0,
+            looked_at: 0,
+            budget: usize::MAX,
+            vectorizes: false,
+            is_before_writes: false,
+            account: None,
+            subqueries: BTreeMap::new(),
+            spools: BTreeMap::new(),
+            probes: BTreeMap::new(),
+            work_tables: BTreeMap::new(),
+            statistics: None,
+        }
+    }
+
+    /// Counts a step of work on so many bytes, and now and then looks whether to go on.
+    fn spend(&mut self, bytes: usize) -> Result<()> {
+        const LOOK_STEPS: usize = 256;
+        self.steps += 1 + bytes / BYTES_A_STEP;
+        if self.steps - self.looked_at < LOOK_STEPS {
+            return Ok(());
+        }
+        self.looked_at = self.steps;
+        if self.is_over_budget() {
+            return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, "the query is too large for its session's thread"));
+        }
+        interrupt::check()
+    }
+
+    fn is_over_budget(&self) -> bool {
+        self.looked_at > self.budget
+    }
+
+    fn values<'a>(&'a self, ids: &'a [ColumnId]) -> impl Iterator<Item = &'a Datum> {
+        ids.iter().map(|id| &self.row[*id])
+    }
+
+    fn set_null(&mut self, ids: &[ColumnId]) {
+        ids.iter().for_each(|id| self.row[*id] = Datum::Null);
+    }
+
+    /// Adds the values of these columns to a buffer, as one row.
+    fn keep(&mut self, ids: &[ColumnId], buffer: &mut RowBuffer) -> Result<()> {
+        let bytes = buffer.push(self.values(ids));
+        self.spend(bytes)
+    }
+}
+
+/// Tells an operator from the others of its plan.
+fn identity(rel: &Rel) -> usize {
+    std::ptr::from_ref(rel).addr()
+}
+
+/// Does work whose allocations are not the query's: the storage engine's, or those of rows that another thread frees.
+fn aside<T>(account: Option<&Account>, work: impl FnOnce() -> T) -> T {
+    match account {
+        Some(account) => account.aside(work),
+        None => work(),
+    }
+}

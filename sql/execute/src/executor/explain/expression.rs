@@ -1,0 +1,124 @@
+//! Expressions and access paths as EXPLAIN writes them.
+
+use sql_bind::tree::{Bound, ColumnId, Equal, Expr, Node, Op, Path, Rel, SortKey, SubqueryKind};
+use sql_catalog::Table;
+use sql_error::stack::level;
+use sql_types::{Datum, format_type, to_text};
+
+use super::Printer;
+
+/// A computed column is called by its expression up to this length, and else by its number.
+const NAME_BYTES_MAX: usize = 120;
+
+impl Printer<'_, '_> {
+    pub(super) fn name_columns(&mut self, rel: &Rel) {
+        rel.inputs.iter().for_each(|input| level(|| self.name_columns(input)));
+        let names: Vec<(ColumnId, String)> = match &rel.node {
+            Node::Map(list) | Node::Functions(list, _) => {
+                list.iter().map(|(id, expr)| (*id, self.expr(expr))).collect()
+            }
+            Node::System(table, first) => rel
+                .columns
+                .iter()
+                .map(|id| (*id, format!("{}.{}", table.name, table.columns[id - first].name)))
+                .collect(),
+            Node::Aggregate(aggregate) => aggregate
+                .calls
+                .iter()
+                .map(|(id, call)| (*id, format!("{}({})", call.function.name, self.list(&call.args, ", "))))
+                .collect(),
+            _ => return,
+        };
+        self.names.extend(names.into_iter().filter(|(_, name)| name.len() <= NAME_BYTES_MAX));
+    }
+
+    pub(super) fn column(&self, id: ColumnId) -> String {
+        match &self.run.plan.columns[id].origin {
+            Some((table, position)) => format!("{}.{}", table.name, table.columns[*position].name),
+            None => self.names.get(&id).cloned().unwrap_or_else(|| format!("#{id}")),
+        }
+    }
+
+    pub(super) fn sort_key(&self, key: SortKey) -> String {
+        let order = match (key.descending, key.nulls_first) {
+            (false, false) => "",
+            (false, true) => " NULLS FIRST",
+            (true, true) => " DESC",
+            (true, false) => " DESC NULLS LAST",
+        };
+        self.column(key.column) + order
+    }
+
+    pub(super) fn list<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>, between: &str) -> String {
+        exprs.into_iter().map(|expr| self.expr(expr)).collect::<Vec<_>>().join(between)
+    }
+
+    fn expr(&self, expr: &Expr) -> String {
+        let args: Vec<String> = expr.args.iter().map(|arg| level(|| self.expr(arg))).collect();
+        let (infix, call) = (
+            |symbol: &str| format!("({})", args.join(&format!(" {symbol} "))),
+            |name: &str| format!("{name}({})", args.join(", ")),
+        );
+        let side = |first: usize| args.iter().skip(first).step_by(2).cloned().collect::<Vec<_>>().join(", ");
+        match &expr.op {
+            Op::Const(Datum::Null) => "NULL".to_owned(),
+            Op::Const(Datum::Bool(value)) => value.to_string(),
+            Op::Const(value) => match to_text(value, expr.ty.base, -1, &self.run.running.view.types) {
+                text if expr.ty.base.is_number() => text,
+                text => format!("'{}'", text.replace('\'', "''")),
+            },
+            Op::Column(id) => self.column(*id),
+            Op::Param(number) => format!("${}", number + 1),
+            Op::Operand(place) => format!("@{}", place + 1),
+            Op::Arithmetic(operator) => infix(operator.symbol()),
+            Op::Compare(by) => infix(by.symbol()),
+            Op::CompareRows(by) => format!("(ROW({}) {} ROW({}))", side(0), by.symbol(), side(1)),
+            Op::Distinct => infix("IS DISTINCT FROM"),
+            Op::And => infix("AND"),
+            Op::Or => infix("OR"),
+            Op::Negate => format!("(- {})", args[0]),
+            Op::Not => format!("(NOT {})", args[0]),
+            Op::IsNull | Op::FieldsAreNull(true) => format!("({} IS NULL)", args[0]),
+            Op::FieldsAreNull(false) => format!("({} IS NOT NULL)", args[0]),
+            Op::Is(value) => format!("({} IS {value})", args[0]),
+            Op::Cast(_) => format!("({})::{}", args[0], format_type(expr.ty.base, expr.ty.typmod)),
+            Op::Call(function) if args.len() == 2 && !function.name.starts_with(char::is_alphabetic) => {
+                infix(function.name)
+            }
+            Op::Call(function) => call(function.name),
+            Op::In { .. } => format!("({} = ANY ({}))", args[0], args[1]),
+            Op::Field(place) => format!("({}).f{}", args[0], place + 1),
+            Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
+            Op::Subquery(subquery) if subquery.kind == SubqueryKind::In => {
+                format!("({} IN (SubPlan {}))", call(""), subquery.id)
+            }
+            Op::Subquery(subquery) => format!("(SubPlan {})", subquery.id),
+            other @ (Op::Let | Op::Case | Op::Coalesce | Op::Any | Op::Array | Op::Row) => {
+                call(&format!("{other:?}").to_uppercase())
+            }
+        }
+    }
+
+    pub(super) fn path(&self, table: &Table, path: &Path) -> String {
+        let names: Vec<&str> =
+            table.index_positions(path.index(table)).into_iter().map(|at| &*table.columns[at].name).collect();
+        let (fixed, rest) = names.split_at(path.equal.len());
+        let equal = path.equal.iter().zip(fixed).map(|(equal, name)| match equal {
+            Equal::Value(value) => format!("({name} = {})", self.expr(value)),
+            Equal::Any(array) => format!("({name} = ANY ({}))", self.expr(array)),
+            Equal::Rows(test) => self.expr(test),
+            Equal::Null => format!("({name} IS NULL)"),
+        });
+        let bounds = path.bounds.iter().map(|bound| match bound {
+            Bound::Compare(by, values) if values.len() == 1 => {
+                format!("({} {} {})", rest[0], by.symbol(), self.expr(&values[0]))
+            }
+            Bound::Compare(by, values) => {
+                format!("(ROW({}) {} ROW({}))", rest[..values.len()].join(", "), by.symbol(), self.list(values, ", "))
+            }
+            Bound::Like(pattern) => format!("({} ~~ {})", rest[0], self.expr(pattern)),
+            Bound::NotNull => format!("({} IS NOT NULL)", rest[0]),
+        });
+        equal.chain(bounds).collect::<Vec<_>>().join(" AND ")
+    }
+}

@@ -1,0 +1,106 @@
+//! Expressions within an execution, where they may wait: for a subquery, a sequence, or time.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use sql_bind::tree::{Effect, EvalContext, Expr, Op, Step, Traits};
+use sql_error::stack::level_async;
+use sql_types::Datum;
+
+use super::{Execution, Result};
+
+impl<'p> Execution<'p> {
+    pub(super) fn context<'a>(&'a self, operands: &'a [Datum]) -> EvalContext<'a> {
+        EvalContext { row: &self.row, operands, ..self.running.eval_context() }
+    }
+
+    /// The value of an expression for the row at hand.
+    pub(super) async fn eval(&mut self, expr: &'p Expr) -> Result<Datum> {
+        let value = self.eval_with(expr, &[]).await?;
+        self.spend(value.heap_bytes()).map(|()| value)
+    }
+
+    pub(super) async fn eval_all(&mut self, exprs: &'p [Expr]) -> Result<Vec<Datum>> {
+        let mut values = Vec::with_capacity(exprs.len());
+        for expr in exprs {
+            values.push(self.eval(expr).await?);
+        }
+        Ok(values)
+    }
+
+    pub(super) async fn all_hold(&mut self, conditions: &'p [Expr]) -> Result<bool> {
+        for condition in conditions {
+            if self.eval(condition).await?.as_bool() != Some(true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The sum of a count of rows and an offset; `None` where there is no limit.
+    pub(super) fn row_count(&self, terms: &[Expr]) -> Result<Option<usize>> {
+        let mut sum = terms.first().map(|_| 0_usize);
+        for term in terms {
+            let rows = term.eval(&self.context(&[]))?.as_i64().and_then(|rows| usize::try_from(rows).ok());
+            sum = sum.zip(rows).and_then(|(sum, rows)| sum.checked_add(rows));
+        }
+        Ok(sum)
+    }
+
+    async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
+        match expr.traits.has(Traits::WAITS) {
+            true => level_async(self.eval_waiting(expr, operands)).await,
+            false => expr.eval(&self.context(operands)),
+        }
+    }
+
+    fn eval_waiting<'a>(&'a mut self, expr: &'p Expr, operands: &'a [Datum]) -> BoxFuture<'a, Result<Datum>> {
+        Box::pin(async move {
+            let (mut at, mut met_null) = (0, false);
+            while expr.is_conditional() {
+                match expr.step(at, self.eval_with(&expr.args[at], operands).await?, &mut met_null) {
+                    Step::Next(next) => at = next,
+                    Step::Done(value) => return Ok(value),
+                }
+            }
+            let mut values = Vec::new();
+            for arg in expr.operands() {
+                values.push(self.eval_with(arg, operands).await?);
+            }
+            match &expr.op {
+                Op::Let => self.eval_with(&expr.args[values.len()], &values).await,
+                Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
+                Op::Effect(_) if values.iter().any(Datum::is_null) => Ok(Datum::Null),
+                Op::Effect(effect) => Box::pin(effect_of(self.running, *effect, &values)).await,
+                _ => expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands)),
+            }
+        })
+    }
+}
+
+async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
+    let number = |place: usize| args[place].as_i64().unwrap_or_default();
+    let (sequences, sequence) = (&running.sequences, || running.sequence(number(0) as u32));
+    Ok(Datum::Int8(match effect {
+        Effect::NextVal => sequences.next(sequence()?).await?,
+        Effect::CurrVal => sequences.current(sequence()?.id)?,
+        Effect::LastVal => sequences.last()?,
+        Effect::SetVal => {
+            sequences.set(sequence()?, number(1), args.get(2) != Some(&Datum::Bool(false))).await?;
+            number(1)
+        }
+        Effect::ClockTimestamp => {
+            return Ok(Datum::TimestampTz((running.resources.database.now()?.wall_ns / 1_000) as i64));
+        }
+        Effect::Sleep => {
+            let seconds = match &args[0] {
+                Datum::Interval(span) => span.comparable_micros() as f64 / 1e6,
+                Datum::Float8(seconds) => *seconds,
+                _ => 0.0,
+            };
+            tokio::time::sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)).await;
+            return Ok(Datum::Text(String::new()));
+        }
+    }))
+}

@@ -1,0 +1,114 @@
+//! The operators that look at one row at a time and keep none.
+
+use async_trait::async_trait;
+use sql_bind::tree::{ColumnId, Expr, Rel};
+use sql_error::{SqlError, code};
+
+use super::buffer::key_of;
+use super::cursor::{Cursor, Opened, Operator};
+use super::{Execution, Result};
+
+pub(super) fn filter<'p>(rel: &'p Rel, conditions: &'p [Expr]) -> Opened<'p> {
+    Box::new(Filter(Cursor::below(rel), conditions))
+}
+
+struct Filter<'p>(Cursor<'p>, &'p [Expr]);
+
+#[async_trait]
+impl<'p> Operator<'p> for Filter<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        while self.0.next(run).await? {
+            if run.all_hold(self.1).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+pub(super) fn map<'p>(rel: &'p Rel, columns: &'p [(ColumnId, Expr)]) -> Opened<'p> {
+    Box::new(Map(Cursor::below(rel), columns))
+}
+
+struct Map<'p>(Cursor<'p>, &'p [(ColumnId, Expr)]);
+
+#[async_trait]
+impl<'p> Operator<'p> for Map<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        if !self.0.next(run).await? {
+            return Ok(false);
+        }
+        for (id, expr) in self.1 {
+            run.row[*id] = run.eval(expr).await?;
+        }
+        Ok(true)
+    }
+}
+
+pub(super) fn unique<'p>(rel: &'p Rel, keys: &'p [ColumnId]) -> Opened<'p> {
+    Box::new(Unique { input: Cursor::below(rel), keys, last: None })
+}
+
+struct Unique<'p> {
+    input: Cursor<'p>,
+    keys: &'p [ColumnId],
+    last: Option<Vec<u8>>,
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for Unique<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        while self.input.next(run).await? {
+            if self.last.replace(key_of(run.values(self.keys))) != self.last {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+pub(super) async fn limit<'p>(
+    rel: &'p Rel,
+    counts: &'p [Expr],
+    ties: &'p [ColumnId],
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
+    let (left, skipped) =
+        (run.eval(&counts[0]).await?.as_i64().unwrap_or(i64::MAX), run.eval(&counts[1]).await?.as_i64().unwrap_or(0));
+    if skipped < 0 {
+        return Err(SqlError::new(code::INVALID_ROW_COUNT_IN_OFFSET, "OFFSET must not be negative"));
+    }
+    if left < 0 {
+        return Err(SqlError::new(code::INVALID_ROW_COUNT_IN_LIMIT, "LIMIT must not be negative"));
+    }
+    let mut input = Cursor::below(rel);
+    for _ in 0..skipped {
+        if left == 0 || !input.next(run).await? {
+            break;
+        }
+    }
+    Ok(Box::new(Limit { input, left, ties, last: None }))
+}
+
+struct Limit<'p> {
+    input: Cursor<'p>,
+    left: i64,
+    ties: &'p [ColumnId],
+    /// What rows beyond the count must agree with.
+    last: Option<Vec<u8>>,
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for Limit<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        if (self.left == 0 && self.last.is_none()) || !self.input.next(run).await? {
+            return Ok(false);
+        }
+        if let Some(last) = &self.last {
+            return Ok(*last == key_of(run.values(self.ties)));
+        }
+        self.left -= 1;
+        self.last = (self.left == 0 && !self.ties.is_empty()).then(|| key_of(run.values(self.ties)));
+        Ok(true)
+    }
+}

@@ -1,0 +1,52 @@
+//! Expressions over rows that come from no query: defaults, assignments, RETURNING.
+
+use std::sync::Arc;
+
+use sql_bind::ColumnInfo;
+use sql_bind::tree::{ColumnId, Expr, Rel, Traits};
+use sql_context::{Row, interrupt};
+use sql_error::stack::contained_async;
+use sql_plan::QueryPlan;
+
+use super::{Execution, Result};
+use crate::Running;
+
+/// Makes one row of each.
+#[derive(Clone, Debug)]
+pub struct Projection {
+    /// The columns that the values of a given row are.
+    inputs: Vec<ColumnId>,
+    plan: Arc<QueryPlan>,
+}
+
+impl Projection {
+    /// Computes `outputs` of rows whose values are the columns `inputs`, among a statement's `columns`.
+    pub fn new(inputs: Vec<ColumnId>, outputs: Vec<Expr>, columns: &[ColumnInfo]) -> Self {
+        Projection { inputs, plan: QueryPlan::new(Rel::default(), outputs, columns.to_vec()) }
+    }
+
+    /// What is costly is computed on a thread of its own, which writes nothing, so that it can be left behind at any time.
+    pub async fn apply(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>> {
+        if rows.len() > 1 {
+            Box::pin(running.prepare_sequences(&self.plan.outputs, rows.len())).await?;
+        }
+        if rows.is_empty() || !self.plan.traits.has(Traits::COSTLY | Traits::SUBQUERY) {
+            return self.apply_in(Execution::new(running, &self.plan), rows).await;
+        }
+        let (projection, owned) = (self.clone(), running.clone());
+        let apart = Box::pin(async move {
+            let work = owned.resources.apart.work(interrupt::current(), &owned.resources.memory);
+            let applied = projection.apply_in(super::query::apart(&projection.plan, &owned, &work), rows);
+            interrupt::scope(work, contained_async(owned.levels, applied)).await
+        });
+        running.resources.apart.run(apart).await
+    }
+
+    async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
+        for row in &mut rows {
+            self.inputs.iter().zip(row.drain(..)).for_each(|(id, value)| run.row[*id] = value);
+            *row = run.eval_all(&self.plan.outputs).await?;
+        }
+        Ok(rows)
+    }
+}

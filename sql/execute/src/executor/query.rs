@@ -1,0 +1,96 @@
+//! Where a query runs: on its session's thread while it is small, else on one of its own.
+
+use std::sync::Arc;
+
+use futures::{FutureExt, SinkExt, StreamExt, stream};
+use sql_bind::tree::{Node, Traits};
+use sql_context::apart::Items;
+use sql_context::interrupt::Work;
+use sql_context::memory::PIECE_BYTES;
+use sql_context::{Row, interrupt};
+use sql_error::stack::DeepStream;
+use sql_plan::QueryPlan;
+use sql_types::row_bytes;
+
+use super::cursor::Cursor;
+use super::{Execution, Result, aside};
+use crate::{Batch, RowStream, Running};
+
+/// The steps of work after which a query leaves its session's thread: a millisecond or two, and some two thousand rows.
+const BUDGET_STEPS: usize = 10_000;
+
+/// Starts a query.
+pub async fn execute(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
+    if let Some(mut run) = here(plan, running) {
+        match run.rows(&mut Cursor::new(&plan.rel), usize::MAX).await {
+            Err(_) if run.is_over_budget() => {}
+            rows => return Ok(RowStream::ready(Batch::counted(rows?, &running.memory)?)),
+        }
+    }
+    let (plan, owned) = (plan.clone(), running.clone());
+    Ok(RowStream::stream(running.resources.apart.stream(|token| async move {
+        let work = owned.resources.apart.work(token, &owned.resources.memory);
+        Ok(batches(plan, owned, work))
+    })))
+}
+
+/// An execution on the session's thread, if one is worth a try. One that could not be begun again must be known to be small.
+pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Execution<'p>> {
+    let is_small = !plan.traits.has(Traits::SUBQUERY)
+        && match &plan.rel.unfiltered().1.node {
+            Node::Scan(scan) => scan.access.is_point(&scan.table),
+            node => matches!(node, Node::Unit),
+        };
+    let may_try = is_small || (!plan.traits.has(Traits::EFFECTS) && vectorize(running) != "always");
+    let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
+    (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
+        budget,
+        is_before_writes: true,
+        ..Execution::new(running, plan)
+    })
+}
+
+/// An execution on a thread of its own.
+pub(super) fn apart<'p>(plan: &'p QueryPlan, running: &'p Running, work: &Work) -> Execution<'p> {
+    Execution {
+        vectorizes: vectorize(running) != "off",
+        account: work.account.clone(),
+        ..Execution::new(running, plan)
+    }
+}
+
+fn batches(plan: Arc<QueryPlan>, running: Running, work: Work) -> Items<Batch> {
+    let ((mut sender, receiver), levels) = (futures::channel::mpsc::channel(0), running.levels);
+    let producer = interrupt::scope(work.clone(), async move {
+        let (mut run, mut cursor) = (apart(&plan, &running, &work), Cursor::new(&plan.rel));
+        loop {
+            let batch = run.rows(&mut cursor, PIECE_BYTES).await.and_then(|rows| Batch::counted(rows, &running.memory));
+            let is_last = !batch.as_ref().is_ok_and(|batch| !batch.rows.is_empty());
+            if sender.send(batch).await.is_err() || is_last {
+                return;
+            }
+        }
+    });
+    let producer = producer.boxed().into_stream().flat_map(|()| stream::empty());
+    Box::pin(DeepStream::new(levels, stream::select(receiver, producer)))
+}
+
+fn vectorize(running: &Running) -> &str {
+    running.view.settings.get("vectorize").map_or("on", String::as_str)
+}
+
+impl<'p> Execution<'p> {
+    /// The next rows of the plan, until they take so many bytes. Whoever gets them frees them.
+    async fn rows(&mut self, cursor: &mut Cursor<'p>, bytes_max: usize) -> Result<Vec<Row>> {
+        let (mut rows, mut bytes, outputs) = (Vec::new(), 0, &self.plan.outputs);
+        while bytes < bytes_max && cursor.next(self).await? {
+            let row = self.eval_all(outputs).await?;
+            bytes += row_bytes(&row);
+            match self.account.as_deref() {
+                account @ Some(_) => aside(account, || rows.push(row.clone())),
+                None => rows.push(row),
+            }
+        }
+        Ok(rows)
+    }
+}

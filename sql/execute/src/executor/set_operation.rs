@@ -1,0 +1,80 @@
+//! UNION ALL, INTERSECT, EXCEPT, and the UNION of WITH RECURSIVE.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use sql_bind::tree::{Rel, SetKind, SetOperation};
+use sql_types::Datum;
+
+use super::buffer::{KeyMap, RowBuffer, key_of};
+use super::cursor::{Cursor, Opened, Operator};
+use super::{Execution, Result};
+
+pub(super) async fn open<'p>(rel: &'p Rel, set: &'p SetOperation, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+    let mut counts = KeyMap::default();
+    if matches!(set.kind, SetKind::Intersect | SetKind::Except) {
+        let mut right = Cursor::new(&rel.inputs[1]);
+        while right.next(run).await? {
+            *counts.entry(key_of(run.values(&set.sources[1]))).or_default() += 1;
+        }
+    }
+    Ok(Box::new(Combine { rel, set, input: Cursor::below(rel), place: 0, counts, round: RowBuffer::default() }))
+}
+
+struct Combine<'p> {
+    rel: &'p Rel,
+    set: &'p SetOperation,
+    /// The input that is being read, and its place.
+    input: Cursor<'p>,
+    place: usize,
+    /// The rows of the right side that are not used up, and those that must not be given again.
+    counts: KeyMap<usize>,
+    /// The rows of a recursion's round so far.
+    round: RowBuffer,
+}
+
+impl Combine<'_> {
+    /// Whether the row at hand is one of the result.
+    fn passes(&mut self, run: &Execution<'_>) -> bool {
+        let key = || key_of(run.values(&self.set.columns));
+        match (self.set.kind, self.set.all) {
+            (SetKind::Union | SetKind::Recursive(_), true) => true,
+            (SetKind::Intersect, false) => self.counts.remove(&key()).is_some(),
+            (_, false) => self.counts.insert(key(), 1).is_none(),
+            (kind, true) => {
+                let twin = self.counts.get_mut(&key()).filter(|count| **count > 0).map(|count| *count -= 1);
+                twin.is_some() == (kind == SetKind::Intersect)
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for Combine<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        loop {
+            while self.input.next(run).await? {
+                for (id, source) in self.set.columns.iter().zip(&self.set.sources[self.place]) {
+                    run.row[*id] = run.row[*source].clone();
+                }
+                if self.passes(run) {
+                    if matches!(self.set.kind, SetKind::Recursive(_)) {
+                        run.keep(&self.set.columns, &mut self.round)?;
+                    }
+                    return Ok(true);
+                }
+            }
+            self.place = match self.set.kind {
+                SetKind::Union if self.place + 1 < self.rel.inputs.len() => self.place + 1,
+                SetKind::Recursive(round) if self.round.len() > 0 => {
+                    run.work_tables.insert(round, Arc::new(std::mem::take(&mut self.round)));
+                    // Any value that it never had: what was kept for the former round is stale.
+                    run.row[round] = Datum::Int8(run.steps as i64);
+                    1
+                }
+                _ => return Ok(false),
+            };
+            self.input = Cursor::new(&self.rel.inputs[self.place]);
+        }
+    }
+}

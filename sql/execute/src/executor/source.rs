@@ -1,0 +1,132 @@
+//! Rows that come from no stored table: VALUES, functions, system tables, WITH queries.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
+use sql_catalog::pg_catalog::SystemTable;
+use sql_functions::Rows;
+use sql_types::Datum;
+
+use super::buffer::{RowBuffer, packed, replay};
+use super::cursor::{Cursor, Opened, Operator};
+use super::{Execution, Result};
+
+pub(super) fn unit<'p>() -> Opened<'p> {
+    static ONE_ROW: [Vec<Expr>; 1] = [Vec::new()];
+    values(&[], &ONE_ROW)
+}
+
+pub(super) fn values<'p>(ids: &'p [ColumnId], rows: &'p [Vec<Expr>]) -> Opened<'p> {
+    Box::new(Values(ids, rows.iter()))
+}
+
+struct Values<'p>(&'p [ColumnId], std::slice::Iter<'p, Vec<Expr>>);
+
+#[async_trait]
+impl<'p> Operator<'p> for Values<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        let Some(row) = self.1.next() else { return Ok(false) };
+        for (id, expr) in self.0.iter().zip(row) {
+            run.row[*id] = run.eval(expr).await?;
+        }
+        Ok(true)
+    }
+}
+
+pub(super) fn system<'p>(rel: &'p Rel, table: &SystemTable, first: ColumnId, run: &Execution<'p>) -> Opened<'p> {
+    let mut rows = RowBuffer::default();
+    for row in table.rows(&run.running.functions().to_owned()) {
+        rows.push(rel.columns.iter().map(|id| &row[id - first]));
+    }
+    replay(Arc::new(rows), &rel.columns)
+}
+
+pub(super) async fn functions<'p>(
+    calls: &'p [(ColumnId, Expr)],
+    number: Option<ColumnId>,
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
+    let mut columns = Vec::with_capacity(calls.len());
+    for (id, call) in calls {
+        let rows: Rows = match &call.op {
+            Op::Call(function) if function.returns_set() => {
+                function.rows(run.running.functions(), &run.eval_all(&call.args).await?)?
+            }
+            _ => Box::new(std::iter::once(run.eval(call).await)),
+        };
+        columns.push((*id, rows.fuse()));
+    }
+    Ok(Box::new(Functions { columns, number, count: 0 }))
+}
+
+struct Functions {
+    columns: Vec<(ColumnId, std::iter::Fuse<Rows>)>,
+    number: Option<ColumnId>,
+    count: i64,
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for Functions {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        let mut has_row = false;
+        for (id, rows) in &mut self.columns {
+            let value = rows.next().transpose()?;
+            has_row |= value.is_some();
+            run.row[*id] = value.unwrap_or_default();
+        }
+        self.count += 1;
+        if let Some(number) = self.number {
+            run.row[number] = Datum::Int8(self.count);
+        }
+        Ok(has_row)
+    }
+}
+
+/// The rows of a WITH query as far as any of its readers has come.
+pub(super) struct Spool<'p> {
+    /// The values of its outer columns that they are for.
+    outer: Vec<u8>,
+    rows: RowBuffer,
+    rest: Cursor<'p>,
+    /// It goes on whenever a reader needs more, whatever row that one has by then.
+    row: Vec<Datum>,
+}
+
+pub(super) fn cte<'p>(cte: &'p Cte, ids: &'p [ColumnId], run: &mut Execution<'p>) -> Opened<'p> {
+    let outer = packed(run.values(&cte.outer));
+    if run.spools.get(&cte.id).is_none_or(|spool| spool.outer != outer) {
+        run.spools.insert(
+            cte.id,
+            Spool { outer, rows: RowBuffer::default(), rest: Cursor::new(&cte.rel), row: run.row.clone() },
+        );
+    }
+    Box::new(CteReader { cte, ids, at: 0 })
+}
+
+struct CteReader<'p> {
+    cte: &'p Cte,
+    ids: &'p [ColumnId],
+    at: usize,
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for CteReader<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        let mut spool = run.spools.remove(&self.cte.id).expect("no WITH query reads itself by its name");
+        if self.at == spool.rows.len() {
+            std::mem::swap(&mut run.row, &mut spool.row);
+            if spool.rest.next(run).await? {
+                run.keep(&self.cte.columns, &mut spool.rows)?;
+            }
+            std::mem::swap(&mut run.row, &mut spool.row);
+        }
+        let has_row = self.at < spool.rows.len();
+        if has_row {
+            spool.rows.load(self.at, self.ids, &mut run.row)?;
+        }
+        self.at += 1;
+        run.spools.insert(self.cte.id, spool);
+        Ok(has_row)
+    }
+}

@@ -1,0 +1,200 @@
+//! The keys that an access path comes to, once its values are known.
+
+use std::cmp::Ordering;
+
+use sql_bind::tree::{Access, Bound, Comparison, Equal, Op, Path};
+use sql_catalog::{IndexColumn, Table};
+use sql_functions::like_prefix;
+use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
+
+use super::{Execution, Result};
+use crate::codec::{is_possible, put_key};
+
+/// More spans than these take longer one by one than all that lies between them is likely to.
+const SPANS_MAX: usize = 512;
+
+/// A part of an index, as if that had no buckets.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Span {
+    /// As [`Path::index`].
+    pub index: Option<usize>,
+    pub start: Vec<u8>,
+    /// `None` where `start` has a value for each of the index's columns, and only those are meant.
+    pub end: Option<Vec<u8>>,
+}
+
+impl Span {
+    pub fn end(&self) -> Vec<u8> {
+        self.end.clone().unwrap_or_else(|| successor(&self.start))
+    }
+
+    /// Whether `start` is the key of a row.
+    pub fn is_row(&self) -> bool {
+        self.index.is_none() && self.end.is_none()
+    }
+}
+
+/// A limit to the columns behind the fixed ones.
+struct Limit {
+    key: Vec<u8>,
+    is_start: bool,
+    is_inclusive: bool,
+}
+
+impl<'p> Execution<'p> {
+    /// The spans in the order of their keys; those of one index do not overlap.
+    pub(super) async fn spans(&mut self, table: &Table, access: &'p Access) -> Result<Vec<Span>> {
+        let mut spans = Vec::new();
+        for path in &access.paths {
+            self.add_spans(table, path, &mut spans).await?;
+        }
+        spans.sort_unstable();
+        spans.dedup();
+        let are_too_many = access.is_rechecked && spans.iter().filter(|span| !span.is_row()).count() > SPANS_MAX;
+        spans.dedup_by(|next, kept| {
+            let is_joined = next.index == kept.index && (are_too_many || next.start < kept.end());
+            if is_joined {
+                kept.end = Some(kept.end().max(next.end()));
+            }
+            is_joined
+        });
+        Ok(spans)
+    }
+
+    async fn add_spans(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<()> {
+        let (index, settings) = (path.index(table), &self.running.view.types);
+        let (fixed, rest) = index.columns.split_at(path.equal.len());
+        let mut prefixes = vec![table.keys(index).prefix()];
+        for (equal, part) in path.equal.iter().zip(fixed) {
+            let mut longer = Vec::new();
+            for value in self.equal_values(equal).await? {
+                let Some((key, _)) = encode(table, part, value, settings)? else { continue };
+                self.spend(key.len())?;
+                longer
+                    .extend(prefixes.iter().map(|prefix| [&prefix[..], &key].concat()).filter(|key| is_possible(key)));
+            }
+            prefixes = longer;
+        }
+        let Some(limits) = self.limits(table, rest, &path.bounds).await? else { return Ok(()) };
+        for prefix in prefixes {
+            if rest.is_empty() {
+                spans.push(Span { index: path.index, start: prefix, end: None });
+                continue;
+            }
+            let (mut start, mut end) = (prefix.clone(), successor(&prefix));
+            for limit in &limits {
+                let key = [&prefix[..], &limit.key].concat();
+                let key = if limit.is_start == limit.is_inclusive { key } else { successor(&key) };
+                if limit.is_start { start = start.max(key) } else { end = end.min(key) }
+            }
+            spans.extend((start < end).then_some(Span { index: path.index, start, end: Some(end) }));
+        }
+        Ok(())
+    }
+
+    async fn equal_values(&mut self, equal: &'p Equal) -> Result<Vec<Datum>> {
+        let mut values = match equal {
+            Equal::Null => return Ok(vec![Datum::Null]),
+            Equal::Value(value) => vec![self.eval(value).await?],
+            Equal::Any(array) => {
+                if let Datum::Array(array) = self.eval(array).await? {
+                    array.values
+                } else {
+                    Vec::new()
+                }
+            }
+            Equal::Rows(test) => {
+                let Op::Subquery(subquery) = &test.op else { unreachable!("the planner has seen that it is one") };
+                let answer = self.answer(subquery).await?;
+                (0..answer.rows.len()).map(|at| Ok(answer.rows.get(at)?.remove(0))).collect::<Result<_>>()?
+            }
+        };
+        values.retain(|value| !value.is_null());
+        Ok(values)
+    }
+
+    /// `None` if no row can be within them.
+    async fn limits(
+        &mut self,
+        table: &Table,
+        parts: &[IndexColumn],
+        bounds: &'p [Bound],
+    ) -> Result<Option<Vec<Limit>>> {
+        let (mut limits, settings) = (Vec::new(), &self.running.view.types);
+        if let Some(first) = parts.first().filter(|_| !bounds.is_empty()) {
+            let null = encode(table, first, Datum::Null, settings)?;
+            limits.extend(null.map(|(key, _)| Limit { key, is_start: first.nulls_first, is_inclusive: false }));
+        }
+        for bound in bounds {
+            let compared = match bound {
+                Bound::NotNull => continue,
+                Bound::Compare(by, values) => vec![(*by, self.eval_all(values).await?)],
+                Bound::Like(pattern) => {
+                    let prefix = like_prefix(self.eval(pattern).await?.as_str().unwrap_or_default());
+                    let end = text_above(&prefix).map(|end| (Comparison::Less, vec![Datum::Text(end)]));
+                    end.into_iter().chain([(Comparison::GreaterOrEqual, vec![Datum::Text(prefix)])]).collect()
+                }
+            };
+            for (by, values) in compared {
+                if values[0].is_null() {
+                    return Ok(None);
+                }
+                limits.push(limit(table, parts, by, values, settings)?);
+            }
+        }
+        Ok(Some(limits))
+    }
+}
+
+/// It ends, and lets in what is equal so far, at the first value that the column cannot hold as it is.
+fn limit(
+    table: &Table,
+    parts: &[IndexColumn],
+    by: Comparison,
+    values: Vec<Datum>,
+    settings: &TypeSettings,
+) -> Result<Limit> {
+    let is_start = by.holds(Ordering::Greater) != parts[0].descending;
+    let mut limit = Limit { key: Vec::new(), is_start, is_inclusive: by.holds(Ordering::Equal) };
+    for (part, value) in parts.iter().zip(values) {
+        let encoded = if value.is_null() { None } else { encode(table, part, value, settings)? };
+        let (key, is_exact) = encoded.unwrap_or_default();
+        limit.key.extend(key);
+        if !is_exact {
+            limit.is_inclusive = true;
+            break;
+        }
+    }
+    Ok(limit)
+}
+
+/// A value as a key of a column, and whether it is exact rather than rounded to the column's type; `None` if it is out of its range.
+fn encode(
+    table: &Table,
+    part: &IndexColumn,
+    mut value: Datum,
+    settings: &TypeSettings,
+) -> Result<Option<(Vec<u8>, bool)>> {
+    let ty = table.column_by_id(part.column_id).map_or(PgType::Unknown, |column| column.ty);
+    let from = value.natural_type().unwrap_or(ty);
+    let is_rounded = (ty.is_integer() && matches!(from, PgType::Numeric | PgType::Float4 | PgType::Float8))
+        || (ty == PgType::Date && from != ty);
+    if is_rounded {
+        let Ok(rounded) = cast(value, from, ty, -1, CastContext::Explicit, settings) else { return Ok(None) };
+        value = rounded;
+    }
+    let mut key = Vec::new();
+    put_key(&mut key, &value, ty, part).map(|()| Some((key, !is_rounded)))
+}
+
+/// The least key above all that begin with this one.
+fn successor(key: &[u8]) -> Vec<u8> {
+    txn::keys::prefix_end(key).into()
+}
+
+/// A text above all that begin with this one, if there is a near one.
+fn text_above(prefix: &str) -> Option<String> {
+    let mut chars = prefix.chars();
+    let next = char::from_u32(u32::from(chars.next_back()?) + 1)?;
+    Some(format!("{}{next}", chars.as_str()))
+}

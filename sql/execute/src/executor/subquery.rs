@@ -1,0 +1,121 @@
+//! Subqueries: each runs when its value is first needed, and once for each value of its outer columns, unless it is volatile.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{Expr, Subquery, SubqueryKind, Traits};
+use sql_error::{SqlError, code};
+use sql_types::{Datum, PgType, compare_sql};
+
+use super::buffer::{KeyMap, RowBuffer, key_of, packed};
+use super::cursor::Cursor;
+use super::{BYTES_A_STEP, Execution, Result};
+
+/// What a subquery's results for former outer values may take; beyond that they are forgotten.
+const CACHE_BYTES_MAX: usize = 8 << 20;
+
+/// What a result takes besides its values, about.
+const ANSWER_BYTES: usize = 384;
+
+/// The results of one subquery, by the values of its outer columns.
+#[derive(Default)]
+pub(super) struct Cache {
+    answers: KeyMap<Arc<Answer>>,
+    bytes: usize,
+}
+
+/// As many of a subquery's rows as its kind needs.
+#[derive(Default)]
+pub(super) struct Answer {
+    pub rows: RowBuffer,
+    /// For IN: the keys of the rows, which are distinct, and the places of those with a NULL.
+    keys: KeyMap<()>,
+    with_nulls: Vec<usize>,
+}
+
+impl<'p> Execution<'p> {
+    /// The value of an expression that is a subquery, given those of its operands.
+    pub(super) async fn subquery(
+        &mut self,
+        expr: &Expr,
+        subquery: &'p Subquery,
+        operands: Vec<Datum>,
+    ) -> Result<Datum> {
+        let answer = self.answer(subquery).await?;
+        let rows = (0..answer.rows.len()).map(|at| answer.rows.get(at));
+        if subquery.kind != SubqueryKind::In {
+            self.spend(rows.len() * BYTES_A_STEP)?;
+        }
+        let mut values = rows.clone().map(|row| row.map(|mut row| row.remove(0)));
+        match subquery.kind {
+            SubqueryKind::Exists => Ok(Datum::Bool(rows.len() > 0)),
+            SubqueryKind::Scalar => values.next().unwrap_or(Ok(Datum::Null)),
+            SubqueryKind::Array => {
+                Ok(Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), values.collect::<Result<_>>()?))
+            }
+            SubqueryKind::In => answer.contains(&operands),
+            SubqueryKind::Any => expr.holds_for_any(operands, rows, &self.context(&[])),
+        }
+    }
+
+    pub(super) async fn answer(&mut self, subquery: &'p Subquery) -> Result<Arc<Answer>> {
+        let outer = packed(self.values(&subquery.outer));
+        if let Some(known) = self.subqueries.get(&subquery.id).and_then(|cache| cache.answers.get(&outer)) {
+            return Ok(known.clone());
+        }
+        let answer = Arc::new(self.run_subquery(subquery).await?);
+        if subquery.outer.is_empty() || !subquery.traits.has(Traits::VOLATILE) {
+            let cache = self.subqueries.entry(subquery.id).or_default();
+            if cache.bytes > CACHE_BYTES_MAX {
+                *cache = Cache::default();
+            }
+            cache.bytes += ANSWER_BYTES + outer.len() + answer.rows.bytes() + BYTES_A_STEP * answer.rows.len();
+            cache.answers.insert(outer, answer.clone());
+        }
+        Ok(answer)
+    }
+
+    async fn run_subquery(&mut self, Subquery { kind, rel, columns, .. }: &'p Subquery) -> Result<Answer> {
+        let (mut cursor, mut answer) = (Cursor::new(rel), Answer::default());
+        while cursor.next(self).await? {
+            match kind {
+                SubqueryKind::Scalar if answer.rows.len() > 0 => {
+                    let message = "more than one row returned by a subquery used as an expression";
+                    return Err(SqlError::new(code::CARDINALITY_VIOLATION, message));
+                }
+                SubqueryKind::In if answer.keys.insert(key_of(self.values(columns)), ()).is_some() => continue,
+                SubqueryKind::In if self.values(columns).any(Datum::is_null) => {
+                    answer.with_nulls.push(answer.rows.len())
+                }
+                _ => {}
+            }
+            self.keep(columns, &mut answer.rows)?;
+            if *kind == SubqueryKind::Exists {
+                break;
+            }
+        }
+        Ok(answer)
+    }
+}
+
+impl Answer {
+    /// True if a row equals the values; else NULL if one does not differ from them in any field that both have.
+    fn contains(&self, values: &[Datum]) -> Result<Datum> {
+        let has_null = values.iter().any(Datum::is_null);
+        if !has_null && self.keys.contains_key(&key_of(values)) {
+            return Ok(Datum::Bool(true));
+        }
+        for at in self.with_nulls.iter().copied().chain(0..if has_null { self.rows.len() } else { 0 }) {
+            sql_context::interrupt::check_at(at)?;
+            if self
+                .rows
+                .get(at)?
+                .iter()
+                .zip(values)
+                .all(|(one, other)| compare_sql(one, other).is_none_or(|order| order.is_eq()))
+            {
+                return Ok(Datum::Null);
+            }
+        }
+        Ok(Datum::Bool(false))
+    }
+}

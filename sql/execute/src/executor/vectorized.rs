@@ -1,0 +1,152 @@
+//! The parts of a plan that DataFusion executes: large sorts, aggregates and hash joins, and what lies between them.
+//!
+//! ```text
+//!   Rel ─ lower ─▶ LogicalPlan ─ DataFusion's physical planner ─▶ its operators ─▶ batches ─▶ rows
+//!                      └ leaves: whatever else the plan has, asked for a batch at a time
+//! ```
+//!
+//! Only what DataFusion computes exactly as PostgreSQL does is left to it. Every expression is ours, as one of its functions; and where
+//! equal values may differ in their bytes, it sorts and joins by their keys.
+
+mod columns;
+mod function;
+mod lower;
+
+pub(super) use lower::takes;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::logical_expr::LogicalPlanBuilder;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::streaming::PartitionStream;
+use futures::StreamExt;
+use sql_bind::tree::{ColumnId, Rel};
+use sql_context::memory::Account;
+use sql_types::Datum;
+use tokio::sync::{mpsc, oneshot};
+
+use super::cursor::{Cursor, Opened, Operator};
+use super::{Execution, Result};
+use crate::engine::from_datafusion;
+use columns::{BatchBuilder, datum_at};
+use lower::Lowering;
+
+pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+    start(&rel.columns, run, |lowering| lowering.lower(rel)).await
+}
+
+/// The rows that a cursor has left, sorted by these columns; those that are alike stay in their order.
+pub(super) async fn stable_sort<'p>(
+    input: Cursor<'p>,
+    keys: &[ColumnId],
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
+    start(&input.rel.columns, run, |lowering| lowering.stable_sort(input, keys)).await
+}
+
+async fn start<'p>(
+    ids: &'p [ColumnId],
+    run: &mut Execution<'p>,
+    lower: impl FnOnce(&mut Lowering<'_, 'p>) -> datafusion::error::Result<LogicalPlanBuilder>,
+) -> Result<Opened<'p>> {
+    let (requests, requested) = mpsc::unbounded_channel();
+    let (logical, leaves) = {
+        let mut lowering = Lowering { run, leaves: Vec::new(), requests, names: 0 };
+        (lower(&mut lowering).and_then(LogicalPlanBuilder::build).map_err(from_datafusion)?, lowering.leaves)
+    };
+    let resources = &run.running.resources;
+    let account = run.account.clone().unwrap_or_else(|| Account::open(&resources.memory));
+    let batches = resources.engine.start(&logical, account).await.map_err(from_datafusion)?;
+    Ok(Box::new(Vectorized { batch: RecordBatch::new_empty(batches.schema()), at: 0, batches, ids, leaves, requested }))
+}
+
+/// Which leaf is to give its next batch, and to whom. At its end it gives nothing.
+type Request = (usize, oneshot::Sender<RecordBatch>);
+
+/// An operator of ours below those of DataFusion.
+struct Leaf<'p> {
+    cursor: Cursor<'p>,
+    /// It runs ahead of the operators above, and so has a row of its own.
+    row: Vec<Datum>,
+    builder: BatchBuilder,
+}
+
+impl<'p> Leaf<'p> {
+    async fn next_batch(&mut self, run: &mut Execution<'p>) -> Result<RecordBatch> {
+        std::mem::swap(&mut run.row, &mut self.row);
+        while !self.builder.is_full() && self.cursor.next(run).await? {
+            self.builder.push(run.values(&self.cursor.rel.columns));
+        }
+        std::mem::swap(&mut run.row, &mut self.row);
+        self.builder.finish()
+    }
+}
+
+/// A leaf as DataFusion sees it.
+#[derive(Debug)]
+struct LeafStream {
+    place: usize,
+    schema: SchemaRef,
+    requests: mpsc::UnboundedSender<Request>,
+}
+
+impl PartitionStream for LeafStream {
+    fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+
+    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let place = self.place;
+        let batches = futures::stream::unfold(self.requests.clone(), move |requests| async move {
+            let (answer, answered) = oneshot::channel();
+            requests.send((place, answer)).ok()?;
+            Some((Ok(answered.await.ok()?), requests))
+        });
+        Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), batches.fuse()))
+    }
+}
+
+struct Vectorized<'p> {
+    batches: SendableRecordBatchStream,
+    batch: RecordBatch,
+    at: usize,
+    ids: &'p [ColumnId],
+    leaves: Vec<Leaf<'p>>,
+    requested: mpsc::UnboundedReceiver<Request>,
+}
+
+impl<'p> Vectorized<'p> {
+    async fn next_batch(&mut self, run: &mut Execution<'p>) -> Result<Option<RecordBatch>> {
+        loop {
+            let (place, answer) = tokio::select! {
+                biased;
+                batch = self.batches.next() => return batch.transpose().map_err(from_datafusion),
+                Some(request) = self.requested.recv() => request,
+            };
+            let batch = self.leaves[place].next_batch(run).await?;
+            if batch.num_rows() > 0 {
+                // An operator that has enough no longer listens.
+                let _ = answer.send(batch);
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for Vectorized<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        while self.at == self.batch.num_rows() {
+            let Some(batch) = Box::pin(self.next_batch(run)).await? else { return Ok(false) };
+            (self.batch, self.at) = (batch, 0);
+        }
+        for (id, array) in self.ids.iter().zip(self.batch.columns()) {
+            run.row[*id] = datum_at(run.plan.columns[*id].ty.base, array, self.at)?;
+        }
+        self.at += 1;
+        Ok(true)
+    }
+}

@@ -1,0 +1,89 @@
+//! One of our expressions as a function of DataFusion's, whose arguments are the columns that it uses.
+
+use std::hash::{Hash, Hasher};
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::ScalarValue;
+use datafusion::error::DataFusionError;
+use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature};
+use sql_bind::tree::{ColumnId, EvalContext, Expr};
+use sql_context::interrupt;
+use sql_storage::pack;
+use sql_types::{Datum, PgType};
+
+use super::Result;
+use super::columns::{ColumnBuilder, data_type, datum_at};
+use crate::Running;
+use crate::executor::buffer::key_of;
+
+pub(super) struct Function {
+    /// No other of the plan has it.
+    pub name: String,
+    pub expr: Expr,
+    /// In ascending order.
+    pub columns: Vec<(ColumnId, PgType)>,
+    /// It gives the keys of the values, which compare as they do.
+    pub gives_keys: bool,
+    pub running: Running,
+    pub signature: Signature,
+}
+
+impl Function {
+    fn compute(&self, args: &ScalarFunctionArgs) -> Result<ColumnarValue> {
+        interrupt::check()?;
+        if let Some(Datum::Bool(value)) = self.expr.as_const() {
+            return Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(*value))));
+        }
+        let arrays = ColumnarValue::values_to_arrays(&args.args).map_err(crate::engine::from_datafusion)?;
+        let encode: fn(&mut Vec<u8>, &Datum) =
+            if self.gives_keys { |bytes, value| *bytes = key_of([value]) } else { pack };
+        let mut builder = ColumnBuilder::new(args.return_type(), encode);
+        let mut row = vec![Datum::Null; self.columns.last().map_or(0, |(last, _)| last + 1)];
+        for at in 0..args.number_rows {
+            for ((id, ty), array) in self.columns.iter().zip(&arrays) {
+                row[*id] = datum_at(*ty, array, at)?;
+            }
+            builder.push(&*self.expr.eval_ref(&EvalContext { row: &row, ..self.running.eval_context() })?);
+            interrupt::check()?;
+        }
+        Ok(ColumnarValue::Array(builder.finish()))
+    }
+}
+
+impl ScalarUDFImpl for Function {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType, DataFusionError> {
+        Ok(data_type(self.expr.ty.base))
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue, DataFusionError> {
+        self.compute(&args).map_err(|error| DataFusionError::External(Box::new(error)))
+    }
+}
+
+impl std::fmt::Debug for Function {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl PartialEq for Function {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for Function {}
+
+impl Hash for Function {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.name.hash(state);
+    }
+}

@@ -1,0 +1,220 @@
+//! From our operators to DataFusion's logical plan, through its builder. Column 7 is called `c7` there.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field, Schema};
+use datafusion::catalog::streaming::StreamingTable;
+use datafusion::common::{Column, JoinType};
+use datafusion::datasource::provider_as_source;
+use datafusion::error::{DataFusionError, Result};
+use datafusion::functions_aggregate::expr_fn::{count, max, min, sum};
+use datafusion::logical_expr::{self as logical, LogicalPlanBuilder, ScalarUDF, Signature, Volatility, ident, lit};
+use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
+use sql_error::stack::level;
+use sql_plan::{QueryPlan, estimate};
+use sql_types::PgType;
+use tokio::sync::mpsc;
+
+use super::columns::{BatchBuilder, data_type, is_plain};
+use super::function::Function;
+use super::{Cursor, Execution, Leaf, LeafStream, Request};
+
+/// A sort for more rows than these is a whole one, which can spill.
+const TOP_ROWS_MAX: usize = 1 << 16;
+
+/// The column that numbers the rows of a leaf.
+const NUMBER: &str = "number";
+
+/// Whether DataFusion executes an operator.
+pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
+    let waits = |rel: &Rel| has(rel, Traits::WAITS);
+    rel.is_vectorized
+        && match &rel.node {
+            Node::Aggregate(aggregate) => {
+                let Aggregate { keys, sets, calls } = &**aggregate;
+                // Totals over rows that are no batches yet gain nothing by becoming batches.
+                let gains = !keys.is_empty() || (!calls.is_empty() && gives_batches(&rel.inputs[0], plan));
+                let is_plain = keys.iter().all(|id| is_plain(plan.columns[*id].ty.base))
+                    && calls.iter().all(|(_, call)| native(call).is_some());
+                sets.is_none() && is_plain && gains && !has(rel, Traits::WAITS | Traits::COSTLY)
+            }
+            Node::Join(..) => !waits(&rel.inputs[1]) && !waits(rel.inputs[1].unfiltered().1),
+            _ => true,
+        }
+}
+
+/// Whether an operator is one that DataFusion takes, or a simple one over such.
+fn gives_batches(mut rel: &Rel, plan: &QueryPlan) -> bool {
+    while matches!(rel.node, Node::Filter(_) | Node::Map(_)) && !has(rel, Traits::WAITS | Traits::COSTLY) {
+        rel = &rel.inputs[0];
+    }
+    level(|| takes(rel, plan))
+}
+
+fn has(rel: &Rel, traits: Traits) -> bool {
+    let mut found = false;
+    rel.node.for_each_expr(|expr| found |= expr.traits.has(traits));
+    found
+}
+
+/// DataFusion's aggregate, where it gives what PostgreSQL's does.
+fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
+    match (call.function.name, call.args.first().map(|arg| arg.ty.base)) {
+        _ if call.is_distinct || call.filter.is_some() || !call.order.is_empty() => None,
+        ("count", _) => Some(count),
+        ("sum", Some(PgType::Int2 | PgType::Int4)) => Some(sum),
+        ("min", Some(ty)) if is_plain(ty) => Some(min),
+        ("max", Some(ty)) if is_plain(ty) => Some(max),
+        _ => None,
+    }
+}
+
+fn name(id: ColumnId) -> String {
+    format!("c{id}")
+}
+
+fn columns(ids: &[ColumnId]) -> Vec<logical::Expr> {
+    ids.iter().map(|id| ident(name(*id))).collect()
+}
+
+pub(super) struct Lowering<'a, 'p> {
+    pub run: &'a Execution<'p>,
+    pub leaves: Vec<Leaf<'p>>,
+    pub requests: mpsc::UnboundedSender<Request>,
+    /// How many names were given out.
+    pub names: usize,
+}
+
+impl<'p> Lowering<'_, 'p> {
+    /// A plan that gives the columns of an operator, in their order.
+    pub fn lower(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
+        if !gives_batches(rel, self.run.plan) {
+            return self.leaf(Cursor::new(rel), false);
+        }
+        let input = level(|| self.lower(&rel.inputs[0]))?;
+        let lowered = match &rel.node {
+            Node::Filter(conditions) => {
+                input.filter(self.function(Expr::connect(Op::And, conditions.clone()), false))?
+            }
+            Node::Map(list) => {
+                let computed = list.iter().map(|(id, expr)| self.expr(expr, false).alias(name(*id)));
+                input.project(computed.chain(columns(&rel.inputs[0].columns)))?
+            }
+            Node::Sort(keys, needed) => {
+                let needed = self.run.row_count(needed).map_err(|error| DataFusionError::External(Box::new(error)))?;
+                let needed = needed.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
+                self.sort(input, keys, needed, None)?
+            }
+            Node::Aggregate(aggregate) => {
+                let call = |(id, call): &(ColumnId, AggregateCall)| {
+                    Some(
+                        native(call)?(call.args.first().map_or(lit(1_i64), |arg| self.expr(arg, false)))
+                            .alias(name(*id)),
+                    )
+                };
+                input
+                    .aggregate(columns(&aggregate.keys), aggregate.calls.iter().filter_map(call).collect::<Vec<_>>())?
+            }
+            Node::Join(kind, _) => self.join(rel, *kind, input)?,
+            _ => unreachable!("no other operator gives batches"),
+        };
+        Ok(lowered.project(columns(&rel.columns))?)
+    }
+
+    pub fn stable_sort(&mut self, input: Cursor<'p>, keys: &[ColumnId]) -> Result<LogicalPlanBuilder> {
+        let (ids, keys) = (&input.rel.columns, keys.iter().copied().map(SortKey::ascending).collect::<Vec<_>>());
+        let numbered = self.leaf(input, true)?;
+        Ok(self.sort(numbered, &keys, None, Some(NUMBER))?.project(columns(ids))?)
+    }
+
+    fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool) -> Result<LogicalPlanBuilder> {
+        let fields = cursor.rel.columns.iter().map(|id| Field::new(name(*id), data_type(self.type_of(*id)), true));
+        let number = is_numbered.then(|| Field::new(NUMBER, DataType::Int64, true));
+        let schema = Arc::new(Schema::new(fields.chain(number).collect::<Vec<_>>()));
+        let stream = LeafStream { place: self.leaves.len(), schema: schema.clone(), requests: self.requests.clone() };
+        self.leaves.push(Leaf { cursor, row: self.run.row.clone(), builder: BatchBuilder::new(schema.clone()) });
+        let table = StreamingTable::try_new(schema, vec![Arc::new(stream)])?;
+        Ok(LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)?)
+    }
+
+    fn sort(
+        &mut self,
+        input: LogicalPlanBuilder,
+        keys: &[SortKey],
+        needed: Option<usize>,
+        last: Option<&str>,
+    ) -> Result<LogicalPlanBuilder> {
+        let exprs: Vec<Expr> = keys.iter().map(|key| Expr::column(key.column, self.type_of(key.column))).collect();
+        let (input, names) = self.with_keys(input, &exprs)?;
+        let order = names
+            .into_iter()
+            .zip(keys)
+            .map(|(name, key)| logical::Expr::Column(name).sort(!key.descending, key.nulls_first));
+        Ok(input
+            .sort_with_limit(order.chain(last.map(|name| ident(name).sort(true, false))).collect::<Vec<_>>(), needed)?)
+    }
+
+    /// DataFusion builds its hash table of the left side, which should be the smaller one.
+    fn join(&mut self, rel: &'p Rel, kind: JoinKind, left: LogicalPlanBuilder) -> Result<LogicalPlanBuilder> {
+        let (conditions, probed) = rel.inputs[1].unfiltered();
+        let Node::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
+        let right = level(|| self.lower(&probed.inputs[0]))?;
+        let (left, right) = (self.with_keys(left, &probe.values)?, self.with_keys(right, &probe.keys)?);
+        let (build, stream, outer) = match estimate(&rel.inputs[0]) <= estimate(&probed.inputs[0]) {
+            true => (left, right, JoinType::Left),
+            false => (right, left, JoinType::Right),
+        };
+        let filter =
+            (!conditions.is_empty()).then(|| self.function(Expr::connect(Op::And, conditions.to_vec()), false));
+        let kind = if kind == JoinKind::Left { outer } else { JoinType::Inner };
+        let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter)?;
+        // One batch of input may become millions: any function of ours looks whether to go on.
+        Ok(joined.filter(self.function(Expr::boolean(true), false))?)
+    }
+
+    /// Adds the columns that compare as these expressions do, unless they are there, and names them.
+    fn with_keys(&mut self, input: LogicalPlanBuilder, exprs: &[Expr]) -> Result<(LogicalPlanBuilder, Vec<Column>)> {
+        let mut all: Vec<logical::Expr> = input.schema().columns().into_iter().map(logical::Expr::Column).collect();
+        let mut names = Vec::new();
+        for expr in exprs {
+            names.push(match self.expr(expr, !is_plain(expr.ty.base)) {
+                logical::Expr::Column(column) => column,
+                computed => {
+                    let name = self.new_name();
+                    all.push(computed.alias(&name));
+                    Column::from_name(name)
+                }
+            });
+        }
+        Ok((input.project(all)?, names))
+    }
+
+    fn expr(&mut self, expr: &Expr, gives_keys: bool) -> logical::Expr {
+        match expr.as_column() {
+            Some(id) if !gives_keys => ident(name(id)),
+            _ => self.function(expr.clone(), gives_keys),
+        }
+    }
+
+    fn function(&mut self, expr: Expr, gives_keys: bool) -> logical::Expr {
+        let ids: Vec<ColumnId> = expr.columns().into_iter().collect();
+        let signature = if ids.is_empty() {
+            Signature::nullary(Volatility::Volatile)
+        } else {
+            Signature::variadic_any(Volatility::Volatile)
+        };
+        let (args, columns) = (columns(&ids), ids.iter().map(|id| (*id, self.type_of(*id))).collect());
+        let function =
+            Function { name: self.new_name(), expr, columns, gives_keys, running: self.run.running.clone(), signature };
+        ScalarUDF::new_from_impl(function).call(args)
+    }
+
+    fn type_of(&self, id: ColumnId) -> PgType {
+        self.run.plan.columns[id].ty.base
+    }
+
+    fn new_name(&mut self) -> String {
+        self.names += 1;
+        format!("n{}", self.names)
+    }
+}

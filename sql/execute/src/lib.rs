@@ -1,0 +1,23 @@
+//! Executes planned statements in a transaction: queries, INSERT, UPDATE, DELETE, COPY.
+//!
+//! ```text
+//!   plan ─▶ executor ─▶ rows ─▶ the client, or dml, which checks and writes them with their index entries
+//!              └▶ engine: DataFusion, for large sorts, aggregates and hash joins
+//! ```
+//!
+//! Knows nothing of sessions, and of how statements are retried.
+
+pub mod check_table;
+pub mod codec;
+pub mod copy;
+pub mod dml;
+mod engine;
+pub mod executor;
+mod index_scan;
+mod rows;
+mod running;
+mod sequences;
+
+pub use rows::{Batch, KeptRows, RowStream};
+pub use running::{Resources, Running};
+pub use sequences::{NodeSequences, SessionSequences};

@@ -1,0 +1,236 @@
+//! The rows of a statement, on their way to whoever asked for them.
+
+use std::pin::Pin;
+
+use futures::{Stream, StreamExt};
+use sql_context::Row;
+use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
+use sql_error::SqlError;
+use sql_types::row_bytes;
+
+/// Batches of rows, in order. What large ones hold is counted until the next one is asked for.
+pub struct RowStream {
+    source: RowSource,
+    /// Of the batch that was given last.
+    held: Option<Hold>,
+}
+
+/// Where rows come from.
+enum RowSource {
+    /// All rows are here already. Taken whole by the first call of [`RowStream::next`].
+    Ready(Batch),
+    /// Rows come as they are computed.
+    Stream(Batches),
+}
+
+/// Rows, with what they hold where that is much.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// In their order.
+    pub rows: Vec<Row>,
+    hold: Option<Hold>,
+}
+
+/// Batches as they are computed.
+pub type Batches = Pin<Box<dyn Stream<Item = Result<Batch, SqlError>> + Send>>;
+
+impl Batch {
+    /// Rows that are there, and may be large. Encoding takes the largest of them twice more: as text, and in the buffer that is sent.
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn counted(rows: Vec<Row>, memory: &ClientMemory) -> Result<Batch, SqlError> {
+        let (mut bytes, mut largest) = (0, 0);
+        for row in &rows {
+            let row_bytes = row_bytes(row);
+            bytes += row_bytes;
+            largest = row_bytes.max(largest);
+        }
+        let hold = (bytes > PIECE_BYTES).then(|| memory.hold(bytes + 2 * largest)).transpose()?;
+        Ok(Batch { rows, hold })
+    }
+}
+
+/// Rows that a statement keeps, counted.
+#[derive(Debug)]
+pub struct KeptRows {
+    rows: Vec<Row>,
+    hold: Hold,
+    /// What is not held yet.
+    rest_bytes: usize,
+}
+
+impl KeptRows {
+    /// None yet.
+    pub fn new(memory: &ClientMemory) -> Self {
+        KeptRows { rows: Vec::new(), hold: memory.nothing(), rest_bytes: 0 }
+    }
+
+    /// Keeps a row.
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn push(&mut self, row: Row) -> Result<(), SqlError> {
+        self.rest_bytes += row_bytes(&row);
+        if self.rest_bytes >= PIECE_BYTES {
+            self.hold.grow(std::mem::take(&mut self.rest_bytes))?;
+        }
+        self.rows.push(row);
+        Ok(())
+    }
+
+    /// The rows, and what they hold: to be dropped after them.
+    pub fn into_parts(self) -> (Vec<Row>, Hold) {
+        (self.rows, self.hold)
+    }
+}
+
+impl RowStream {
+    /// No rows.
+    pub fn empty() -> Self {
+        Self::from(RowSource::Ready(Batch::default()))
+    }
+
+    /// Rows that are here: few, and small.
+    pub fn few(rows: Vec<Row>) -> Self {
+        Self::from(RowSource::Ready(Batch { rows, hold: None }))
+    }
+
+    /// Rows that are here.
+    pub fn ready(batch: Batch) -> Self {
+        Self::from(RowSource::Ready(batch))
+    }
+
+    /// Rows that were kept.
+    pub fn kept(rows: KeptRows) -> Self {
+        let (rows, hold) = rows.into_parts();
+        Self::from(RowSource::Ready(Batch { rows, hold: Some(hold) }))
+    }
+
+    /// Rows as they are computed.
+    pub fn stream(batches: impl Stream<Item = Result<Batch, SqlError>> + Send + 'static) -> Self {
+        Self::from(RowSource::Stream(Box::pin(batches)))
+    }
+
+    fn from(source: RowSource) -> Self {
+        RowStream { source, held: None }
+    }
+
+    /// Whether all rows are here.
+    pub fn is_ready(&self) -> bool {
+        matches!(self.source, RowSource::Ready(_))
+    }
+
+    /// The rows that are here, to be changed; none where they are still to be computed.
+    pub fn ready_rows(&mut self) -> Option<&mut Vec<Row>> {
+        match &mut self.source {
+            RowSource::Ready(batch) => Some(&mut batch.rows),
+            RowSource::Stream(_) => None,
+        }
+    }
+
+    /// The same, with what is still to be computed changed.
+    pub fn map_stream(self, change: impl FnOnce(Batches) -> Batches) -> Self {
+        match self.source {
+            RowSource::Ready(_) => self,
+            RowSource::Stream(batches) => Self::from(RowSource::Stream(change(batches))),
+        }
+    }
+
+    /// The same, with something held for as long as there are rows to be computed.
+    pub fn holding(self, held: impl Send + 'static) -> Self {
+        self.map_stream(|batches| {
+            Box::pin(batches.map(move |batch| {
+                let _held = &held;
+                batch
+            }))
+        })
+    }
+
+    /// The next batch, never empty; `None` at the end. The batch before must be gone.
+    ///
+    /// # Errors
+    /// Whatever computing the rows met. Nothing comes after an error.
+    pub async fn next(&mut self) -> Result<Option<Vec<Row>>, SqlError> {
+        self.held = None;
+        let Some(batch) = self.next_batch().await? else { return Ok(None) };
+        self.held = batch.hold;
+        Ok(Some(batch.rows))
+    }
+
+    async fn next_batch(&mut self) -> Result<Option<Batch>, SqlError> {
+        match &mut self.source {
+            RowSource::Ready(batch) if batch.rows.is_empty() => Ok(None),
+            RowSource::Ready(batch) => Ok(Some(std::mem::take(batch))),
+            RowSource::Stream(batches) => loop {
+                match batches.next().await.transpose()? {
+                    None => return Ok(None),
+                    Some(batch) if batch.rows.is_empty() => {}
+                    Some(batch) => return Ok(Some(batch)),
+                }
+            },
+        }
+    }
+
+    /// Computes the first batch, so that an error in it shows now; a stream that ends with it is ready then.
+    pub async fn prime(&mut self) -> Result<(), SqlError> {
+        let Some(first) = self.next_batch().await? else {
+            *self = RowStream::empty();
+            return Ok(());
+        };
+        *self = match std::mem::replace(&mut self.source, RowSource::Ready(Batch::default())) {
+            RowSource::Stream(rest) => RowStream::stream(futures::stream::iter([Ok(first)]).chain(rest)),
+            RowSource::Ready(_) => RowStream::ready(first),
+        };
+        Ok(())
+    }
+
+    /// Computes the rows that are left now, and keeps them, counted.
+    ///
+    /// # Errors
+    /// As [`RowStream::next`]; 53200.
+    pub async fn settle(&mut self, memory: &ClientMemory) -> Result<(), SqlError> {
+        if self.is_ready() {
+            return Ok(());
+        }
+        let held = self.held.take();
+        let rest = std::mem::replace(self, RowStream::empty()).keep(memory).await?;
+        *self = RowStream { held, ..RowStream::kept(rest) };
+        Ok(())
+    }
+
+    /// All rows that are left. Not counted: for whoever knows that they are few.
+    ///
+    /// # Errors
+    /// As [`RowStream::next`].
+    pub async fn collect(mut self) -> Result<Vec<Row>, SqlError> {
+        let mut all = Vec::new();
+        while let Some(mut rows) = self.next().await? {
+            all.append(&mut rows);
+        }
+        Ok(all)
+    }
+
+    /// All rows that are left, counted.
+    ///
+    /// # Errors
+    /// As [`RowStream::next`]; 53200.
+    pub async fn keep(mut self, memory: &ClientMemory) -> Result<KeptRows, SqlError> {
+        let mut kept = KeptRows::new(memory);
+        while let Some(rows) = self.next().await? {
+            for row in rows {
+                kept.push(row)?;
+            }
+        }
+        Ok(kept)
+    }
+}
+
+impl std::fmt::Debug for RowStream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.source {
+            RowSource::Ready(batch) => f.debug_tuple("Ready").field(&batch.rows.len()).finish(),
+            RowSource::Stream(_) => f.write_str("Stream"),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! What a statement runs in: handed down to whatever executes it, cheap to clone into streams.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{EvalContext, Expr};
+use sql_catalog::{Catalog, SequenceDescriptor};
+use sql_context::SessionView;
+use sql_context::apart::Apart;
+use sql_context::memory::{ClientMemory, Pool};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_types::Datum;
+use txn::Transaction;
+
+use crate::SessionSequences;
+use crate::engine::Engine;
+
+/// What the statements of a node share.
+pub struct Resources {
+    /// Where transactions begin.
+    pub database: txn::Database,
+    /// Where long work runs.
+    pub apart: Apart,
+    /// What statements and sessions may hold together.
+    pub memory: Arc<Pool>,
+    pub(crate) engine: Engine,
+}
+
+impl Resources {
+    /// With threads from `query_tasks`, and so much memory.
+    ///
+    /// # Errors
+    /// When DataFusion cannot be set up.
+    pub fn new(database: txn::Database, query_tasks: clock::Tasks, memory_bytes: usize) -> Result<Self, SqlError> {
+        Ok(Resources {
+            database,
+            apart: Apart::new(query_tasks),
+            memory: Pool::new(memory_bytes),
+            engine: Engine::new()?,
+        })
+    }
+}
+
+/// What a statement runs in.
+#[derive(Clone)]
+pub struct Running {
+    /// Where it reads and writes.
+    pub transaction: Arc<Transaction>,
+    /// The catalog as the transaction sees it.
+    pub catalog: Arc<Catalog>,
+    /// The session's settings.
+    pub view: Arc<SessionView>,
+    /// The values of its parameters, `$1` first.
+    pub params: Arc<[Datum]>,
+    /// What the session has drawn from sequences.
+    pub sequences: Arc<SessionSequences>,
+    /// What all statements of the node share.
+    pub resources: Arc<Resources>,
+    /// What the session holds.
+    pub memory: ClientMemory,
+    /// How deep the statement nests.
+    pub levels: usize,
+}
+
+impl Running {
+    /// For expressions over no row yet.
+    pub fn eval_context(&self) -> EvalContext<'_> {
+        EvalContext { params: &self.params, ..EvalContext::new(self.functions()) }
+    }
+
+    /// What functions know of where they are called.
+    pub fn functions(&self) -> FunctionContext<'_> {
+        FunctionContext { catalog: &self.catalog, session: &self.view }
+    }
+
+    /// Takes ahead the values of sequences that are certain to be drawn when expressions are evaluated so many times.
+    pub async fn prepare_sequences(&self, exprs: &[Expr], times: usize) -> Result<(), SqlError> {
+        for expr in exprs {
+            if let Some(id) = expr.drawn_sequence() {
+                self.sequences.prepare(self.sequence(id)?, times).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The sequence of this OID: 42809 if it is a table's, 42P01 if it is nothing's.
+    pub fn sequence(&self, id: u32) -> Result<&Arc<SequenceDescriptor>, SqlError> {
+        self.catalog.sequence(id).ok_or_else(|| match self.catalog.table(id) {
+            Some(table) => SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name)),
+            None => SqlError::new(code::UNDEFINED_TABLE, format!("sequence with OID {id} does not exist")),
+        })
+    }
+}

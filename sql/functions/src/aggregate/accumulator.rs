@@ -1,0 +1,130 @@
+//! What each aggregate remembers, and how it ends.
+
+use sql_error::{SqlError, code};
+use sql_storage::integer_datum;
+use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json, to_text};
+
+use super::statistics::Statistics;
+use super::{AggregateFunction, Kind};
+use crate::json_build::written;
+use crate::strings::bounded;
+
+/// An aggregate at work.
+#[derive(Clone, Default)]
+pub struct Accumulator {
+    /// The rows that count.
+    count: i64,
+    /// The sum of integers.
+    integers: i128,
+    /// The result so far; NULL before the first row.
+    value: Datum,
+    statistics: Option<Box<Statistics>>,
+}
+
+impl Accumulator {
+    /// Takes in the arguments of one row. Fails where a sum overflows.
+    pub fn add(
+        &mut self,
+        function: &AggregateFunction,
+        mut args: Vec<Datum>,
+        settings: &TypeSettings,
+    ) -> Result<(), SqlError> {
+        let is_skipped = match function.kind {
+            Kind::Array | Kind::JsonArray | Kind::JsonObject => false,
+            Kind::Strings => args[0].is_null(),
+            _ => args.iter().any(Datum::is_null),
+        };
+        if is_skipped {
+            return Ok(());
+        }
+        self.count += 1;
+        match (function.kind, &mut self.value) {
+            (Kind::Count, _) => {}
+            _ if function.sums_integers() => self.integers += i128::from(args[0].as_i64().unwrap_or(0)),
+            (Kind::Spread | Kind::Regression, _) => self.statistics.get_or_insert_default().add(&args, self.count)?,
+            (Kind::JsonArray | Kind::JsonObject, Datum::Text(all)) => add_json(all, function, &args, settings)?,
+            (Kind::JsonArray | Kind::JsonObject, value) => {
+                let mut all = String::new();
+                add_json(&mut all, function, &args, settings)?;
+                *value = Datum::Text(all);
+            }
+            (Kind::Array | Kind::OrderedSet, Datum::Array(array)) => array.values.append(&mut args),
+            (Kind::Array | Kind::OrderedSet, value) => *value = Datum::array(function.args[0].base, args),
+            (_, value @ Datum::Null) => *value = args.swap_remove(0),
+            (Kind::Sum | Kind::Average, sum) => *sum = arithmetic(BinaryOperator::Add, sum, &args[0])?,
+            (Kind::Min, least) if compare(&args[0], least).is_le() => *least = args.swap_remove(0),
+            (Kind::Max, most) if compare(&args[0], most).is_ge() => *most = args.swap_remove(0),
+            (Kind::Strings, Datum::Text(all)) => all.extend(args.iter().rev().filter_map(Datum::as_str)),
+            (Kind::Strings, Datum::Bytea(all)) => {
+                all.extend(
+                    args.iter().rev().flat_map(|part| if let Datum::Bytea(bytes) = part { &bytes[..] } else { &[] }),
+                );
+            }
+            (Kind::Bits, bits) => {
+                let (one, other) = (bits.as_i64().unwrap_or(0), args[0].as_i64().unwrap_or(0));
+                let combined = match function.name {
+                    "bit_and" => one & other,
+                    "bit_or" => one | other,
+                    _ => one ^ other,
+                };
+                *bits = integer_datum(combined, function.result.base)?;
+            }
+            (Kind::Min | Kind::Max | Kind::AnyValue | Kind::Strings, _) => {}
+        }
+        Ok(())
+    }
+
+    /// Takes a row back. REQUIRES: [`AggregateFunction::can_remove`].
+    pub fn remove(&mut self, args: &[Datum]) {
+        self.count -= i64::from(!args.iter().any(Datum::is_null));
+        self.integers -= i128::from(args.first().and_then(Datum::as_i64).unwrap_or(0));
+    }
+
+    /// The aggregate's value over the rows that were added.
+    pub fn finish(self, function: &AggregateFunction) -> Result<Datum, SqlError> {
+        let Accumulator { count, integers, value, statistics } = self;
+        let sum = |value| if function.sums_integers() { Datum::Numeric(Numeric::new(integers, 0)) } else { value };
+        let as_json = |text: String| {
+            if function.result.base == PgType::Json {
+                Ok(Datum::Json(text))
+            } else {
+                json::canonical(&text).map(Datum::Jsonb)
+            }
+        };
+        match (function.kind, function.result.base) {
+            (Kind::Count | Kind::Regression, PgType::Int8) => Ok(Datum::Int8(count)),
+            _ if count == 0 => Ok(Datum::Null),
+            (Kind::Sum, PgType::Int8) => i64::try_from(integers)
+                .map(Datum::Int8)
+                .map_err(|_| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range")),
+            (Kind::Sum, _) => Ok(sum(value)),
+            (Kind::Average, _) => arithmetic(BinaryOperator::Divide, &sum(value), &Datum::Int8(count)),
+            (Kind::Spread | Kind::Regression, _) => statistics.unwrap_or_default().finish(function.name, count),
+            (Kind::JsonArray, _) => as_json(format!("[{}]", value.as_str().unwrap_or_default())),
+            (Kind::JsonObject, _) => as_json(format!("{{ {} }}", value.as_str().unwrap_or_default())),
+            (Kind::Strings, _) => bounded(value.heap_bytes()).map(|_| value),
+            _ => Ok(value),
+        }
+    }
+}
+
+/// Adds an element, or a key with its value, spaced as PostgreSQL spaces them.
+fn add_json(
+    all: &mut String,
+    function: &AggregateFunction,
+    args: &[Datum],
+    settings: &TypeSettings,
+) -> Result<(), SqlError> {
+    if !all.is_empty() {
+        all.push_str(if matches!(args, [Datum::Array(_) | Datum::Record(_)]) { ", \n " } else { ", " });
+    }
+    if let [key, _] = args {
+        if key.is_null() {
+            return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "field name must not be null"));
+        }
+        json::write_string(&to_text(key, function.args[0].base, -1, settings), all);
+        all.push_str(" : ");
+    }
+    all.push_str(&written(&args[args.len() - 1], function.args[args.len() - 1].base, settings)?);
+    Ok(())
+}

@@ -1,0 +1,41 @@
+//! PostgreSQL's functions, operators and aggregates, over datums: the one registry.
+//!
+//! ```text
+//!   name, argument types ─ resolve ─▶ Resolved {casts, result type, volatility, body} ─ call ─▶ Datum
+//!                                     AggregateFunction ─▶ Accumulator
+//! ```
+//!
+//! A function is a row of a table: name, arguments, result, body. Operators that are not arithmetic or comparison are functions named by
+//! their symbol (`->`, `@>`, `||`). The binder casts the arguments as [`resolve()`] says.
+//!
+//! Knows nothing of plans and of DataFusion.
+//!
+//! Source: PostgreSQL 15 manual, chapter 9 (functions and operators).
+
+mod aggregate;
+mod arrays;
+mod digest;
+mod format;
+mod from_char;
+mod json;
+mod json_build;
+mod like;
+mod make;
+mod math;
+mod moments;
+mod ordered_set;
+mod regexp;
+mod registry;
+mod resolve;
+mod series;
+mod strings;
+mod system;
+mod to_char;
+
+pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
+pub use like::like_prefix;
+pub use registry::{FunctionContext, Resolved, Rows, Volatility};
+pub use resolve::{exists, is_absent, no_function, not_unique, resolve};
+
+#[cfg(test)]
+mod tests;

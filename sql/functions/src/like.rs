@@ -1,0 +1,120 @@
+//! LIKE and ILIKE, whose escape is the backslash once `like_escape` has seen to any other; and SIMILAR TO, as a regular expression.
+
+use sql_context::interrupt;
+use sql_error::{SqlError, code};
+use sql_types::Datum;
+use sql_types::PgType::{Bool, Bpchar, Text};
+
+use super::registry::Registry;
+
+fn text(datum: &Datum) -> &str {
+    datum.as_str().unwrap_or_default()
+}
+
+pub(super) fn register(r: &mut Registry) {
+    r.strict("~~", &[Text, Text], Bool, |_, a| matches(text(&a[0]), text(&a[1])).map(Datum::Bool));
+    // Its padding counts here.
+    r.strict("~~", &[Bpchar, Text], Bool, |call, a| matches(&call.text(a, 0), text(&a[1])).map(Datum::Bool));
+    for ty in [Text, Bpchar] {
+        r.strict("~~*", &[ty, Text], Bool, |call, a| {
+            matches(&folded(&call.text(a, 0)), &folded(text(&a[1]))).map(Datum::Bool)
+        });
+    }
+    r.strict("like_escape", &[Text, Text], Text, |_, a| {
+        Ok(Datum::Text(with_backslash(text(&a[0]), escape_of(&a[1])?)))
+    });
+    r.strict("similar_to_escape", &[Text], Text, |_, a| Ok(Datum::Text(similar(text(&a[0]), Some('\\')))));
+    r.strict("similar_to_escape", &[Text, Text], Text, |_, a| Ok(Datum::Text(similar(text(&a[0]), escape_of(&a[1])?))));
+}
+
+/// What every text begins with that matches a pattern.
+pub fn like_prefix(pattern: &str) -> String {
+    let mut chars = pattern.chars();
+    std::iter::from_fn(|| {
+        chars.next().filter(|c| !matches!(c, '%' | '_')).and_then(|c| if c == '\\' { chars.next() } else { Some(c) })
+    })
+    .collect()
+}
+
+fn folded(text: &str) -> String {
+    text.chars().filter_map(|c| c.to_lowercase().next()).collect()
+}
+
+pub(super) fn escape_of(escape: &Datum) -> Result<Option<char>, SqlError> {
+    match text(escape).chars().nth(1) {
+        None => Ok(text(escape).chars().next()),
+        Some(_) => Err(SqlError::new(code::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
+            .hint("Escape string must be empty or one character.")),
+    }
+}
+
+/// Greedy matching that goes back to the last `%` only: quadratic in time at worst.
+fn matches(text: &str, pattern: &str) -> Result<bool, SqlError> {
+    let (mut text, mut pattern, mut retry, mut retries) = (text.chars(), pattern.chars(), None, 0);
+    loop {
+        let fits = match pattern.next() {
+            Some('%') if pattern.as_str().is_empty() => return Ok(true),
+            Some('%') => {
+                retry = Some((text.clone(), pattern.clone()));
+                continue;
+            }
+            wanted if text.as_str().is_empty() => return Ok(wanted.is_none()),
+            Some('_') => text.next().is_some(),
+            Some('\\') if pattern.as_str().is_empty() => {
+                return Err(SqlError::new(
+                    code::INVALID_ESCAPE_SEQUENCE,
+                    "LIKE pattern must not end with escape character",
+                ));
+            }
+            Some('\\') => text.next() == pattern.next(),
+            wanted => text.next() == wanted,
+        };
+        if !fits {
+            let Some((from, rest)) = &mut retry else { return Ok(false) };
+            from.next();
+            (text, pattern, retries) = (from.clone(), rest.clone(), retries + 1);
+            interrupt::check_at(retries)?;
+        }
+    }
+}
+
+fn with_backslash(pattern: &str, escape: Option<char>) -> String {
+    let (mut out, mut chars) = (String::new(), pattern.chars());
+    while let Some(next) = chars.next() {
+        match next {
+            _ if Some(next) == escape => out.extend(std::iter::once('\\').chain(chars.next())),
+            '\\' => out.push_str(r"\\"),
+            other => out.push(other),
+        }
+    }
+    out
+}
+
+/// The regular expression for a pattern of SIMILAR TO. What stands between escaped double quotes is its one group.
+pub(super) fn similar(pattern: &str, escape: Option<char>) -> String {
+    let (mut parts, mut chars, mut in_class) = (vec![String::new()], pattern.chars(), false);
+    while let Some(next) = chars.next() {
+        let last = parts.len() - 1;
+        match next {
+            _ if Some(next) == escape => match chars.next() {
+                Some('"') if !in_class => parts.push(String::new()),
+                escaped => parts[last].extend(escaped.into_iter().flat_map(|c| ['\\', c])),
+            },
+            '\\' => parts[last].push_str(r"\\"),
+            _ if in_class || next == '[' => {
+                in_class = next != ']';
+                parts[last].push(next);
+            }
+            '%' => parts[last].push_str(".*"),
+            '_' => parts[last].push('.'),
+            '(' => parts[last].push_str("(?:"),
+            '.' | '^' | '$' => parts[last].extend(['\\', next]),
+            other => parts[last].push(other),
+        }
+    }
+    match &parts[..] {
+        // What comes before the group takes as little as it can.
+        [before, group, after @ ..] => format!("^(?U:{before})({group})(?:{})$", after.concat()),
+        whole => format!("^(?:{})$", whole.concat()),
+    }
+}

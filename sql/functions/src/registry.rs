@@ -1,0 +1,293 @@
+//! The table of functions and operators, and the call of one.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+use sql_catalog::{Catalog, pg_catalog};
+use sql_context::{SessionView, interrupt};
+use sql_error::SqlError;
+use sql_types::{Datum, PgType, Type, TypeSettings};
+
+use super::{
+    arrays, digest, json, json_build, like, make, math, moments, ordered_set, regexp, series, strings, system,
+};
+
+/// What functions know of where they are called.
+#[derive(Clone, Copy)]
+pub struct FunctionContext<'a> {
+    /// The catalog of the statement.
+    pub catalog: &'a Arc<Catalog>,
+    /// Its session.
+    pub session: &'a Arc<SessionView>,
+}
+
+impl FunctionContext<'_> {
+    /// The same for system tables and their functions, which keep it.
+    pub fn to_owned(self) -> pg_catalog::Context {
+        pg_catalog::Context { catalog: self.catalog.clone(), session: self.session.clone() }
+    }
+}
+
+/// One call, as a function's body sees it.
+pub(super) struct Call<'a> {
+    pub context: FunctionContext<'a>,
+    /// The arguments' types, after casts.
+    pub types: &'a [PgType],
+    /// The arguments' type modifiers, where a cast has not done away with them.
+    pub typmods: &'a [i32],
+    pub result: PgType,
+}
+
+impl Call<'_> {
+    pub fn settings(&self) -> &TypeSettings {
+        &self.context.session.types
+    }
+
+    /// An argument in text.
+    pub fn text(&self, arguments: &[Datum], place: usize) -> String {
+        sql_types::to_text(&arguments[place], self.types[place], self.typmods[place], self.settings())
+    }
+}
+
+/// The values of a set-returning function.
+pub type Rows = Box<dyn Iterator<Item = Result<Datum, SqlError>> + Send>;
+
+/// A function's body. Arguments are of the declared types; of strict functions none is NULL.
+pub(super) type Body<T = Datum> = fn(&Call<'_>, &[Datum]) -> Result<T, SqlError>;
+
+#[derive(Clone, Copy)]
+enum Implementation {
+    Value(Body),
+    Rows(Body<Rows>),
+    Catalog(fn(&pg_catalog::Context, &[Datum]) -> Datum),
+}
+
+/// What a function takes in one place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Arg {
+    Is(PgType),
+    /// Anything, as it is.
+    Any,
+    NotArray,
+    /// An array, and an element, of the type that all arguments so marked have in common.
+    AnyArray,
+    Element,
+}
+
+/// What a function gives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ret {
+    Is(PgType),
+    /// The type of an argument, and that of its elements.
+    Same(usize),
+    ElementOf(usize),
+    /// A value under this name, or a row if there are several.
+    Columns(&'static [(&'static str, PgType)]),
+}
+
+/// Whether a function gives the same for the same arguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Volatility {
+    /// Always, so that it may be computed when a statement is planned.
+    Immutable,
+    /// Within a statement.
+    Stable,
+    /// It may differ from call to call.
+    Volatile,
+    /// It changes something, too.
+    Effects,
+}
+
+/// One row of the table.
+pub(super) struct Overload {
+    pub args: Vec<Arg>,
+    /// The last argument repeats, any number of times.
+    pub is_variadic: bool,
+    pub result: Ret,
+    is_strict: bool,
+    /// Its time and its result are in proportion to its arguments.
+    is_cheap: bool,
+    volatility: Volatility,
+    implementation: Implementation,
+}
+
+/// The table under construction.
+#[derive(Default)]
+pub(super) struct Registry(pub BTreeMap<&'static str, Vec<Overload>>);
+
+impl Registry {
+    fn add(
+        &mut self,
+        name: &'static str,
+        args: Vec<Arg>,
+        result: Ret,
+        implementation: Implementation,
+    ) -> &mut Overload {
+        let (is_cheap, volatility) = (CHEAP.split(' ').any(|cheap| cheap == name), Volatility::Immutable);
+        let overloads = self.0.entry(name).or_default();
+        overloads.push_mut(Overload {
+            args,
+            is_variadic: false,
+            result,
+            is_strict: true,
+            is_cheap,
+            volatility,
+            implementation,
+        })
+    }
+
+    /// A function that is NULL when an argument is.
+    pub fn strict(&mut self, name: &'static str, args: &[PgType], result: PgType, body: Body) -> &mut Overload {
+        self.add(name, args.iter().copied().map(Arg::Is).collect(), Ret::Is(result), Implementation::Value(body))
+    }
+
+    /// A function of arguments of any kind.
+    pub fn polymorphic(&mut self, name: &'static str, args: &[Arg], result: Ret, body: Body) -> &mut Overload {
+        self.add(name, args.to_vec(), result, Implementation::Value(body))
+    }
+
+    /// A function that gives any number of values.
+    pub fn set(&mut self, name: &'static str, args: &[Arg], result: Ret, body: Body<Rows>) -> &mut Overload {
+        self.add(name, args.to_vec(), result, Implementation::Rows(body))
+    }
+}
+
+impl Overload {
+    /// The last argument repeats.
+    pub fn variadic(&mut self) -> &mut Overload {
+        self.is_variadic = true;
+        self
+    }
+
+    /// NULL arguments reach the body.
+    pub fn called_on_null(&mut self) -> &mut Overload {
+        self.is_strict = false;
+        self
+    }
+
+    /// Depends on the session.
+    pub fn stable(&mut self) -> &mut Overload {
+        self.volatility = Volatility::Stable;
+        self
+    }
+
+    /// Differs from call to call.
+    pub fn volatile(&mut self) {
+        self.volatility = Volatility::Volatile;
+    }
+
+    /// Changes something.
+    pub fn with_effects(&mut self) {
+        self.volatility = Volatility::Effects;
+    }
+}
+
+/// The functions that may run on a thread that serves clients, besides those of dates and of the session.
+const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
+    right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] cardinality array_length array_append unnest \
+    generate_series";
+
+pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
+    let mut registry = Registry::default();
+    [moments::register, make::register, system::register].iter().for_each(|register| register(&mut registry));
+    registry.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
+    let of_text =
+        [strings::register, like::register, regexp::register, digest::register, json::register, json_build::register];
+    let others = [math::register, series::register, arrays::register, ordered_set::register];
+    of_text.iter().chain(&others).for_each(|register| register(&mut registry));
+    for function in pg_catalog::functions() {
+        for count in function.arguments.0..=function.arguments.1 {
+            let body = Implementation::Catalog(function.compute);
+            registry.add(function.name, vec![Arg::Any; count], Ret::Is(function.result), body).stable().is_strict =
+                !function.takes_null;
+        }
+    }
+    registry
+});
+
+/// The elements of an array; none of NULL.
+pub(super) fn elements(array: Datum) -> Rows {
+    Box::new(if let Datum::Array(array) = array { array.values } else { Vec::new() }.into_iter().map(Ok))
+}
+
+/// The function of one call site.
+pub struct Resolved {
+    /// Its name, or an operator's symbol.
+    pub name: &'static str,
+    pub(super) overload: &'static Overload,
+    pub(super) types: Vec<PgType>,
+    pub(super) typmods: Vec<i32>,
+    /// The type of its value.
+    pub result: Type,
+}
+
+impl Resolved {
+    /// What the arguments must be cast to.
+    pub fn argument_types(&self) -> &[PgType] {
+        &self.types
+    }
+
+    /// Whether it gives the same for the same arguments.
+    pub fn volatility(&self) -> Volatility {
+        self.overload.volatility
+    }
+
+    /// Whether it is NULL when an argument is.
+    pub fn is_strict(&self) -> bool {
+        self.overload.is_strict
+    }
+
+    /// Whether its time and its result are in proportion to its arguments.
+    pub fn is_cheap(&self) -> bool {
+        self.overload.is_cheap
+    }
+
+    /// Whether it gives any number of values, by [`Resolved::rows`].
+    pub fn returns_set(&self) -> bool {
+        matches!(self.overload.implementation, Implementation::Rows(_))
+    }
+
+    /// What its one value is called in FROM, if that is not as the function is.
+    pub fn column_name(&self) -> Option<&'static str> {
+        if let Ret::Columns([(name, _)]) = self.overload.result { Some(name) } else { None }
+    }
+
+    /// Its value for arguments of [`Resolved::argument_types`].
+    pub fn call(&self, context: FunctionContext<'_>, arguments: &[Datum]) -> Result<Datum, SqlError> {
+        match (self.begin(context, arguments)?, self.overload.implementation) {
+            (None, _) => Ok(Datum::Null),
+            (Some(call), Implementation::Value(body)) => body(&call, arguments),
+            (_, Implementation::Catalog(body)) => Ok(body(&context.to_owned(), arguments)),
+            (_, Implementation::Rows(_)) => Err(SqlError::internal("a set is taken for a value")),
+        }
+    }
+
+    /// Calls a function that returns a set.
+    pub fn rows(&self, context: FunctionContext<'_>, arguments: &[Datum]) -> Result<Rows, SqlError> {
+        match (self.begin(context, arguments)?, self.overload.implementation) {
+            (Some(call), Implementation::Rows(body)) => body(&call, arguments),
+            _ => Ok(elements(Datum::Null)),
+        }
+    }
+
+    /// `None` where a NULL makes the call needless.
+    fn begin<'a>(&'a self, context: FunctionContext<'a>, arguments: &[Datum]) -> Result<Option<Call<'a>>, SqlError> {
+        if !self.is_cheap() {
+            interrupt::check()?;
+        }
+        let call = Call { context, types: &self.types, typmods: &self.typmods, result: self.result.base };
+        Ok((!self.is_strict() || !arguments.iter().any(Datum::is_null)).then_some(call))
+    }
+}
+
+impl PartialEq for Resolved {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self.overload, other.overload)
+    }
+}
+
+impl std::fmt::Debug for Resolved {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
+}

@@ -1,0 +1,154 @@
+//! How a call finds its function among those of its name.
+//!
+//! Of the candidates that implicit casts reach, those are kept with the most exact matches; then with the most preferred types; then
+//! those that take a string, or else one category, for each unknown; then the one that fits if unknowns are like the other arguments.
+//!
+//! Source: PostgreSQL 15 manual, 10.2 (operators) and 10.3 (functions).
+
+use sql_error::{SqlError, code};
+use sql_types::{CastContext, Field, PgType, Type, cast_context, common_type};
+
+use super::registry::{Arg, Overload, Resolved, Ret, TABLE};
+
+/// What PostgreSQL has and the table has not: a name a line.
+const ABSENT: &str = include_str!("absent.txt");
+
+/// An overload that fits, and what it casts the arguments to.
+type Candidate = (&'static Overload, Vec<PgType>);
+
+/// Whether there is a function or an operator of this name.
+pub fn exists(name: &str) -> bool {
+    TABLE.0.contains_key(name)
+}
+
+/// Whether PostgreSQL has a function of this name that is not, or not wholly, here.
+pub fn is_absent(name: &str) -> bool {
+    ABSENT.lines().any(|absent| absent == name)
+}
+
+/// Finds the function for arguments of these types.
+///
+/// # Errors
+/// 42883 when there is none, 0A000 when PostgreSQL may have one, 42725 when there is no best one.
+pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
+    let given: Vec<PgType> = args.iter().map(|ty| ty.base).collect();
+    let (name, overloads) = TABLE.0.get_key_value(name).ok_or_else(|| no_function(name, &given))?;
+    let mut candidates: Vec<Candidate> =
+        overloads.iter().filter_map(|overload| Some((overload, fit(overload, &given)?))).collect();
+    narrow(&mut candidates, &given, is_operator(name));
+    // Where all types are known, the narrowest overload comes first and stands for one that PostgreSQL has of these very types.
+    if candidates.len() > 1 && given.contains(&PgType::Unknown) {
+        return Err(not_unique(name, &given));
+    }
+    let (overload, types) = candidates.into_iter().next().ok_or_else(|| no_function(name, &given))?;
+    let typmods: Vec<i32> =
+        args.iter().zip(&types).map(|(arg, ty)| if arg.base == *ty { arg.typmod } else { -1 }).collect();
+    let fields =
+        |place: usize| args[place].fields.clone().filter(|_| args.iter().all(|arg| arg.has_fields_like(&args[place])));
+    let result = match overload.result {
+        Ret::Is(ty) | Ret::Columns(&[(_, ty)]) => ty.into(),
+        Ret::Same(place) => Type { base: types[place].or_text(), typmod: -1, fields: fields(place) },
+        Ret::ElementOf(place) => {
+            Type { base: types[place].element().unwrap_or(PgType::Text), typmod: typmods[place], fields: fields(place) }
+        }
+        Ret::Columns(columns) => Type::record(fields_of(columns)),
+    };
+    Ok(Resolved { name, overload, types, typmods, result })
+}
+
+pub(super) fn fields_of(columns: &[(&str, PgType)]) -> std::sync::Arc<[Field]> {
+    columns.iter().map(|(name, ty)| Field { name: (*name).to_owned(), ty: (*ty).into() }).collect()
+}
+
+fn declared(overload: &Overload, place: usize) -> Arg {
+    overload.args[place.min(overload.args.len() - 1)]
+}
+
+fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
+    if given.len() != overload.args.len() && !(overload.is_variadic && given.len() + 1 >= overload.args.len()) {
+        return None;
+    }
+    let args = given.iter().enumerate().map(|(place, ty)| (declared(overload, place), *ty));
+    let elements = args
+        .clone()
+        .filter_map(|(arg, ty)| if arg == Arg::AnyArray { ty.element() } else { (arg == Arg::Element).then_some(ty) });
+    let element = common_type(elements).ok()?;
+    let wanted = |(arg, ty): (Arg, PgType)| {
+        let wanted = match arg {
+            Arg::Is(wanted) => wanted,
+            Arg::NotArray if ty.is_array() => return None,
+            Arg::Any | Arg::NotArray => ty,
+            Arg::AnyArray if ty.element() == Some(element) => ty,
+            Arg::AnyArray => element.array()?,
+            Arg::Element => element,
+        };
+        (cast_context(ty, wanted) == Some(CastContext::Implicit)).then_some(wanted)
+    };
+    args.map(wanted).collect()
+}
+
+fn narrow(candidates: &mut Vec<Candidate>, given: &[PgType], is_operator: bool) {
+    let wanted = |overload: &Overload, place| if let Arg::Is(ty) = declared(overload, place) { Some(ty) } else { None };
+    let count = |overload: &Overload, is_good: &dyn Fn(PgType, PgType) -> bool| {
+        (0..given.len()).filter(|place| wanted(overload, *place).is_some_and(|ty| is_good(given[*place], ty))).count()
+    };
+    let mut known = given.iter().copied().filter(|ty| *ty != PgType::Unknown);
+    let only = known.next().filter(|first| known.all(|ty| ty == *first));
+    if is_operator {
+        keep_best(candidates, |overload| count(overload, &|_, ty| Some(ty) == only) == 2);
+    }
+    keep_best(candidates, |overload| count(overload, &|from, to| from == to));
+    keep_best(candidates, |overload| {
+        count(overload, &|from, to| from == to || (to.is_preferred() && to.category() == from.category()))
+    });
+    for place in (0..given.len()).filter(|place| given[*place] == PgType::Unknown) {
+        let category = |overload: &Overload| wanted(overload, place).map(PgType::category);
+        keep_best(candidates, |overload| category(overload) == Some('S'));
+        if candidates.windows(2).all(|pair| category(pair[0].0) == category(pair[1].0)) {
+            keep_best(candidates, |overload| wanted(overload, place).is_some_and(PgType::is_preferred));
+        }
+    }
+    if let Some(only) = only {
+        keep_best(candidates, |overload| fit(overload, &vec![only; given.len()]).is_some());
+    }
+}
+
+fn keep_best<T: Ord>(candidates: &mut Vec<Candidate>, score: impl Fn(&Overload) -> T) {
+    if candidates.len() > 1 {
+        let best = candidates.iter().map(|(overload, _)| score(overload)).max();
+        candidates.retain(|(overload, _)| Some(score(overload)) == best);
+    }
+}
+
+fn is_operator(name: &str) -> bool {
+    !name.starts_with(|c: char| c.is_alphabetic() || c == '_')
+}
+
+/// The error for a call that nothing fits.
+pub fn no_function(name: &str, types: &[PgType]) -> SqlError {
+    if is_absent(name) {
+        return SqlError::unsupported(format!(
+            "the function {name}{}",
+            if exists(name) { " of these arguments" } else { "" }
+        ));
+    }
+    let (kind, error) = about(code::UNDEFINED_FUNCTION, name, types, "does not exist");
+    error.hint(format!(
+        "No {kind} matches the given name and argument types. You might need to add explicit type casts."
+    ))
+}
+
+/// The error for a call that several fit equally well.
+pub fn not_unique(name: &str, types: &[PgType]) -> SqlError {
+    let (kind, error) = about(code::AMBIGUOUS_FUNCTION, name, types, "is not unique");
+    error.hint(format!("Could not choose a best candidate {kind}. You might need to add explicit type casts."))
+}
+
+fn about(code: &'static str, name: &str, types: &[PgType], what: &str) -> (&'static str, SqlError) {
+    let mut words: Vec<String> = types.iter().map(PgType::to_string).collect();
+    if !is_operator(name) {
+        return ("function", SqlError::new(code, format!("function {name}({}) {what}", words.join(", "))));
+    }
+    words.insert(words.len().saturating_sub(1), name.to_owned());
+    ("operator", SqlError::new(code, format!("operator {what}: {}", words.join(" "))))
+}

@@ -1,0 +1,77 @@
+//! Functions on the session and on types.
+
+use PgType::{Bool, Int4, Name, Regtype, Text, Uuid};
+use sql_error::SqlError;
+use sql_types::{Datum, PgType};
+
+use super::registry::{Arg, Registry, Ret};
+
+fn name(value: &str) -> Result<Datum, SqlError> {
+    Ok(Datum::from(value))
+}
+
+pub(super) fn register(r: &mut Registry) {
+    r.strict("version", &[], Text, |_, _| name(sql_context::VERSION)).stable();
+    for function in ["current_user", "session_user", "user", "current_role"] {
+        r.strict(function, &[], Name, |call, _| name(&call.context.session.user)).stable();
+    }
+    for function in ["current_database", "current_catalog"] {
+        r.strict(function, &[], Name, |call, _| name(&call.context.session.database)).stable();
+    }
+    r.strict("current_schema", &[], Name, |call, _| {
+        let (catalog, session) = (call.context.catalog, call.context.session);
+        let exists = |name: &&String| *name == "pg_catalog" || catalog.schema(session.database_id, name).is_some();
+        Ok(session.search_path.iter().find(exists).map_or(Datum::Null, |schema| Datum::from(schema.as_str())))
+    })
+    .stable();
+    r.strict("pg_backend_pid", &[], Int4, |call, _| Ok(Datum::Int4(call.context.session.backend_pid as i32))).stable();
+    r.polymorphic("pg_typeof", &[Arg::Any], Ret::Is(Regtype), |call, _| Ok(Datum::Oid(call.types[0].oid())))
+        .called_on_null();
+    r.strict("current_setting", &[Text], Text, |call, a| setting(&call.context.session.settings, &a[0], false))
+        .stable();
+    r.strict("current_setting", &[Text, Bool], Text, |call, a| {
+        setting(&call.context.session.settings, &a[0], a[1] == Datum::Bool(true))
+    })
+    .stable();
+    r.strict("set_config", &[Text, Text, Bool], Text, |call, a| {
+        let (key, value) = (a[0].as_str().unwrap_or_default(), a[1].as_str().unwrap_or_default());
+        if !key.contains('.') {
+            setting(&call.context.session.settings, &a[0], false)?;
+        }
+        call.context.session.asked_settings.ask(key, value, a[2] == Datum::Bool(true));
+        Ok(a[1].clone())
+    })
+    .with_effects();
+    for function in ["gen_random_uuid", "uuid_generate_v4"] {
+        r.strict(function, &[], Uuid, |call, _| {
+            let bytes = call.context.session.random.next_u128().to_be_bytes();
+            Ok(Datum::Uuid(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes()))
+        })
+        .volatile();
+    }
+    r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
+        .volatile();
+    r.polymorphic("num_nulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, true)))
+        .variadic()
+        .called_on_null();
+    r.polymorphic("num_nonnulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, false)))
+        .variadic()
+        .called_on_null();
+}
+
+fn count_nulls(values: &[Datum], wanted: bool) -> Datum {
+    Datum::Int4(values.iter().filter(|value| value.is_null() == wanted).count() as i32)
+}
+
+fn setting(
+    parameters: &std::collections::BTreeMap<String, String>,
+    key: &Datum,
+    missing_ok: bool,
+) -> Result<Datum, SqlError> {
+    let key = key.as_str().unwrap_or_default();
+    match parameters.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value) {
+        Some(value) => Ok(Datum::from(value.as_str())),
+        None if missing_ok => Ok(Datum::Null),
+        None => Err(SqlError::new("42704", format!("unrecognized configuration parameter \"{key}\""))),
+    }
+}

@@ -1,0 +1,9 @@
+//! Text to syntax trees: sqlparser with PostgreSQL's dialect, and the statements that only Meridian has.
+//!
+//! Knows nothing of what names mean.
+
+mod parse;
+mod statement;
+
+pub use parse::{check_kept, parse, parse_expression, position_of};
+pub use statement::{Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};

@@ -1,0 +1,20 @@
+//! The planner: from a bound query to one that is executed as it stands, as often as wanted and with any parameters.
+//!
+//! ```text
+//!   inline WITH ─▶ prune ─▶ subqueries ─▶ pushdown ┬ joins    order of tables, hash or index     ─▶ order ─▶ prune
+//!                                                  └ access   the one chooser of access paths
+//! ```
+//!
+//! A subquery stays an expression, so that it has PostgreSQL's meaning wherever it stands. What makes it fast is what makes a join
+//! fast: an equality with an outer column becomes a [`sql_bind::tree::Probe`], whose hash table is built once.
+//!
+//! There are no statistics yet: [`estimate`] takes all tables for equally large, and a probe chooses between its index and its hash
+//! table while it runs.
+//!
+//! Invariants:
+//! - `plan_holds_no_transaction`: a plan may be executed any number of times, side by side.
+//! - `conditions_only_narrow`: what an access path leaves out could not have satisfied the conditions.
+
+mod planner;
+
+pub use planner::{QueryPlan, estimate};

@@ -1,0 +1,131 @@
+//! The passes of the planner, in their order.
+
+mod access;
+mod estimate;
+mod joins;
+mod order;
+mod prune;
+mod pushdown;
+
+pub use estimate::estimate;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::ColumnInfo;
+use sql_bind::tree::{Columns, Cte, Expr, Node, Op, Rel, SetKind, Subquery, SubqueryKind, Traits};
+use sql_error::stack::level;
+
+/// A planned query.
+#[derive(Debug)]
+pub struct QueryPlan {
+    /// What gives its rows.
+    pub rel: Rel,
+    /// What it gives for each row.
+    pub outputs: Vec<Expr>,
+    /// The statement's columns, by ID.
+    pub columns: Vec<ColumnInfo>,
+    /// Of all that it computes.
+    pub traits: Traits,
+}
+
+impl QueryPlan {
+    /// Plans a bound query, whose statement has these columns.
+    pub fn new(rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
+        let mut planner = Planner { columns: &columns, subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
+        let mut needed = Columns::new();
+        outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
+        let rel = planner.plan(rel, &needed, false);
+        outputs.iter_mut().for_each(|output| planner.plan_subqueries(output));
+        let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
+        Arc::new(QueryPlan { rel, outputs, columns, traits })
+    }
+}
+
+struct Planner<'a> {
+    columns: &'a [ColumnInfo],
+    /// Those that are planned, by ID.
+    subqueries: BTreeMap<usize, Arc<Subquery>>,
+    /// Likewise, as bound and as planned. The former is kept so that its last reader is not taken for its only one.
+    ctes: BTreeMap<usize, [Arc<Cte>; 2]>,
+}
+
+impl Planner<'_> {
+    fn plan(&mut self, mut rel: Rel, needed: &Columns, is_correlated: bool) -> Rel {
+        self.inline(&mut rel);
+        prune::prune(&mut rel, needed);
+        self.plan_nested(&mut rel);
+        let mut rel = pushdown::push(rel, Vec::new());
+        order::use_indexes(&mut rel);
+        prune::prune(&mut rel, needed);
+        choose_engine(&mut rel, is_correlated);
+        rel
+    }
+
+    /// Puts a WITH query in the place of its only reader.
+    fn inline(&self, rel: &mut Rel) {
+        let is_wanted =
+            |cte: &Arc<Cte>| Arc::strong_count(cte) == 1 && !cte.is_fenced && !cte.traits.has(Traits::VOLATILE);
+        if matches!(&rel.node, Node::Cte(cte, _) if is_wanted(cte))
+            && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
+        {
+            let Cte { rel: inner, columns, .. } = Arc::unwrap_or_clone(cte);
+            let sources = columns.into_iter().map(|id| Expr::column(id, self.columns[id].ty.clone()));
+            *rel = inner.then(Node::Map(ids.into_iter().zip(sources).collect()));
+        }
+        rel.inputs.iter_mut().for_each(|input| level(|| self.inline(input)));
+    }
+
+    fn plan_nested(&mut self, rel: &mut Rel) {
+        rel.inputs.iter_mut().for_each(|input| level(|| self.plan_nested(input)));
+        rel.node.for_each_expr_mut(|expr| self.plan_subqueries(expr));
+        let Node::Cte(cte, _) = &mut rel.node else { return };
+        if !self.ctes.contains_key(&cte.id) {
+            let mut planned = Cte::clone(cte);
+            planned.rel =
+                level(|| self.plan(planned.rel, &cte.columns.iter().copied().collect(), !cte.outer.is_empty()));
+            self.ctes.insert(cte.id, [cte.clone(), Arc::new(planned)]);
+        }
+        *cte = self.ctes[&cte.id][1].clone();
+    }
+
+    fn plan_subqueries(&mut self, expr: &mut Expr) {
+        if !expr.traits.has(Traits::SUBQUERY) {
+            return;
+        }
+        expr.walk_mut(&mut |part| {
+            let Op::Subquery(shared) = &mut part.op else { return };
+            if let Some(planned) = self.subqueries.get(&shared.id) {
+                *shared = planned.clone();
+                return;
+            }
+            let subquery = Arc::make_mut(shared);
+            let (rel, needed) = (std::mem::take(&mut subquery.rel), subquery.columns.iter().copied().collect());
+            subquery.rel = level(|| self.plan(rel, &needed, !subquery.outer.is_empty()));
+            if subquery.kind == SubqueryKind::Exists {
+                order::expect_few(&mut subquery.rel, &[order::count(1)]);
+            }
+            self.subqueries.insert(shared.id, shared.clone());
+        });
+    }
+}
+
+/// DataFusion takes sorts, aggregates and hash joins that run once and may be large. Answers whether this may be.
+fn choose_engine(rel: &mut Rel, is_repeated: bool) -> bool {
+    let mut is_large = match &rel.node {
+        Node::Scan(scan) => !scan.access.is_point(&scan.table),
+        node => matches!(node, Node::Functions(..) | Node::Cte(..) | Node::WorkTable(..)),
+    };
+    for (place, input) in rel.inputs.iter_mut().enumerate() {
+        let is_repeated = match (&rel.node, place) {
+            (Node::Probe(probe), 0) => !probe.outer.is_empty(),
+            (Node::Probe(_) | Node::Join(..), 1) => true,
+            (Node::SetOperation(set), 1) if matches!(set.kind, SetKind::Recursive(_)) => true,
+            _ => is_repeated,
+        };
+        is_large |= level(|| choose_engine(input, is_repeated));
+    }
+    rel.is_vectorized |= matches!(rel.node, Node::Sort(..) | Node::Aggregate(_));
+    rel.is_vectorized &= is_large && !is_repeated;
+    is_large
+}

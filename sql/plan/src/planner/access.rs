@@ -1,0 +1,145 @@
+//! The one chooser of access paths: which index a scan reads, and which part of it.
+//!
+//! ```text
+//!   a = $1 + 1    a IN (…)    a = ANY ($1)    a IN (SELECT …)    a IS NULL      fix a column
+//!   a < $1    (a, b) > ($1, $2)    a LIKE 'abc%'                                bound the next
+//!   … OR …                                                                      a path for each side
+//! ```
+//!
+//! A value is any expression that is not volatile and does not use the table. An integer column that is compared as a numeric, and
+//! a date that is compared as a timestamp, still use their index: the value is rounded when the scan starts.
+
+use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SubqueryKind};
+use sql_catalog::IndexColumn;
+use sql_types::{Datum, PgType};
+
+/// Chooses for a scan under these conditions, and takes those away that hold for all rows which it then finds.
+pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
+    if conditions.iter().any(|condition| condition.as_const().is_some()) {
+        // Those that are true are gone.
+        return Access { paths: Vec::new(), ..Access::default() };
+    }
+    let all: Vec<&Expr> = conditions.iter().collect();
+    let (path, exact) = best_path(scan, &all);
+    for or in all.iter().filter(|condition| condition.op == Op::Or && !path.is_unique(&scan.table)) {
+        let narrower = |arm: &Expr| {
+            let parts = if arm.op == Op::And { &arm.args[..] } else { std::slice::from_ref(arm) };
+            let (of_arm, _) = best_path(scan, &parts.iter().chain(all.iter().copied()).collect::<Vec<_>>());
+            (score(scan, &of_arm) > score(scan, &path)).then_some(of_arm)
+        };
+        if let Some(paths) = or.args.iter().map(narrower).collect() {
+            return Access { paths, ..Access::default() };
+        }
+    }
+    let is_rechecked = exact.is_empty() || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(_)));
+    let mut places = 0..;
+    conditions.retain(|_| is_rechecked || places.next().is_some_and(|place| !exact.contains(&place)));
+    Access { paths: vec![path], is_rechecked, ..Access::default() }
+}
+
+/// The narrowest path, and the places of the conditions that it says exactly.
+fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
+    let secondary = (0..scan.table.indexes.len()).map(|index| path_along(scan, Some(index), conditions));
+    secondary.fold(path_along(scan, None, conditions), |best, next| {
+        if score(scan, &next.0) > score(scan, &best.0) { next } else { best }
+    })
+}
+
+fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize) {
+    let single = path.equal.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
+    let nulls = path.equal.iter().filter(|equal| matches!(equal, Equal::Null)).count();
+    (path.is_unique(&scan.table), path.equal.len() - nulls, single, path.bounds.len().min(2) + nulls)
+}
+
+fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
+    let (mut path, mut exact) = (Path { index, ..Path::default() }, Vec::new());
+    let parts = &path.index(&scan.table).columns;
+    for (at, part) in parts.iter().enumerate() {
+        let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
+        let found =
+            conditions.iter().enumerate().filter_map(|(place, condition)| Some((place, equal(scan, part, condition)?)));
+        // Two lists would multiply.
+        let found = found
+            .min_by_key(|(_, (equal, _))| is_list(equal))
+            .filter(|(_, (equal, _))| !is_list(equal) || !path.equal.iter().any(is_list));
+        let Some((place, (equal, is_exact))) = found else {
+            path.bounds = conditions.iter().filter_map(|condition| bound(scan, &parts[at..], condition)).collect();
+            break;
+        };
+        path.equal.push(equal);
+        exact.extend(is_exact.then_some(place));
+    }
+    (path, exact)
+}
+
+/// Whether an expression is a column of an index: as it is (`true`), or under a cast that keeps its order.
+fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
+    use PgType::{Date, Float8, Int2, Int4, Int8, Numeric, Text, Timestamp, TimestampTz, Varchar};
+    let column = match (&expr.op, expr.args.first().map(|arg| arg.ty.base), expr.ty.base) {
+        (Op::Cast(_), Some(Int2 | Int4), Int4 | Int8 | Numeric | Float8)
+        | (Op::Cast(_), Some(Int8), Numeric)
+        | (Op::Cast(_), Some(Date), Timestamp | TimestampTz)
+        | (Op::Cast(_), Some(Varchar), Text)
+            if expr.ty.typmod < 0 =>
+        {
+            &expr.args[0]
+        }
+        _ => expr,
+    };
+    (scan.table.columns[scan.position(column.as_column()?)?].id == part.column_id).then_some(expr.args.is_empty())
+}
+
+fn is_value(scan: &Scan, expr: &Expr) -> bool {
+    !expr.uses(|id| scan.position(id).is_some())
+}
+
+/// What a condition fixes a column to, and whether that is all that it says.
+fn equal(scan: &Scan, part: &IndexColumn, condition: &Expr) -> Option<(Equal, bool)> {
+    let (key, equal) = match (&condition.op, &condition.args[..]) {
+        (Op::Compare(Comparison::Equal), [key, value] | [value, key]) if is_value(scan, value) => {
+            return as_key(scan, part, key).map(|is_exact| (Equal::Value(value.clone()), is_exact));
+        }
+        (Op::In { .. }, [key, array]) if is_value(scan, array) => {
+            return as_key(scan, part, key).map(|is_exact| (Equal::Any(array.clone()), is_exact));
+        }
+        (Op::Subquery(subquery), [key]) if subquery.kind == SubqueryKind::In && subquery.outer.is_empty() => {
+            (key, Equal::Rows(condition.clone()))
+        }
+        (Op::IsNull, [key]) => (key, Equal::Null),
+        (Op::Column(_), _) => (condition, Equal::Value(Expr::boolean(true))),
+        (Op::Not, [key]) => (key, Equal::Value(Expr::boolean(false))),
+        _ => return None,
+    };
+    as_key(scan, part, key).map(|is_exact| (equal, is_exact))
+}
+
+/// How a condition bounds these columns, from the first on.
+fn bound(scan: &Scan, parts: &[IndexColumn], condition: &Expr) -> Option<Bound> {
+    match (&condition.op, &condition.args[..]) {
+        (Op::Compare(Comparison::Equal | Comparison::NotEqual), _) => None,
+        (Op::Compare(by) | Op::CompareRows(by), pairs) => {
+            [(0, *by), (1, by.swapped())].into_iter().find_map(|(side, by)| {
+                let fits = |(pair, part): &(&[Expr], &IndexColumn)| {
+                    part.descending == parts[0].descending
+                        && as_key(scan, part, &pair[side]).is_some()
+                        && is_value(scan, &pair[1 - side])
+                };
+                let values: Vec<Expr> =
+                    pairs.chunks(2).zip(parts).take_while(fits).map(|(pair, _)| pair[1 - side].clone()).collect();
+                let by = match (by, 2 * values.len() < pairs.len()) {
+                    (Comparison::Less, true) => Comparison::LessOrEqual,
+                    (Comparison::Greater, true) => Comparison::GreaterOrEqual,
+                    _ => by,
+                };
+                (!values.is_empty()).then_some(Bound::Compare(by, values))
+            })
+        }
+        (Op::Call(function), [key, pattern])
+            if function.name == "~~" && key.ty.base == PgType::Text && is_value(scan, pattern) =>
+        {
+            let is_open = matches!(pattern.as_const(), Some(Datum::Text(text)) if text.starts_with(['%', '_']));
+            as_key(scan, &parts[0], key).filter(|_| !is_open).map(|_| Bound::Like(pattern.clone()))
+        }
+        _ => None,
+    }
+}

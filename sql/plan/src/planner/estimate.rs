@@ -1,0 +1,46 @@
+//! How many rows an operator gives, guessed from its shape alone.
+
+use sql_bind::tree::{Comparison, Expr, Node, Op, Path, Rel};
+use sql_error::stack::level;
+
+/// The rows of any table; of those, how many have one value in an indexed column, and in another column.
+pub(super) const TABLE_ROWS: f64 = 10_000.0;
+pub(super) const INDEXED_ROWS: f64 = 10.0;
+pub(super) const EQUAL_ROWS: f64 = 100.0;
+
+/// The part of the rows that satisfy a condition which is no equality.
+pub(super) const SELECTIVITY: f64 = 0.3;
+
+/// How many rows an operator gives each time that it runs: from 1 to 10,000, which every table is taken to have.
+pub fn estimate(rel: &Rel) -> f64 {
+    let input = |place: usize| level(|| estimate(&rel.inputs[place]));
+    let rows = match &rel.node {
+        Node::Unit | Node::WorkTable(..) => 1.0,
+        Node::Scan(scan) => {
+            let of_path = |path: &Path| match path.equal.is_empty() {
+                true => TABLE_ROWS,
+                false if path.is_unique(&scan.table) => 1.0,
+                false => INDEXED_ROWS,
+            };
+            scan.access.paths.iter().map(of_path).sum()
+        }
+        Node::Values(_, rows) => rows.len() as f64,
+        Node::System(..) | Node::Functions(..) | Node::Cte(..) => TABLE_ROWS * SELECTIVITY,
+        Node::Filter(conditions) => input(0) * conditions.iter().map(selectivity).product::<f64>(),
+        Node::Probe(probe) if probe.is_indexed => input(1),
+        Node::Probe(probe) if !probe.keys.is_empty() => input(0) * EQUAL_ROWS / TABLE_ROWS,
+        Node::Join(..) => input(0) * input(1),
+        Node::Aggregate(aggregate) if aggregate.keys.is_empty() => 1.0,
+        Node::Aggregate(_) | Node::Unique(_) => input(0) * SELECTIVITY,
+        Node::Limit(counts, _) => {
+            input(0).min(counts[0].as_const().map_or(EQUAL_ROWS, |count| count.as_i64().unwrap_or(i64::MAX) as f64))
+        }
+        Node::SetOperation(_) => (0..rel.inputs.len()).map(input).sum(),
+        Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) => input(0),
+    };
+    rows.clamp(1.0, TABLE_ROWS)
+}
+
+fn selectivity(condition: &Expr) -> f64 {
+    if condition.op == Op::Compare(Comparison::Equal) { EQUAL_ROWS / TABLE_ROWS } else { SELECTIVITY }
+}

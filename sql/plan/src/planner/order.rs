@@ -1,0 +1,155 @@
+//! What the order of an index saves: a sort, all rows but the first ones of a LIMIT, all but one for `min` and `max`.
+
+use sql_bind::tree::{Bound, Equal, Expr, JoinKind, Node, Op, Path, Rel, Scan, SortKey, Traits};
+use sql_catalog::{IndexColumn, Table};
+use sql_error::stack::level;
+use sql_types::{Datum, PgType};
+
+/// Why rows are wanted in an order.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    All,
+    /// Only the first ones, for which a secondary index is worth its lookups.
+    First,
+    /// Only the first one that is not NULL.
+    Extreme,
+}
+
+pub(super) fn count(rows: i64) -> Expr {
+    Expr::constant(Datum::Int8(rows), PgType::Int8)
+}
+
+pub(super) fn use_indexes(rel: &mut Rel) {
+    match &rel.node {
+        Node::Limit(counts, ties) if ties.is_empty() && counts.iter().all(is_known_before) => {
+            if let Node::Sort(_, needed) = &mut rel.inputs[0].node {
+                needed.clone_from(counts);
+            }
+            level(|| use_indexes(&mut rel.inputs[0]));
+            return expect_few(&mut rel.inputs[0], counts);
+        }
+        Node::Sort(keys, needed) => {
+            if provide(&mut rel.inputs[0], keys, if needed.is_empty() { Need::All } else { Need::First }) {
+                *rel = rel.inputs.remove(0);
+            }
+        }
+        Node::Aggregate(aggregate) if aggregate.keys.is_empty() => {
+            if let [(_, call)] = &aggregate.calls[..]
+                && let ("min" | "max", None, [arg]) = (call.function.name, &call.filter, &call.args[..])
+                && let Some(column) = arg.as_column()
+                && provide(
+                    &mut rel.inputs[0],
+                    &[SortKey { descending: call.function.name == "max", ..SortKey::ascending(column) }],
+                    Need::Extreme,
+                )
+            {
+                let is_there = Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![arg.clone()])]);
+                let rows = rel.inputs.remove(0).filter(vec![is_there]);
+                rel.inputs.push(rows.then(Node::Limit(vec![count(1), count(0)], Vec::new())));
+            }
+        }
+        _ => {}
+    }
+    rel.inputs.iter_mut().for_each(|input| level(|| use_indexes(input)));
+}
+
+fn is_known_before(count: &Expr) -> bool {
+    !count.traits.has(Traits::VOLATILE | Traits::WAITS)
+        && !count.uses(|_| true)
+        && count.as_const() != Some(&Datum::Null)
+}
+
+/// Tells what streams its rows that so many are likely to suffice.
+pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
+    loop {
+        let place = match &mut rel.node {
+            Node::Scan(scan) => return scan.access.wanted = counts.to_vec(),
+            Node::Probe(_) if rel.inputs.len() == 2 => 1,
+            Node::Filter(_) | Node::Map(_) => 0,
+            Node::Join(..) if streams(&rel.inputs[1]) => 0,
+            _ => return,
+        };
+        rel.is_vectorized = false;
+        rel = &mut rel.inputs[place];
+    }
+}
+
+/// Whether the right side of a join gives its first rows without being read whole.
+fn streams(right: &Rel) -> bool {
+    !matches!(&right.unfiltered().1.node, Node::Probe(probe) if !probe.is_indexed)
+}
+
+/// Makes the rows come in this order, if an index has them so.
+fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
+    let below = |input: &mut Rel, keys: &[SortKey]| level(|| provide(input, keys, need));
+    match &mut rel.node {
+        Node::Scan(scan) => provide_by_index(scan, keys, need),
+        Node::Filter(_) => below(&mut rel.inputs[0], keys),
+        Node::Map(list) => {
+            let source =
+                |key: &SortKey| list.iter().find(|(id, _)| *id == key.column).and_then(|(_, expr)| expr.as_column());
+            let keys: Vec<SortKey> =
+                keys.iter().map(|key| SortKey { column: source(key).unwrap_or(key.column), ..*key }).collect();
+            below(&mut rel.inputs[0], &keys)
+        }
+        Node::Join(kind, _) if *kind != JoinKind::Full && need == Need::First && streams(&rel.inputs[1]) => {
+            let is_provided = below(&mut rel.inputs[0], keys);
+            rel.is_vectorized &= !is_provided;
+            is_provided
+        }
+        Node::Probe(probe) if probe.is_indexed && need != Need::All => {
+            let is_provided = below(&mut rel.inputs[1], keys);
+            if is_provided {
+                *rel = rel.inputs.remove(1);
+            }
+            is_provided
+        }
+        _ => false,
+    }
+}
+
+/// Reads the chosen index in one direction or the other; or another index that begins with the same fixed columns.
+fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
+    let ([path], table) = (&scan.access.paths[..], &*scan.table) else { return false };
+    let fixed = |path: &Path| {
+        path.index(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
+    };
+    let others = (0..table.indexes.len()).filter(|_| need != Need::All && path.bounds.is_empty());
+    let others =
+        others.map(|index| Path { index: Some(index), ..path.clone() }).filter(|other| fixed(other) == fixed(path));
+    let direction =
+        |path: Path| Some(([false, true].into_iter().find(|reverse| gives(scan, &path, *reverse, keys, need))?, path));
+    let Some((reverse, mut path)) = std::iter::once(path.clone()).chain(others).find_map(direction) else {
+        return false;
+    };
+    let next = path.index(table).columns.get(path.equal.len()).and_then(|part| table.position_of_id(part.column_id));
+    if need == Need::Extreme && next == scan.position(keys[0].column) {
+        path.bounds.push(Bound::NotNull);
+    }
+    (scan.access.paths, scan.access.reverse) = (vec![path], reverse);
+    true
+}
+
+fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) -> bool {
+    let is_fixed = |(at, _): &(usize, &IndexColumn)| matches!(path.equal.get(*at), Some(Equal::Value(_) | Equal::Null));
+    let (fixed, sorted): (Vec<_>, Vec<_>) = key_columns(&scan.table, path).enumerate().partition(is_fixed);
+    let mut sorted = sorted.into_iter();
+    keys.iter().all(|key| {
+        let Some(column) = scan.position(key.column).map(|position| &scan.table.columns[position]) else {
+            return false;
+        };
+        let has_nulls = column.nullable && need != Need::Extreme;
+        // Behind the last column of a key no two rows are alike.
+        fixed.iter().any(|(_, part)| part.column_id == column.id)
+            || sorted.next().is_none_or(|(_, part)| {
+                part.column_id == column.id
+                    && (part.descending != reverse) == key.descending
+                    && (!has_nulls || (part.nulls_first != reverse) == key.nulls_first)
+            })
+    })
+}
+
+/// What the entries of an index are sorted by: its columns, then the primary key.
+fn key_columns<'t>(table: &'t Table, path: &Path) -> impl Iterator<Item = &'t IndexColumn> {
+    path.index(table).columns.iter().chain(path.index.into_iter().flat_map(|_| &table.primary.columns))
+}

@@ -1,0 +1,184 @@
+//! Conditions move down to where their columns come from. A volatile one stays where it is written.
+
+use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, Scan, SetKind, Traits};
+use sql_error::stack::level;
+use sql_types::Datum;
+
+use super::{access, joins};
+
+/// Plans the rows of `rel` that satisfy the conditions, none of which is volatile.
+pub(super) fn push(rel: Rel, conditions: Vec<Expr>) -> Rel {
+    level(|| push_into(rel, conditions))
+}
+
+fn push_into(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    match &mut rel.node {
+        Node::Filter(own) => {
+            let (volatile, mut all) = conjuncts(std::mem::take(own));
+            all.append(&mut conditions);
+            return push(rel.inputs.remove(0), all).filter(volatile);
+        }
+        Node::Scan(scan) if conditions.iter().any(|condition| condition.uses(|id| scan.position(id).is_none())) => {
+            return probe(rel, conditions);
+        }
+        Node::Scan(_) => return direct(rel, conditions),
+        Node::Join(JoinKind::Inner | JoinKind::Left, _) => return joins::plan(rel, conditions),
+        Node::Join(JoinKind::Full, _) => return filtered(joins::plan_full(rel), conditions),
+        Node::SetOperation(set) if set.kind == SetKind::Union => {
+            let passed = take(&mut conditions, |condition| !condition.traits.has(Traits::SUBQUERY));
+            for (input, sources) in rel.inputs.iter_mut().zip(&set.sources) {
+                let mut passed = passed.clone();
+                rename(&mut passed, |id| Some(sources[set.columns.iter().position(|own| *own == id)?]));
+                *input = push(std::mem::take(input), passed);
+            }
+            return filtered(rel, conditions);
+        }
+        _ => {}
+    }
+    let mut passed = take_passing(&rel, &mut conditions);
+    for input in &mut rel.inputs {
+        *input = push(std::mem::take(input), std::mem::take(&mut passed));
+    }
+    if conditions.is_empty() {
+        return rel;
+    }
+    let defined = rel.defined();
+    if !conditions.iter().any(|condition| key_side(condition, &defined).is_some()) || !rel.outer().is_empty() {
+        return filtered(rel, conditions);
+    }
+    let local = take(&mut conditions, |condition| !condition.uses(|id| !defined.contains(&id)));
+    filtered(hashed(filtered(rel, local), &defined, &mut conditions), conditions)
+}
+
+/// Takes the conditions that may as well be applied to the first input of an operator.
+fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
+    let mut only_on = |keys: &[ColumnId]| take(conditions, |condition| !condition.uses(|id| !keys.contains(&id)));
+    match &rel.node {
+        Node::Aggregate(aggregate) if aggregate.sets.is_none() && !aggregate.keys.is_empty() => {
+            only_on(&aggregate.keys)
+        }
+        Node::Window(window) => only_on(&window.partition),
+        Node::Unique(keys) => only_on(keys),
+        Node::Sort(..) => std::mem::take(conditions),
+        Node::Map(list) => {
+            let computed = |id| list.iter().find(|(own, _)| *own == id);
+            rename(conditions, |id| computed(id)?.1.as_column());
+            take(conditions, |condition| !condition.uses(|id| computed(id).is_some()))
+        }
+        Node::Join(JoinKind::Expand, _) => {
+            let added = rel.inputs[1].defined();
+            take(conditions, |condition| !condition.uses(|id| added.contains(&id)))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Plans rows that are asked for again and again, under conditions on outer columns.
+pub(super) fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    let defined = rel.defined();
+    let is_correlated = |expr: &Expr| expr.uses(|id| !defined.contains(&id));
+    let local = take(&mut conditions, |condition| !is_correlated(condition));
+    let lookup = (scan_below(&rel).is_some() && !rel.traits().has(Traits::VOLATILE)).then(|| {
+        let helps =
+            |condition: &&Expr| !condition.traits.has(Traits::SUBQUERY) || key_side(condition, &defined).is_some();
+        direct(rel.clone(), local.iter().chain(conditions.iter().filter(helps)).cloned().collect())
+    });
+    let mut is_indexed = false;
+    if let Some(scan) = lookup.as_ref().and_then(scan_below) {
+        scan.access.for_each_expr(&mut |value| is_indexed |= is_correlated(value));
+    }
+    if is_indexed && conditions.iter().all(|condition| key_side(condition, &defined).is_none()) {
+        return direct(rel, [local, conditions].concat());
+    }
+    let mut probed = hashed(push(rel, local), &defined, &mut conditions);
+    if let Node::Probe(probe) = &mut probed.node {
+        probe.is_indexed = is_indexed;
+        probed.inputs.extend(lookup);
+    }
+    filtered(probed, conditions)
+}
+
+/// A probe of planned rows, by those conditions that are equalities with outer columns. It takes them.
+pub(super) fn hashed(whole: Rel, defined: &Columns, conditions: &mut Vec<Expr>) -> Rel {
+    let mut probe = Probe { keys: Vec::new(), values: Vec::new(), is_indexed: false, outer: whole.outer() };
+    conditions.retain_mut(|condition| {
+        let Some(side) = key_side(condition, defined) else { return true };
+        probe.keys.push(condition.args.remove(side));
+        probe.values.push(condition.args.remove(0));
+        false
+    });
+    whole.then(Node::Probe(Box::new(probe)))
+}
+
+/// Which side of an equality is over these columns alone, if the other is over other columns alone.
+fn key_side(condition: &Expr, defined: &Columns) -> Option<usize> {
+    if condition.op != Op::Compare(Comparison::Equal) || condition.is_volatile() {
+        return None;
+    }
+    let uses = |side: usize| [true, false].map(|inner| condition.args[side].uses(|id| defined.contains(&id) == inner));
+    (0..2).find(|side| uses(*side) == [true, false] && uses(1 - side) == [false, true])
+}
+
+/// The scan that is all there is below filters and computed columns.
+pub(super) fn scan_below(mut rel: &Rel) -> Option<&Scan> {
+    while matches!(rel.node, Node::Filter(_) | Node::Map(_)) {
+        rel = &rel.inputs[0];
+    }
+    if let Node::Scan(scan) = &rel.node { Some(scan) } else { None }
+}
+
+/// Plans such rows to be read from their table each time.
+fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    match &mut rel.node {
+        Node::Scan(scan) => scan.access = access::choose(scan, &mut conditions),
+        Node::Filter(own) => {
+            let all = [conjuncts(std::mem::take(own)).1, conditions].concat();
+            return level(|| direct(rel.inputs.remove(0), all));
+        }
+        _ => {
+            let passed = take_passing(&rel, &mut conditions);
+            rel.inputs[0] = level(|| direct(std::mem::take(&mut rel.inputs[0]), passed));
+        }
+    }
+    filtered(rel, conditions)
+}
+
+/// Conditions are tested as they are written, but for subqueries, which come last.
+pub(super) fn filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
+    conditions.sort_by_key(|condition| condition.traits.has(Traits::SUBQUERY));
+    rel.filter(conditions)
+}
+
+/// What must all hold, in as many parts as can be: those that are volatile, and the others.
+pub(super) fn conjuncts(conditions: Vec<Expr>) -> (Vec<Expr>, Vec<Expr>) {
+    let parts = conditions.into_iter().flat_map(|condition| condition.split(&Op::And)).flat_map(factored);
+    parts.filter(|part| part.as_const() != Some(&Datum::Bool(true))).partition(Expr::is_volatile)
+}
+
+/// `(a AND b) OR (a AND c)` is `a AND (b OR c)`.
+fn factored(condition: Expr) -> Vec<Expr> {
+    if condition.op != Op::Or || condition.is_volatile() {
+        return vec![condition];
+    }
+    let mut arms: Vec<Vec<Expr>> = condition.split(&Op::Or).into_iter().map(|arm| arm.split(&Op::And)).collect();
+    let mut common: Vec<Expr> =
+        arms[0].iter().filter(|part| arms[1..].iter().all(|arm| arm.contains(part))).cloned().collect();
+    arms.iter_mut().for_each(|arm| arm.retain(|part| !common.contains(part)));
+    common.push(Expr::connect(Op::Or, arms.into_iter().map(|arm| Expr::connect(Op::And, arm)).collect()));
+    common
+}
+
+fn take(conditions: &mut Vec<Expr>, is_wanted: impl Fn(&Expr) -> bool) -> Vec<Expr> {
+    conditions.extract_if(.., |condition| is_wanted(condition)).collect()
+}
+
+/// Replaces columns by others of the same value, outside subqueries.
+fn rename(conditions: &mut [Expr], other: impl Fn(ColumnId) -> Option<ColumnId>) {
+    for condition in conditions {
+        condition.walk_mut(&mut |part| {
+            if let Op::Column(id) = &mut part.op {
+                *id = other(*id).unwrap_or(*id);
+            }
+        });
+    }
+}

@@ -1,0 +1,182 @@
+//! What SQL asks of the cluster beside data, and what it is told.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use sql_error::SqlError;
+use txn::zone::Zone;
+use txn::{SessionLookup, Span, Timestamp, TxnId};
+
+/// What SQL asks of the cluster beside data.
+#[async_trait]
+pub trait ClusterView: Send + Sync + 'static {
+    /// The ranges that overlap `[start, end)`, in key order.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn ranges(&self, start: Bytes, end: Bytes) -> Result<Vec<RangeView>, SqlError>;
+
+    /// What was decided lately about where a range's replicas and its lease should be, oldest first.
+    ///
+    /// # Errors
+    /// 22023 when there is no such range; when the directory does not answer.
+    async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionView>, SqlError>;
+
+    /// The nodes of the cluster.
+    fn nodes(&self) -> Vec<NodeView>;
+
+    /// Says who answers other nodes about this node's sessions. Only the first call counts.
+    fn set_session_lookup(&self, lookup: SessionLookup);
+
+    /// The other node that runs a transaction, and its words for the session; `None` unless one says so within a moment.
+    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)>;
+
+    /// Splits at the key.
+    ///
+    /// # Errors
+    /// As a write.
+    async fn split_at(&self, key: Bytes) -> Result<(), SqlError>;
+
+    /// Lets the ranges that were split off by hand at keys in `[start, end)` be merged again. Returns those keys.
+    ///
+    /// # Errors
+    /// As a write.
+    async fn unsplit(&self, start: Bytes, end: Bytes) -> Result<Vec<Bytes>, SqlError>;
+
+    /// How the ranges that overlap `[start, end)` stand with their zones, in key order.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError>;
+
+    /// Keeps what is needed to read at this timestamp or later from garbage collection, in place of what was said before.
+    fn protect(&self, from: Timestamp);
+
+    /// Whether nobody may count any more on reading a span below a timestamp, by its zones and by what is protected.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn has_expired(&self, span: Span, below: Timestamp) -> Result<bool, SqlError>;
+
+    /// What holds where no zone is configured, the number of replicas included.
+    ///
+    /// # Errors
+    /// When the node has stopped.
+    fn base_zone(&self) -> Result<Zone, SqlError>;
+
+    /// Compares the replicas of the ranges that overlap `[start, end)`, in key order.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn check(&self, start: Bytes, end: Bytes) -> Result<Vec<CheckView>, SqlError>;
+
+    /// The settings of the cluster.
+    fn settings(&self) -> Vec<SettingView>;
+
+    /// Changes a setting of the cluster; `None` for what it is when nobody says otherwise.
+    ///
+    /// # Errors
+    /// 42704 for an unknown name, 22023 for a value that does not fit; as a write.
+    async fn set_setting(&self, name: &str, value: Option<&str>) -> Result<(), SqlError>;
+}
+
+/// What the check of a range came to, as `CHECK REPLICAS` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CheckView {
+    /// Identity.
+    pub range_id: u64,
+    /// First key, inclusive.
+    pub start: Bytes,
+    /// End, exclusive; empty for the end of the keyspace.
+    pub end: Bytes,
+    /// In a word.
+    pub status: &'static str,
+    /// Which replicas hold what.
+    pub detail: String,
+}
+
+/// How a range stands with its zone, as `SHOW ZONE VIOLATIONS` and `SHOW CRITICAL LOCALITIES` print it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ConformanceView {
+    /// Identity.
+    pub range_id: u64,
+    /// First key, inclusive.
+    pub start: Bytes,
+    /// End, exclusive; empty for the end of the keyspace.
+    pub end: Bytes,
+    /// What is not as its zone says, a sentence each.
+    pub violations: Vec<String>,
+    /// The localities without any one of which it has no quorum.
+    pub critical_localities: Vec<String>,
+}
+
+/// One setting of the cluster, as `SHOW CLUSTER SETTINGS` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SettingView {
+    /// Its name.
+    pub name: &'static str,
+    /// Its value.
+    pub value: String,
+    /// What it does.
+    pub description: &'static str,
+}
+
+/// One range, as `SHOW RANGES` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RangeView {
+    /// Identity.
+    pub range_id: u64,
+    /// First key, inclusive.
+    pub start: Bytes,
+    /// End, exclusive; empty for the end of the keyspace.
+    pub end: Bytes,
+    /// The nodes that hold replicas.
+    pub replicas: Vec<u64>,
+    /// Those of them that vote.
+    pub voters: Vec<u64>,
+    /// Those of the voters that answer the range's leader, where it says so.
+    pub live_voters: Option<Vec<u64>>,
+    /// The node that holds the lease, where known.
+    pub leaseholder: Option<u64>,
+    /// Bytes of keys and values, where known.
+    pub bytes: Option<u64>,
+    /// Live keys, where known.
+    pub keys: Option<u64>,
+    /// Requests a second that its leaseholder serves, where known.
+    pub requests: Option<f64>,
+}
+
+/// One decision about where a range's replicas or its lease should be, as `SHOW RANGE … WHY` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct DecisionView {
+    /// The node that decided.
+    pub node_id: u64,
+    /// When, in microseconds since the Unix epoch; `None` for what it would do now.
+    pub at: Option<i64>,
+    /// What is done.
+    pub action: String,
+    /// Why.
+    pub reason: String,
+}
+
+/// One node, as `SHOW NODES` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeView {
+    /// Identity.
+    pub node_id: u64,
+    /// Where it answers.
+    pub address: String,
+    /// Its locality, `region=…,zone=…`.
+    pub locality: String,
+    /// Whether it was heard of lately.
+    pub live: bool,
+    /// `active`, `decommissioning` or `decommissioned`.
+    pub membership: &'static str,
+    /// How many replicas it said it has, if it said so.
+    pub replicas: Option<u64>,
+    /// How many leases it said it has, if it said so.
+    pub leases: Option<u64>,
+    /// How many bytes of keys and values, if it said so.
+    pub bytes: Option<u64>,
+    /// How many requests a second it serves under its leases, if it said so.
+    pub requests: Option<u64>,
+}

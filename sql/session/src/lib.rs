@@ -1,0 +1,21 @@
+//! One client's conversation: transaction, settings, prepared statements.
+//!
+//! ```text
+//!   parse ─▶ Statement ─▶ prepare ─▶ Prepared ─▶ execute(parameters) ─▶ Outcome {command tag | rows | copy}
+//!                                                     │
+//!            implicit transaction until `sync` ◀──────┴──────▶ explicit from BEGIN to COMMIT
+//! ```
+//!
+//! The connection calls [`Session::execute`] for each statement, [`Session::fail`] once whenever anything of the
+//! conversation failed (the error it was given, or one of its own), and [`Session::sync`] at the end of each simple query and
+//! at each Sync message. With `end_of_implicit` a statement and the commit of its implicit transaction are one
+//! step, and only then can they be retried together.
+//!
+//! Knows nothing of the wire's messages, nor of ranges.
+
+pub mod cluster;
+mod session;
+mod shared;
+
+pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
+pub use shared::{DEFAULT_QUERY_MEMORY_BYTES, Shared, SqlNodeConfig, SqlSettings};

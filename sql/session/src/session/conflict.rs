@@ -1,0 +1,76 @@
+//! Conflicts in the words of their users: the layers below know keys as bytes, and transactions by numbers.
+
+use sql_catalog::key_in_words;
+use sql_error::{SqlError, code};
+use txn::{Conflict, TxnId};
+
+use super::Session;
+use crate::shared::session_in_words;
+
+impl Session {
+    /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those
+    /// of streams of rows by whoever reads them.
+    pub async fn in_words(&self, mut error: SqlError) -> SqlError {
+        let Some(conflict) = error.take_conflict() else { return error };
+        let other = match conflict.other {
+            Some(other) => self.transaction_words(other).await,
+            None => "another transaction".to_owned(),
+        };
+        let (sentences, table) = match error.code {
+            code::DEADLOCK_DETECTED => self.deadlock(&conflict, &other),
+            code::LOCK_NOT_AVAILABLE => self.lock_in_time(&conflict, &other),
+            _ => self.serialization(&conflict, &other),
+        };
+        if !sentences.is_empty() {
+            error = error.detail(sentences.join(" "));
+        }
+        match table {
+            Some(table) => error.table(table),
+            None => error,
+        }
+    }
+
+    fn deadlock(&self, conflict: &Conflict, holder: &str) -> (Vec<String>, Option<String>) {
+        let (key, table) = self.key_words(&conflict.key);
+        let circle = format!("The transaction waited for {key}, held by {holder}, which waited for it in turn.");
+        (vec![circle], table)
+    }
+
+    fn lock_in_time(&self, conflict: &Conflict, holder: &str) -> (Vec<String>, Option<String>) {
+        let (key, table) = self.key_words(&conflict.key);
+        (vec![format!("It waited for {key}, held by {holder}.")], table)
+    }
+
+    fn serialization(&self, conflict: &Conflict, other: &str) -> (Vec<String>, Option<String>) {
+        let (mut sentences, mut table) = (Vec::new(), None);
+        if let Some(changed) = &conflict.changed {
+            let (key, of) = self.key_words(changed);
+            sentences.push(format!("The transaction has read {key}, which was written since."));
+            table = of;
+        }
+        if !conflict.key.is_empty() && conflict.changed.as_ref() != Some(&conflict.key) {
+            let (key, of) = self.key_words(&conflict.key);
+            sentences.push(format!("The conflict was met at {key}."));
+            table = table.or(of);
+        }
+        if conflict.other.is_some() {
+            sentences.push(format!("It was with {other}."));
+        }
+        (sentences, table)
+    }
+
+    fn key_words(&self, key: &[u8]) -> (String, Option<String>) {
+        key_in_words(&self.shared.manager.current(), key)
+    }
+
+    /// Another transaction, by what it runs.
+    async fn transaction_words(&self, other: TxnId) -> String {
+        if let Some(session) = session_in_words(&self.shared.manager, other) {
+            return session;
+        }
+        match self.shared.cluster.find_session(other).await {
+            Some((node, session)) => format!("{session} on node {node}"),
+            None => "a transaction that has ended or whose node does not answer".to_owned(),
+        }
+    }
+}

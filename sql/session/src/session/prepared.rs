@@ -1,0 +1,63 @@
+//! A statement bound to the catalog: its parameters, its result, its plan.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use sql_context::Column;
+use sql_parser::Statement;
+use sql_types::PgType;
+use sqlparser::ast;
+
+use super::plan::{Plan, Planned};
+
+/// A prepared statement. It can be executed any number of times, in any transaction of its session; when the catalog has
+/// moved since, it is planned anew on the way.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The parameters' types, `$1` first.
+    pub params: Vec<PgType>,
+    /// What its rows consist of; `None` when it returns none.
+    pub columns: Option<Arc<[Column]>>,
+    /// The statement.
+    pub statement: Statement,
+    /// The parameters' types as later plans are given them: values come as these, whatever a plan would infer by then.
+    pub(crate) given: Vec<Option<PgType>>,
+    /// The newest plan.
+    pub(crate) planned: ArcSwap<Planned>,
+}
+
+impl Prepared {
+    pub(crate) fn new(statement: Statement, planned: Arc<Planned>) -> Self {
+        Prepared {
+            params: planned.params.clone(),
+            columns: planned.columns.clone(),
+            statement,
+            given: planned.params.iter().copied().map(Some).collect(),
+            planned: ArcSwap::new(planned),
+        }
+    }
+
+    /// Whether executing it may change rows that other statements of its transaction are still reading.
+    pub fn may_change_rows(&self) -> bool {
+        match &self.planned.load().plan {
+            Plan::Empty | Plan::Rows(..) => false,
+            Plan::Insert(_) | Plan::Change(_) => true,
+            Plan::Utility => self.statement.ast().is_some_and(|statement| {
+                !matches!(
+                    statement,
+                    ast::Statement::StartTransaction { .. }
+                        | ast::Statement::Commit { .. }
+                        | ast::Statement::Rollback { .. }
+                        | ast::Statement::Savepoint { .. }
+                        | ast::Statement::ReleaseSavepoint { .. }
+                        | ast::Statement::Set(_)
+                        | ast::Statement::Reset(_)
+                        | ast::Statement::Prepare { .. }
+                        | ast::Statement::Deallocate { .. }
+                        | ast::Statement::Explain { analyze: false, .. }
+                        | ast::Statement::Copy { to: true, .. }
+                )
+            }),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! What operators ask of the cluster: checks, splits, zones, reports and settings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_catalog::{readable_end, readable_key};
+use sql_context::{Column, Row};
+use sql_error::{SqlError, code};
+use sql_execute::RowStream;
+use sql_execute::check_table::check_table;
+use sql_parser::{Statement, StatementKind};
+use sql_types::{Datum, PgType};
+use sqlparser::ast;
+
+use super::super::{Outcome, RowsTag, Session};
+use crate::cluster::NodeView;
+
+/// What the rows of such a statement consist of; `None` when it has none.
+pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
+    let text = |name: &str| Column::computed(name, PgType::Text);
+    let number = |name: &str| Column::computed(name, PgType::Int8);
+    match kind {
+        StatementKind::SplitAt { .. } => Some(Arc::from([text("key")])),
+        StatementKind::ShowZones { target: Some(_) } => Some(["variable", "value", "source"].map(text).into()),
+        StatementKind::ShowZones { target: None } => Some(["target", "raw_config_sql"].map(text).into()),
+        StatementKind::ShowPartitions { .. } => {
+            Some(["index_name", "partition_name", "partition_values"].map(text).into())
+        }
+        StatementKind::ShowZoneViolations => {
+            Some(Arc::from([number("range_id"), text("start_key"), text("end_key"), text("violation")]))
+        }
+        StatementKind::ShowCriticalLocalities => Some(Arc::from([text("locality"), number("at_risk_ranges")])),
+        StatementKind::ShowCluster => {
+            Some(["nodes", "live_nodes", "replicas", "leases", "bytes", "requests_per_second"].map(number).into())
+        }
+        StatementKind::CheckTable { .. } => Some(["problem", "key", "detail"].map(text).into()),
+        StatementKind::CheckReplicas { .. } => {
+            Some(Arc::from([number("range_id"), text("start_key"), text("end_key"), text("status"), text("detail")]))
+        }
+        StatementKind::ExplainRange { .. } => Some(Arc::from([
+            number("node_id"),
+            Column::computed("at", PgType::TimestampTz),
+            text("action"),
+            text("reason"),
+        ])),
+        StatementKind::ShowClusterSettings { name: Some(name) } => Some(Arc::from([text(name)])),
+        StatementKind::ShowClusterSettings { name: None } => {
+            Some(Arc::from([text("variable"), text("value"), text("description")]))
+        }
+        _ => None,
+    }
+}
+
+impl Session {
+    pub(super) async fn run_cluster_statement(
+        &mut self,
+        statement: &Statement,
+        params: &Arc<[Datum]>,
+    ) -> Result<Outcome, SqlError> {
+        let kind = &**statement.kind;
+        let (rows, tag) = match kind {
+            StatementKind::SplitAt { relation, rows, is_undone } => {
+                (self.split_at(*is_undone, statement, relation, rows, params).await?, "ALTER TABLE")
+            }
+            StatementKind::PartitionBy { relation, by } => return self.partition_by(statement, relation, by).await,
+            StatementKind::ShowPartitions { relation } => (self.show_partitions(relation)?, "SHOW"),
+            StatementKind::ConfigureZone { target, change } => return self.configure_zone(target, change).await,
+            StatementKind::ShowZones { target: Some(target) } => (self.show_zone(target).await?, "SHOW"),
+            StatementKind::ShowZones { target: None } => (self.show_zones().await?, "SHOW"),
+            StatementKind::ShowZoneViolations => (self.zone_violations().await?, "SHOW"),
+            StatementKind::ShowCriticalLocalities => (self.critical_localities().await?, "SHOW"),
+            StatementKind::ShowCluster => (vec![self.cluster_totals()], "SHOW"),
+            StatementKind::CheckTable { table } => {
+                let (running, table) = (self.running(params.clone()), self.shown_table(table)?);
+                (check_table(&running, &table).await?, "CHECK TABLE")
+            }
+            StatementKind::CheckReplicas { table } => (self.check_replicas(table.as_ref()).await?, "CHECK REPLICAS"),
+            StatementKind::ExplainRange { range_id } => (self.explain_range(*range_id).await?, "SHOW"),
+            StatementKind::ShowClusterSettings { name } => (self.cluster_settings(name.as_deref())?, "SHOW"),
+            StatementKind::SetClusterSetting { name, value } => {
+                if self.open.explicit {
+                    let message = "SET CLUSTER SETTING cannot run inside a transaction block";
+                    return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
+                }
+                self.shared.cluster.set_setting(name, value.as_deref()).await?;
+                return Ok(Outcome::Command { tag: "SET CLUSTER SETTING".to_owned() });
+            }
+            _ => return Err(SqlError::internal("not a statement about the cluster")),
+        };
+        let (columns, rows) = (columns(kind).unwrap_or_else(|| Arc::from([])), RowStream::few(rows));
+        Ok(Outcome::Rows { columns, rows, tag: RowsTag::Fixed(tag) })
+    }
+
+    async fn check_replicas(&mut self, table: Option<&ast::ObjectName>) -> Result<Vec<Row>, SqlError> {
+        let (start, end) = self.shown_span(table)?;
+        let checked = self.shared.cluster.check(start, end).await?;
+        let catalog = self.running(Arc::from([])).catalog;
+        let row = |range: crate::cluster::CheckView| {
+            vec![
+                Datum::Int8(range.range_id as i64),
+                Datum::Text(readable_key(&catalog, &range.start)),
+                Datum::Text(readable_end(&catalog, &range.end)),
+                Datum::Text(range.status.to_owned()),
+                Datum::Text(range.detail),
+            ]
+        };
+        Ok(checked.into_iter().map(row).collect())
+    }
+
+    /// What was decided about a range lately, and what would be decided now, whose time is NULL.
+    async fn explain_range(&self, range_id: u64) -> Result<Vec<Row>, SqlError> {
+        let decisions = self.shared.cluster.explain_range(range_id).await?;
+        let row = |decision: crate::cluster::DecisionView| {
+            vec![
+                Datum::Int8(decision.node_id as i64),
+                decision.at.map_or(Datum::Null, Datum::TimestampTz),
+                Datum::Text(decision.action),
+                Datum::Text(decision.reason),
+            ]
+        };
+        Ok(decisions.into_iter().map(row).collect())
+    }
+
+    async fn zone_violations(&self) -> Result<Vec<Row>, SqlError> {
+        let ((start, end), catalog) = (self.shown_span(None)?, self.running(Arc::from([])).catalog);
+        let mut rows = Vec::new();
+        for range in self.shared.cluster.conformance(start, end).await? {
+            rows.extend(range.violations.into_iter().map(|violation| {
+                let (start, end) = (readable_key(&catalog, &range.start), readable_end(&catalog, &range.end));
+                vec![Datum::Int8(range.range_id as i64), Datum::Text(start), Datum::Text(end), Datum::Text(violation)]
+            }));
+        }
+        Ok(rows)
+    }
+
+    /// Each locality whose loss would leave ranges without a quorum, and how many.
+    async fn critical_localities(&self) -> Result<Vec<Row>, SqlError> {
+        let (start, end) = self.shown_span(None)?;
+        let mut at_risk: BTreeMap<String, i64> = BTreeMap::new();
+        for range in self.shared.cluster.conformance(start, end).await? {
+            range.critical_localities.into_iter().for_each(|locality| *at_risk.entry(locality).or_default() += 1);
+        }
+        Ok(at_risk.into_iter().map(|(locality, ranges)| vec![Datum::Text(locality), Datum::Int8(ranges)]).collect())
+    }
+
+    /// How many nodes belong to the cluster, and what those that live say of themselves, summed up.
+    fn cluster_totals(&self) -> Row {
+        let mut nodes = self.shared.cluster.nodes();
+        nodes.retain(|node| node.membership != "decommissioned");
+        let sum = |of: fn(&NodeView) -> Option<u64>| nodes.iter().filter(|node| node.live).filter_map(of).sum::<u64>();
+        let totals = [
+            nodes.len() as u64,
+            sum(|_| Some(1)),
+            sum(|node| node.replicas),
+            sum(|node| node.leases),
+            sum(|node| node.bytes),
+            sum(|node| node.requests),
+        ];
+        totals.map(|total| Datum::Int8(total as i64)).into()
+    }
+
+    fn cluster_settings(&self, name: Option<&str>) -> Result<Vec<Row>, SqlError> {
+        let settings = self.shared.cluster.settings();
+        let text = |text: &str| Datum::Text(text.to_owned());
+        let Some(name) = name else {
+            let row = |setting: crate::cluster::SettingView| {
+                vec![text(setting.name), Datum::Text(setting.value), text(setting.description)]
+            };
+            return Ok(settings.into_iter().map(row).collect());
+        };
+        let found = settings.into_iter().find(|setting| setting.name == name);
+        let found = found.ok_or_else(|| SqlError::no_cluster_setting(name))?;
+        Ok(vec![vec![Datum::Text(found.value)]])
+    }
+}

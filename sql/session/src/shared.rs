@@ -1,0 +1,137 @@
+//! What all sessions of a node share.
+
+mod garbage;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
+use sql_context::RowIds;
+use sql_error::SqlError;
+use sql_execute::{NodeSequences, Resources};
+use txn::TxnId;
+
+use crate::cluster::ClusterView;
+
+/// What the SQL side of a node is made of.
+pub struct SqlNodeConfig {
+    /// Where transactions begin.
+    pub database: txn::Database,
+    /// The cluster.
+    pub cluster: Arc<dyn ClusterView>,
+    /// This node.
+    pub node_id: u64,
+    /// Where tasks run.
+    pub tasks: clock::Tasks,
+    /// Where queries are planned and run, apart from what serves clients.
+    pub query_tasks: clock::Tasks,
+    /// Randomness.
+    pub random: clock::Random,
+    /// Numbers.
+    pub settings: SqlSettings,
+}
+
+/// Bytes that a node's statements and sessions may hold together, unless it is told otherwise.
+pub const DEFAULT_QUERY_MEMORY_BYTES: usize = 256 << 20;
+
+/// The numbers of the SQL layer.
+#[derive(Clone, Debug)]
+pub struct SqlSettings {
+    /// How long a node's lease on the catalog lasts.
+    pub catalog_lease_ms: u64,
+    /// How often a node looks for a newer catalog.
+    pub catalog_poll_ms: u64,
+    /// How often it is looked whether the time of a dropped table or index is over.
+    pub dropped_poll_ms: u64,
+    /// How long a statement waits for a table that is being altered, and ALTER for the statements that use it.
+    pub ddl_wait_ms: u64,
+    /// Bytes that statements and sessions may hold together, beyond what each may anyway.
+    pub query_memory_bytes: usize,
+    /// Values of a sequence a node takes at a time.
+    pub sequence_cache: i64,
+}
+
+impl Default for SqlSettings {
+    fn default() -> Self {
+        SqlSettings {
+            catalog_lease_ms: 6_000,
+            catalog_poll_ms: 200,
+            dropped_poll_ms: 5_000,
+            ddl_wait_ms: 10_000,
+            query_memory_bytes: DEFAULT_QUERY_MEMORY_BYTES,
+            sequence_cache: 32,
+        }
+    }
+}
+
+/// What all sessions of a node share.
+pub struct Shared {
+    /// What statements run with.
+    pub resources: Arc<Resources>,
+    pub(crate) database: txn::Database,
+    pub(crate) cluster: Arc<dyn ClusterView>,
+    pub(crate) manager: Arc<CatalogManager>,
+    pub(crate) tasks: clock::Tasks,
+    pub(crate) random: clock::Random,
+    pub(crate) row_ids: Arc<RowIds>,
+    pub(crate) sequences: Arc<NodeSequences>,
+    next_session: AtomicU64,
+    next_lock: AtomicU64,
+}
+
+impl Shared {
+    /// Reads the catalog, creating it in a new cluster, and keeps it current.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read.
+    pub async fn start(config: SqlNodeConfig) -> Result<Arc<Shared>, SqlError> {
+        let SqlNodeConfig { database, cluster, node_id, tasks, query_tasks, random, settings } = config;
+        let SqlSettings { catalog_lease_ms, catalog_poll_ms, ddl_wait_ms, .. } = settings;
+        let timing = CatalogSettings { catalog_lease_ms, catalog_poll_ms, ddl_wait_ms };
+        let manager = CatalogManager::start(database.clone(), node_id, &tasks, timing).await?;
+        let sessions = Arc::downgrade(&manager);
+        cluster.set_session_lookup(Box::new(move |txn| session_in_words(&*sessions.upgrade()?, txn)));
+        let shared = Arc::new(Shared {
+            resources: Arc::new(Resources::new(database.clone(), query_tasks, settings.query_memory_bytes)?),
+            sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
+            row_ids: Arc::new(RowIds::new(node_id, database.now()?.wall_ns)),
+            database,
+            cluster,
+            manager,
+            tasks,
+            random,
+            next_session: AtomicU64::new(1),
+            next_lock: AtomicU64::new(1),
+        });
+        garbage::start(&shared, &settings);
+        Ok(shared)
+    }
+
+    /// What a session is known by on this node.
+    pub(crate) fn new_session_id(&self) -> u64 {
+        self.next_session.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// What a lock on a table is going to be known by: no other lock has the same.
+    pub(crate) fn new_lock(&self) -> TableLock {
+        let (node, incarnation) = self.manager.holder();
+        TableLock { node, incarnation, number: self.next_lock.fetch_add(1, Ordering::Relaxed) }
+    }
+}
+
+/// The session of this node that runs a transaction, with the statement that it has come to.
+pub(crate) fn session_in_words(manager: &CatalogManager, txn: TxnId) -> Option<String> {
+    let (pid, statement) = manager.who_runs(txn)?;
+    Some(format!("process {pid} with the statement \"{}\"", shortened(&statement)))
+}
+
+/// Characters of a statement that an error shows.
+const MAX_SHOWN: usize = 200;
+
+fn shortened(statement: &str) -> String {
+    let statement = statement.trim();
+    match statement.char_indices().nth(MAX_SHOWN) {
+        Some((end, _)) => format!("{}...", &statement[..end]),
+        None => statement.to_owned(),
+    }
+}
