@@ -145,11 +145,11 @@ fn the_busiest_lease_is_not_the_one_that_evens_out_the_counts() {
 
 #[test]
 fn a_lease_stays_while_a_learner_catches_up() {
-    let mut nodes = live(&[1, 2, 3, 4]);
+    let mut nodes = live(&[1, 2, 3, 4, 5]);
     (nodes[0].leases, nodes[0].requests) = (10, 500);
     let plain = led(&[("", 1.0)]);
     assert!(matches!(action(&plain, &nodes), Action::TransferLease { .. }));
-    let growing = RangeView { load: plain.load, openings: plain.openings, target: 5, ..range(&[1, 2, 3], &[4]) };
+    let growing = RangeView { load: plain.load, openings: plain.openings, target: 5, ..range(&[1, 2, 3], &[4, 5]) };
     assert_eq!(action(&growing, &nodes), Action::Wait);
 }
 
@@ -161,7 +161,7 @@ fn a_lease_follows_its_requests() {
     assert_eq!(action(&mostly, &nodes), Action::TransferLease { node: 2, follows: true });
     // It does not leave the place again so that the nodes hold as many.
     let mut nodes = nodes;
-    (nodes[0].leases, nodes[0].requests) = (30, 150);
+    nodes[0].leases = 30;
     assert_eq!(action(&led(&[("region=a", 0.9), ("region=b", 0.1)]), &nodes), Action::Nothing);
     let evenly = led(&[("region=a", 0.34), ("region=b", 0.33), ("region=c", 0.33)]);
     assert_eq!(action(&evenly, &nodes), Action::TransferLease { node: 3, follows: false });
