@@ -14,6 +14,7 @@ pub mod dml;
 mod engine;
 pub mod executor;
 mod index_scan;
+pub mod report;
 mod rows;
 mod running;
 mod sequences;

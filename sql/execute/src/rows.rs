@@ -121,14 +121,6 @@ impl RowStream {
         matches!(self.source, RowSource::Ready(_))
     }
 
-    /// The rows that are here, to be changed; none where they are still to be computed.
-    pub fn ready_rows(&mut self) -> Option<&mut Vec<Row>> {
-        match &mut self.source {
-            RowSource::Ready(batch) => Some(&mut batch.rows),
-            RowSource::Stream(_) => None,
-        }
-    }
-
     /// The same, with what is still to be computed changed.
     pub fn map_stream(self, change: impl FnOnce(Batches) -> Batches) -> Self {
         match self.source {

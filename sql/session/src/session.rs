@@ -107,6 +107,8 @@ pub struct Session {
     sequences: Arc<SessionSequences>,
     notices: Vec<Notice>,
     parameter_changes: Vec<(String, String)>,
+    /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
+    report: Option<sql_execute::report::Report>,
 }
 
 impl Session {
@@ -146,6 +148,7 @@ impl Session {
             memory,
             sequences,
             notices: Vec::new(),
+            report: None,
             parameter_changes: Vec::new(),
         })
     }

@@ -16,7 +16,7 @@ use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
 use super::transaction::Open;
-use super::utility::tell_commit;
+use super::utility::explain;
 use super::{ExecuteOptions, LONG_TEXT_BYTES, Outcome, Prepared, RowsTag, Session};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
@@ -229,6 +229,7 @@ impl Session {
                         self.hold_settings()?;
                     }
                     self.open.statements += u64::from(!prepared.statement.is_about_session());
+                    let report = self.report.take();
                     let complete = !self.open.explicit && options.end_of_implicit && outcome.is_complete();
                     if !complete {
                         return Ok(outcome.until(deadline));
@@ -237,10 +238,11 @@ impl Session {
                     let begun = self.shared.database.now()?;
                     match self.commit().await {
                         Ok(committed) => {
-                            // It has committed, whatever the clock says by now.
-                            let now = self.shared.database.now().unwrap_or(begun);
-                            let took = now.wall_ns.saturating_sub(begun.wall_ns);
-                            return Ok(tell_commit(&prepared.statement, outcome, committed, took));
+                            // It has committed, whether or not that can be told.
+                            let told = report.zip(committed.filter(|committed| committed.wrote));
+                            let told = told
+                                .map(|(report, committed)| explain::with_commit(report, &committed, self.since(begun)));
+                            return Ok(told.and_then(Result::ok).unwrap_or(outcome));
                         }
                         Err(error) => {
                             self.open.attempts = attempts;
@@ -333,12 +335,7 @@ impl Session {
         statement: &Statement,
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
-        if self.is_read_only()
-            && let Some(what) = planned.plan.writes(statement)
-        {
-            let message = format!("cannot execute {what} in a read-only transaction");
-            return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
-        }
+        self.check_writable(planned, statement)?;
         let columns = || planned.columns.clone().unwrap_or_else(|| Arc::from([]));
         // Boxed where the way is long or rare, so that the future of a read or an update by key stays small: it is moved each time.
         match &planned.plan {
@@ -353,12 +350,29 @@ impl Session {
                 let rows = rows.holding(running.transaction.read_on());
                 Ok(Outcome::Rows { columns: columns(), rows, tag: RowsTag::Counted("SELECT") })
             }
-            Plan::Insert(plan) => {
-                Ok(written(Box::pin(plan.execute(&self.running_plan(planned, params))).await?, planned, "INSERT 0"))
-            }
-            Plan::Change(plan) => {
-                Ok(written(plan.execute(&self.running_plan(planned, params)).await?, planned, plan.verb()))
-            }
+            Plan::Insert(_) => Ok(written(self.change_rows(planned, params).await?, planned, "INSERT 0")),
+            Plan::Change(plan) => Ok(written(self.change_rows(planned, params).await?, planned, plan.verb())),
+        }
+    }
+
+    /// Refuses a plan that writes in a transaction that only reads.
+    pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
+        if self.is_read_only()
+            && let Some(what) = planned.plan.writes(statement)
+        {
+            let message = format!("cannot execute {what} in a read-only transaction");
+            return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        Ok(())
+    }
+
+    /// Runs the plan of an INSERT, an UPDATE or a DELETE.
+    pub(super) async fn change_rows(&mut self, planned: &Planned, params: &Arc<[Datum]>) -> Result<Changed, SqlError> {
+        let running = self.running_plan(planned, params);
+        match &planned.plan {
+            Plan::Insert(plan) => Box::pin(plan.execute(&running)).await,
+            Plan::Change(plan) => plan.execute(&running).await,
+            _ => Err(SqlError::internal("the plan changes no rows")),
         }
     }
 

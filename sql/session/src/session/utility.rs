@@ -1,9 +1,8 @@
 //! Statements that are executed as they are read: SET and SHOW, PREPARE and EXECUTE, DDL, EXPLAIN.
 
 mod cluster;
+pub(super) mod explain;
 mod show;
-
-pub(super) use show::tell_commit;
 
 use std::sync::Arc;
 
@@ -11,25 +10,21 @@ use sql_bind::{Binder, normalize};
 use sql_catalog::pg_catalog;
 use sql_context::Column;
 use sql_error::{SqlError, code};
-use sql_execute::RowStream;
 use sql_parser::{Statement, StatementKind};
 use sql_types::{Datum, PgType, from_sqlparser};
 use sqlparser::ast::{self, Expr};
 
 use super::settings::boolean;
-use super::{Outcome, Prepared, RowsTag, Session};
+use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
 pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
-    let texts = |names: &[&str]| -> Option<Arc<[Column]>> {
-        Some(names.iter().map(|name| Column::computed(*name, PgType::Text)).collect())
-    };
     match &**statement.kind {
         StatementKind::ShowSetting { .. }
         | StatementKind::ShowObjects { .. }
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
-        StatementKind::Sql(ast::Statement::Explain { .. }) => texts(&["QUERY PLAN"]),
+        StatementKind::Sql(sql @ ast::Statement::Explain { .. }) => explain::options(sql).ok().map(explain::columns),
         kind => cluster::columns(kind),
     }
 }
@@ -125,15 +120,8 @@ impl Session {
                 self.close_prepared(&name);
                 done("DEALLOCATE")
             }
-            ast::Statement::Explain { statement: inner, analyze, options, .. } => {
-                let options = options.as_deref().unwrap_or_default();
-                if let Some(format) = explain_option(options, "format").filter(|format| format != "text") {
-                    return Err(SqlError::unsupported(format!("EXPLAIN (FORMAT {format})")));
-                }
-                let is_on =
-                    |name| explain_option(options, name).is_some_and(|value| !matches!(&*value, "false" | "off" | "0"));
-                let analyze = *analyze || is_on("analyze");
-                Box::pin(self.explain(statement.inner((**inner).clone()), analyze, params)).await
+            ast::Statement::Explain { statement: inner, .. } => {
+                Box::pin(self.explain(statement.inner((**inner).clone()), explain::options(sql)?, params)).await
             }
             ast::Statement::Lock(_) | ast::Statement::LockTables { .. } => Err(SqlError::unsupported("LOCK TABLE")),
             ast::Statement::Grant(_) => Err(SqlError::unsupported("GRANT")),
@@ -267,24 +255,6 @@ impl Session {
         self.use_tables(&planned.tables).await?;
         self.run(&planned, &prepared.statement, &params.into()).await
     }
-
-    async fn explain(
-        &mut self,
-        statement: Statement,
-        analyze: bool,
-        params: &Arc<[Datum]>,
-    ) -> Result<Outcome, SqlError> {
-        let planned = self.plan(&statement, &params.iter().map(Datum::natural_type).collect::<Vec<_>>()).await?;
-        self.handle().await?;
-        self.use_tables(&planned.tables).await?;
-        let lines = show::explain(self, &planned, &statement, analyze, params).await?;
-        let rows = lines.into_iter().map(|line| vec![Datum::Text(line)]).collect();
-        Ok(Outcome::Rows {
-            columns: Arc::from([Column::computed("QUERY PLAN", PgType::Text)]),
-            rows: RowStream::few(rows),
-            tag: RowsTag::Fixed("EXPLAIN"),
-        })
-    }
 }
 
 /// Whether PREPARE takes a statement.
@@ -315,11 +285,4 @@ fn setting_text(value: &Expr, name: &str) -> String {
         Expr::Identifier(ident) => ident.value.clone(),
         other => other.to_string(),
     }
-}
-
-/// What an option of EXPLAIN was last set to, in lower case: nothing where it is only named; none where it is not.
-fn explain_option(options: &[ast::UtilityOption], wanted: &str) -> Option<String> {
-    let option = options.iter().rfind(|option| option.name.value.eq_ignore_ascii_case(wanted))?;
-    let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
-    Some(value.unwrap_or_default())
 }

@@ -1,4 +1,4 @@
-//! SHOW and EXPLAIN.
+//! SHOW.
 
 use std::sync::Arc;
 
@@ -7,13 +7,11 @@ use sql_bind::{find_table, name_parts};
 use sql_catalog::{RelationRef, Table, readable_end, readable_key};
 use sql_context::{Column, Row};
 use sql_error::SqlError;
-use sql_execute::{RowStream, executor};
-use sql_parser::{Statement, StatementKind};
+use sql_execute::RowStream;
+use sql_parser::StatementKind;
 use sql_types::{Datum, PgType, format_type};
 use sqlparser::ast;
-use txn::CommitOutcome;
 
-use super::super::plan::{Plan, Planned};
 use super::super::settings::Settings;
 use super::super::{Outcome, RowsTag, Session};
 
@@ -233,78 +231,4 @@ fn number(value: Option<u64>) -> Datum {
 
 fn text(value: &str) -> Datum {
     Datum::Text(value.to_owned())
-}
-
-/// The lines of EXPLAIN.
-pub(super) async fn explain(
-    session: &mut Session,
-    planned: &Planned,
-    statement: &Statement,
-    analyze: bool,
-    params: &Arc<[Datum]>,
-) -> Result<Vec<String>, SqlError> {
-    let running = session.running_plan(planned, params);
-    let changing = |verb: &str, table: &str, source: &sql_plan::QueryPlan| {
-        [vec![format!("{} on {table}", capitalized(verb))], executor::explain(source, &running, 1)].concat()
-    };
-    let mut lines = match &planned.plan {
-        Plan::Rows(plan, _) => executor::explain(plan, &running, 0),
-        Plan::Insert(plan) => changing("INSERT", &plan.table.name, &plan.source),
-        Plan::Change(plan) => changing(plan.verb(), &plan.table.name, &plan.source),
-        Plan::Empty | Plan::Utility => vec!["Utility Statement".to_owned()],
-    };
-    if !analyze {
-        return Ok(lines);
-    }
-    let (start, mut count) = (session.shared.database.now()?, 0);
-    if let Plan::Rows(plan, None) = &planned.plan {
-        (lines, count) = Box::pin(executor::analyze(plan, &running)).await?;
-    } else {
-        match Box::pin(session.run(planned, statement, params)).await? {
-            Outcome::Rows { mut rows, .. } => {
-                while let Some(batch) = rows.next().await? {
-                    count += batch.len();
-                }
-            }
-            Outcome::Command { tag } => count = tag.rsplit(' ').next().and_then(|rows| rows.parse().ok()).unwrap_or(0),
-            _ => {}
-        }
-    }
-    let took_ns = session.shared.database.now()?.wall_ns.saturating_sub(start.wall_ns);
-    lines.push(format!("Rows: {count}"));
-    lines.push(format!("Execution Time: {:.3} ms", took_ns as f64 / 1e6));
-    lines.push(ranges_line(&running.transaction.ranges_touched()));
-    Ok(lines)
-}
-
-/// Adds to what EXPLAIN ANALYZE prints how its statement was committed.
-pub(in crate::session) fn tell_commit(
-    statement: &Statement,
-    mut outcome: Outcome,
-    committed: Option<CommitOutcome>,
-    took_ns: u64,
-) -> Outcome {
-    let is_explain = matches!(statement.ast(), Some(ast::Statement::Explain { .. }));
-    if let (true, Some(committed), Outcome::Rows { rows, .. }) =
-        (is_explain, committed.filter(|committed| committed.wrote), &mut outcome)
-        && let Some(lines) = rows.ready_rows()
-    {
-        let phases = if committed.one_phase { "one phase" } else { "two phases" };
-        // The ranges so far stand last.
-        lines.pop();
-        lines.push(vec![text(&format!("Commit: {phases}, {:.3} ms", took_ns as f64 / 1e6))]);
-        lines.push(vec![text(&ranges_line(&committed.ranges))]);
-    }
-    outcome
-}
-
-fn ranges_line(ranges: &[u64]) -> String {
-    let names: Vec<String> = ranges.iter().map(u64::to_string).collect();
-    format!("Ranges Touched: {} ({})", ranges.len(), names.join(", "))
-}
-
-fn capitalized(word: &str) -> String {
-    let lower = word.to_lowercase();
-    let mut chars = lower.chars();
-    chars.next().map(|first| first.to_uppercase().collect::<String>() + chars.as_str()).unwrap_or_default()
 }

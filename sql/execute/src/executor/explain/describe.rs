@@ -1,0 +1,98 @@
+//! What each operator is called, and what is told of it.
+
+use std::collections::BTreeSet;
+
+use sql_bind::tree::{JoinKind, Node, Rel, Scan, SetKind};
+
+use super::Printer;
+use crate::report::{PlanNode, Property};
+
+impl Printer<'_, '_> {
+    pub(super) fn describe(&self, rel: &Rel, is_vectorized: bool) -> PlanNode {
+        let mut node = match &rel.node {
+            Node::Scan(scan) => return self.describe_scan(scan),
+            Node::System(table, _) => PlanNode::new("Seq Scan").on(table.name),
+            Node::Cte(cte, _) => {
+                PlanNode::new("CTE Scan").titled(format!("CTE Scan on {}", cte.name)).with("CTE Name", &cte.name)
+            }
+            Node::Unit | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
+            Node::Values(..) => PlanNode::new("Values Scan"),
+            Node::Functions(..) => PlanNode::new("Function Scan"),
+            Node::WorkTable(..) => PlanNode::new("WorkTable Scan"),
+            Node::Join(JoinKind::Expand, _) => PlanNode::new("ProjectSet"),
+            Node::Join(kind, _) => join(*kind, is_vectorized),
+            Node::Probe(probe) if probe.keys.is_empty() => PlanNode::new("Materialize"),
+            Node::Probe(probe) => PlanNode::new(if probe.is_indexed { "Hash or Index Lookup" } else { "Hash" }),
+            Node::Aggregate(aggregate) if aggregate.keys.is_empty() => {
+                PlanNode::new("Aggregate").with("Strategy", "Plain")
+            }
+            Node::Aggregate(_) => PlanNode::new("Aggregate").titled("HashAggregate".into()).with("Strategy", "Hashed"),
+            Node::Window(_) => PlanNode::new("WindowAgg"),
+            Node::Sort(..) => PlanNode::new("Sort"),
+            Node::Unique(_) => PlanNode::new("Unique"),
+            Node::Limit(..) => PlanNode::new("Limit"),
+            Node::SetOperation(set) => match set.kind {
+                SetKind::Union => PlanNode::new("Append"),
+                SetKind::Recursive(_) => PlanNode::new("Recursive Union"),
+                kind => {
+                    let command = format!("{kind:?}{}", if set.all { " All" } else { "" });
+                    PlanNode::new("SetOp")
+                        .titled(format!("HashSetOp {command}"))
+                        .with("Strategy", "Hashed")
+                        .with("Command", &command)
+                }
+            },
+        };
+        match &rel.node {
+            Node::Functions(calls, _) => {
+                node.detail("Function Call", self.list(calls.iter().map(|(_, call)| call), ", "))
+            }
+            Node::Join(_, on) => node.detail("Join Filter", self.list(on, " AND ")),
+            Node::Probe(probe) if !probe.keys.is_empty() => {
+                node.detail(
+                    "Hash Cond",
+                    format!("({}) = ({})", self.list(&probe.keys, ", "), self.list(&probe.values, ", ")),
+                );
+            }
+            Node::Aggregate(aggregate) if !aggregate.keys.is_empty() => {
+                node.details
+                    .push(("Group Key", Property::List(aggregate.keys.iter().map(|id| self.column(*id)).collect())));
+            }
+            Node::Sort(keys, _) => {
+                node.details.push(("Sort Key", Property::List(keys.iter().map(|key| self.sort_key(*key)).collect())));
+            }
+            _ => {}
+        }
+        node
+    }
+
+    fn describe_scan(&self, Scan { table, access, .. }: &Scan) -> PlanNode {
+        let mut node = match &access.paths[..] {
+            [] => PlanNode::new("Result"),
+            [only] if only.index.is_none() && only.is_whole() && !access.reverse => {
+                PlanNode::new("Seq Scan").on(&table.name)
+            }
+            paths => {
+                let indexes: BTreeSet<&str> = paths.iter().map(|path| &*path.index(table).name).collect();
+                let indexes = Vec::from_iter(indexes).join(", ");
+                PlanNode::new("Index Scan")
+                    .titled(format!("Index Scan{} using {indexes}", if access.reverse { " Backward" } else { "" }))
+                    .with("Scan Direction", if access.reverse { "Backward" } else { "Forward" })
+                    .with("Index Name", &indexes)
+                    .on(&table.name)
+            }
+        };
+        node.detail(
+            "Index Cond",
+            access.paths.iter().map(|path| self.path(table, path)).collect::<Vec<_>>().join(" OR "),
+        );
+        node
+    }
+}
+
+fn join(kind: JoinKind, is_vectorized: bool) -> PlanNode {
+    let (node_type, way) =
+        if is_vectorized || kind == JoinKind::Full { ("Hash Join", "Hash") } else { ("Nested Loop", "Nested Loop") };
+    let node = PlanNode::new(node_type).with("Join Type", &format!("{kind:?}"));
+    if kind == JoinKind::Inner { node } else { node.titled(format!("{way} {kind:?} Join")) }
+}

@@ -1,0 +1,237 @@
+//! What EXPLAIN tells, and its four formats. The names of the properties are PostgreSQL's, so that its plan viewers read them.
+//!
+//! Operators are kept in a list, each before its inputs and with its depth: no plan is too deep to be written.
+
+mod structured;
+
+use std::time::Duration;
+
+use sql_error::{SqlError, code};
+
+/// The most that is written of one plan. Indentation grows with the square of its depth.
+const REPORT_BYTES_MAX: usize = 64 << 20;
+
+/// How a report is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// For people, a row for each line.
+    Text,
+    /// One JSON value.
+    Json,
+    /// One XML document.
+    Xml,
+    /// One YAML document.
+    Yaml,
+}
+
+/// The options of EXPLAIN.
+#[derive(Clone, Copy, Debug)]
+pub struct ReportOptions {
+    /// FORMAT.
+    pub format: Format,
+    /// The statement is executed.
+    pub analyze: bool,
+    /// The columns that each operator gives are told.
+    pub verbose: bool,
+    /// What is guessed of each operator is told.
+    pub costs: bool,
+    /// The time of each operator is told.
+    pub timing: bool,
+    /// What holds for the whole statement is told.
+    pub summary: bool,
+}
+
+/// A plan, and what is told of the statement as a whole.
+#[derive(Debug)]
+pub struct Report {
+    /// What is told, and how.
+    pub options: ReportOptions,
+    /// Each operator before its inputs.
+    pub nodes: Vec<PlanNode>,
+    /// What follows the plan, by label.
+    pub summary: Vec<(&'static str, Property)>,
+}
+
+/// A value of a report.
+#[derive(Clone, Debug)]
+pub enum Property {
+    /// Words.
+    Text(String),
+    /// A number or a boolean, as it is written.
+    Number(String),
+    /// A time, written in milliseconds.
+    Time(Duration),
+    /// Several texts.
+    List(Vec<String>),
+}
+
+/// One operator.
+#[derive(Debug, Default)]
+pub struct PlanNode {
+    /// 0 for the topmost one.
+    pub(crate) depth: usize,
+    node_type: &'static str,
+    /// Its line in the text format, which says what `identity` does.
+    title: String,
+    identity: Vec<(&'static str, Property)>,
+    /// To the operator above it.
+    pub(crate) relationship: &'static str,
+    pub(crate) subplan_name: Option<String>,
+    pub(crate) guess: Guess,
+    /// `None` where nothing was counted.
+    pub(crate) actual: Option<Actual>,
+    pub(crate) output: Vec<String>,
+    pub(crate) details: Vec<(&'static str, Property)>,
+}
+
+/// What is expected of an operator each time that it runs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Guess {
+    /// The cost until its first row, and until its last.
+    pub startup: f64,
+    pub total: f64,
+    pub rows: f64,
+    /// Bytes of a row.
+    pub width: usize,
+}
+
+/// What an operator did, on the average of the times that it ran.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Actual {
+    pub startup: Duration,
+    pub total: Duration,
+    pub rows: f64,
+    /// 0 for one that never ran.
+    pub loops: u32,
+}
+
+impl PlanNode {
+    pub(crate) fn new(node_type: &'static str) -> Self {
+        PlanNode { node_type, title: node_type.to_owned(), ..PlanNode::default() }
+    }
+
+    pub(crate) fn titled(self, title: String) -> Self {
+        PlanNode { title, ..self }
+    }
+
+    pub(crate) fn with(mut self, label: &'static str, text: &str) -> Self {
+        self.identity.push((label, Property::Text(text.to_owned())));
+        self
+    }
+
+    pub(crate) fn on(mut self, table: &str) -> Self {
+        self.title = format!("{} on {table}", self.title);
+        self.with("Relation Name", table).with("Alias", table)
+    }
+
+    /// Adds a detail, unless it is empty.
+    pub(crate) fn detail(&mut self, label: &'static str, text: String) {
+        self.details.extend((!text.is_empty()).then_some((label, Property::Text(text))));
+    }
+
+    fn line(&self, options: &ReportOptions) -> String {
+        let (Guess { startup, total, rows, width }, mut line) = (self.guess, self.title.clone());
+        if options.costs {
+            line += &format!("  (cost={startup:.2}..{total:.2} rows={rows:.0} width={width})");
+        }
+        line + &match self.actual {
+            None => String::new(),
+            Some(Actual { loops: 0, .. }) => " (never executed)".to_owned(),
+            Some(Actual { startup, total, rows, loops }) if options.timing => {
+                format!(
+                    " (actual time={}..{} rows={rows:.0} loops={loops})",
+                    milliseconds(startup),
+                    milliseconds(total)
+                )
+            }
+            Some(Actual { rows, loops, .. }) => format!(" (actual rows={rows:.0} loops={loops})"),
+        }
+    }
+
+    /// What stands below its line.
+    fn told(&self, options: &ReportOptions) -> impl Iterator<Item = (&'static str, Property)> {
+        let output =
+            (options.verbose && !self.output.is_empty()).then(|| ("Output", Property::List(self.output.clone())));
+        output.into_iter().chain(self.details.iter().cloned())
+    }
+}
+
+impl Report {
+    /// Puts the operator that writes the rows above the plan that finds them: `Insert`, `Update` or `Delete`. `done` is how long
+    /// the statement took, and how many rows it wrote.
+    pub fn modify(&mut self, operation: &str, table: &str, done: Option<(Duration, u64)>) {
+        let mut node = PlanNode::new("ModifyTable").titled(operation.to_owned()).with("Operation", operation).on(table);
+        if let Some(source) = self.nodes.first_mut() {
+            (source.relationship, node.guess) = ("Outer", Guess { rows: 0.0, width: 0, ..source.guess });
+        }
+        if let Some((took, rows)) = done {
+            node.actual = Some(Actual { startup: took, total: took, rows: 0.0, loops: 1 });
+            node.details.push(("Rows Written", Property::Number(rows.to_string())));
+        }
+        self.nodes.iter_mut().for_each(|node| node.depth += 1);
+        self.nodes.insert(0, node);
+    }
+
+    /// The rows that a client is sent.
+    ///
+    /// # Errors
+    /// 54000 when they would take more than 64 MiB.
+    pub fn rows(&self) -> Result<Vec<String>, SqlError> {
+        let summary = if self.options.summary { &self.summary[..] } else { &[] };
+        let lines = match self.options.format {
+            Format::Text => return self.text(summary),
+            format => structured::lines(self, summary, format)?,
+        };
+        Ok(vec![lines.join("\n")])
+    }
+
+    fn text(&self, summary: &[(&'static str, Property)]) -> Result<Vec<String>, SqlError> {
+        let (mut lines, mut indents) = (Lines::default(), Vec::new());
+        for node in &self.nodes {
+            indents.truncate(node.depth);
+            let mut indent = indents.last().copied().unwrap_or(0);
+            if let Some(name) = &node.subplan_name {
+                lines.push(indent, name)?;
+                indent += 2;
+            }
+            let arrow = if node.depth > 0 { "->  " } else { "" };
+            lines.push(indent, &format!("{arrow}{}", node.line(&self.options)))?;
+            indent += arrow.len() + 2;
+            node.told(&self.options).try_for_each(|(label, value)| lines.push(indent, &format!("{label}: {value}")))?;
+            indents.push(indent);
+        }
+        summary.iter().try_for_each(|(label, value)| lines.push(0, &format!("{label}: {value}")))?;
+        Ok(lines.lines)
+    }
+}
+
+impl std::fmt::Display for Property {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Property::Text(text) | Property::Number(text) => f.write_str(text),
+            Property::Time(time) => write!(f, "{} ms", milliseconds(*time)),
+            Property::List(texts) => f.write_str(&texts.join(", ")),
+        }
+    }
+}
+
+fn milliseconds(time: Duration) -> String {
+    format!("{:.3}", time.as_secs_f64() * 1e3)
+}
+
+#[derive(Default)]
+struct Lines {
+    lines: Vec<String>,
+    bytes: usize,
+}
+
+impl Lines {
+    fn push(&mut self, indent: usize, text: &str) -> Result<(), SqlError> {
+        self.bytes += indent + text.len();
+        if self.bytes > REPORT_BYTES_MAX {
+            return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, "the plan is too large to be shown"));
+        }
+        self.lines.push(" ".repeat(indent) + text);
+        Ok(())
+    }
+}

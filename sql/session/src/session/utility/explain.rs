@@ -1,0 +1,161 @@
+//! EXPLAIN: its options, and what it tells of the statement as a whole.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use sql_context::Column;
+use sql_error::{SqlError, code};
+use sql_execute::report::{Format, Property, Report, ReportOptions};
+use sql_execute::{RowStream, executor};
+use sql_parser::Statement;
+use sql_types::{Datum, PgType};
+use sqlparser::ast;
+use txn::CommitOutcome;
+
+use super::plain;
+use crate::session::plan::Plan;
+use crate::session::settings::boolean;
+use crate::session::{Outcome, RowsTag, Session};
+
+/// The last line of the summary.
+const RANGES: &str = "Ranges Touched";
+
+/// The options of an EXPLAIN. BUFFERS, WAL and SETTINGS are taken and add nothing, as where PostgreSQL has nothing to tell of them.
+pub(super) fn options(explain: &ast::Statement) -> Result<ReportOptions, SqlError> {
+    let ast::Statement::Explain { analyze, verbose, options, .. } = explain else {
+        return Err(SqlError::internal("not EXPLAIN"));
+    };
+    let (mut analyze, mut verbose, mut costs, mut timing, mut summary, mut format) =
+        (*analyze, *verbose, true, None, None, Format::Text);
+    for option in options.iter().flatten() {
+        let name = sql_bind::normalize(&option.name);
+        let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
+        let is_on = || {
+            boolean(&name, value.as_deref().unwrap_or("on"))
+                .map_err(|_| SqlError::syntax(format!("{name} requires a Boolean value")))
+        };
+        match (name.as_str(), value.as_deref()) {
+            ("analyze" | "analyse", _) => analyze = is_on()?,
+            ("verbose", _) => verbose = is_on()?,
+            ("costs", _) => costs = is_on()?,
+            ("timing", _) => timing = Some(is_on()?),
+            ("summary", _) => summary = Some(is_on()?),
+            ("buffers" | "wal" | "settings", _) => _ = is_on()?,
+            ("format", Some("text")) => format = Format::Text,
+            ("format", Some("json")) => format = Format::Json,
+            ("format", Some("xml")) => format = Format::Xml,
+            ("format", Some("yaml")) => format = Format::Yaml,
+            ("format", Some(other)) => {
+                let message = format!("unrecognized value for EXPLAIN option \"format\": \"{other}\"");
+                return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+            }
+            ("format", None) => return Err(SqlError::syntax("format requires a parameter")),
+            _ => return Err(SqlError::syntax(format!("unrecognized EXPLAIN option \"{name}\""))),
+        }
+    }
+    if timing == Some(true) && !analyze {
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option TIMING requires ANALYZE"));
+    }
+    Ok(ReportOptions {
+        format,
+        analyze,
+        verbose,
+        costs,
+        timing: timing.unwrap_or(analyze),
+        summary: summary.unwrap_or(analyze),
+    })
+}
+
+/// The one column of an EXPLAIN. XML is sent as text, for lack of the type.
+pub(super) fn columns(options: ReportOptions) -> Arc<[Column]> {
+    Arc::from([Column::computed(
+        "QUERY PLAN",
+        if options.format == Format::Json { PgType::Json } else { PgType::Text },
+    )])
+}
+
+impl Session {
+    pub(super) async fn explain(
+        &mut self,
+        mut statement: Statement,
+        options: ReportOptions,
+        params: &Arc<[Datum]>,
+    ) -> Result<Outcome, SqlError> {
+        let (mut params, mut given) = (params.clone(), params.iter().map(Datum::natural_type).collect::<Vec<_>>());
+        if let Some(ast::Statement::Execute { name: Some(name), parameters, .. }) = statement.ast() {
+            let prepared = self.prepared(&plain(name))?;
+            params = self.execute_arguments(&statement, &prepared, parameters)?.into();
+            (statement, given) = (prepared.statement.clone(), prepared.given.clone());
+        }
+        let begun = self.shared.database.now()?;
+        let planned = self.plan(&statement, &given).await?;
+        let mut report =
+            Report { options, nodes: Vec::new(), summary: vec![("Planning Time", Property::Time(self.since(begun)))] };
+        self.handle().await?;
+        self.use_tables(&planned.tables).await?;
+        let (running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
+        let (source, change) = match &planned.plan {
+            Plan::Rows(plan, _) => (plan, None),
+            Plan::Insert(plan) => (&plan.source, Some(("Insert", &plan.table))),
+            Plan::Change(plan) => {
+                (&plan.source, Some((if plan.verb() == "UPDATE" { "Update" } else { "Delete" }, &plan.table)))
+            }
+            Plan::Empty | Plan::Utility => {
+                return Err(SqlError::syntax(
+                    "only SELECT, VALUES, INSERT, UPDATE, DELETE and EXECUTE can be explained",
+                ));
+            }
+        };
+        if options.analyze {
+            self.check_writable(&planned, &statement)?;
+        }
+        if options.analyze && change.is_none() {
+            report.nodes = Box::pin(executor::analyze(source, &running)).await?;
+        } else {
+            report.nodes = executor::explain(source, &running);
+        }
+        if let Some((operation, table)) = change {
+            let written =
+                if options.analyze { Some(Box::pin(self.change_rows(&planned, &params)).await?.rows) } else { None };
+            report.modify(operation, &table.name, written.map(|rows| (self.since(begun), rows)));
+        }
+        if options.analyze {
+            report.summary.push(("Execution Time", Property::Time(self.since(begun))));
+            report.summary.push((RANGES, ranges(&running.transaction.ranges_touched())));
+        }
+        let outcome = told(&report);
+        self.report = (options.analyze && change.is_some()).then_some(report);
+        outcome
+    }
+
+    /// The time since a reading of the clock; none if the clock no longer answers.
+    pub(in crate::session) fn since(&self, begun: txn::Timestamp) -> Duration {
+        Duration::from_nanos(self.shared.database.now().map_or(0, |now| now.wall_ns.saturating_sub(begun.wall_ns)))
+    }
+}
+
+/// What EXPLAIN ANALYZE says once its statement has been committed by itself.
+pub(in crate::session) fn with_commit(
+    mut report: Report,
+    committed: &CommitOutcome,
+    took: Duration,
+) -> Result<Outcome, SqlError> {
+    let phases = Property::Number(if committed.one_phase { "1" } else { "2" }.to_owned());
+    report.summary.retain(|(label, _)| *label != RANGES);
+    report.summary.extend([
+        ("Commit Phases", phases),
+        ("Commit Time", Property::Time(took)),
+        (RANGES, ranges(&committed.ranges)),
+    ]);
+    told(&report)
+}
+
+fn told(report: &Report) -> Result<Outcome, SqlError> {
+    let value = if report.options.format == Format::Json { Datum::Json } else { Datum::Text };
+    let rows = RowStream::few(report.rows()?.into_iter().map(|text| vec![value(text)]).collect());
+    Ok(Outcome::Rows { columns: columns(report.options), rows, tag: RowsTag::Fixed("EXPLAIN") })
+}
+
+fn ranges(ids: &[u64]) -> Property {
+    Property::Text(format!("{} ({})", ids.len(), ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")))
+}
