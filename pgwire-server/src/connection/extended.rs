@@ -267,10 +267,7 @@ fn decode_parameters(bind: &Bind, types: &[PgType], settings: &TypeSettings) -> 
     let decode = |(index, (value, ty)): (usize, (&Option<Bytes>, &PgType))| match value {
         None => Ok(Datum::Null),
         Some(bytes) if format_of(index) == 1 => types::decode_binary(bytes, *ty, -1),
-        Some(bytes) => match std::str::from_utf8(bytes) {
-            Ok(text) => types::parse_text(text, *ty, -1, settings),
-            Err(_) => Err(SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\"")),
-        },
+        Some(bytes) => types::parse_text(types::utf8(bytes)?, *ty, -1, settings),
     };
     bind.parameters.iter().zip(types).enumerate().map(decode).collect()
 }

@@ -38,6 +38,7 @@ fn fields(severity: &str, error: &SqlError) -> Vec<(u8, String)> {
         (b'D', error.detail.as_deref()),
         (b'H', error.hint.as_deref()),
         (b'W', error.context.as_deref()),
+        (b's', error.schema.as_deref()),
         (b't', error.table.as_deref()),
         (b'c', error.column.as_deref()),
         (b'n', error.constraint.as_deref()),

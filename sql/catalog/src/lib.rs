@@ -54,7 +54,7 @@ pub use table::{Table, index_span};
 
 pub use descriptor::FIRST_INDEX_ID;
 pub use keys::sequence_key;
-pub use manager::{Activity, CatalogManager, CatalogSettings, Pin};
+pub use manager::{CatalogManager, CatalogSettings, Pin};
 pub use readable::key_in_words;
 pub use store::{CatalogPart, CatalogWriter};
 pub use zones::NamedZone;

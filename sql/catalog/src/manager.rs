@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use sql_context::activity::Activity;
 use sql_error::{RetryScope, SqlError, code};
 use tokio::sync::watch;
 use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
@@ -60,38 +61,6 @@ struct Use {
     snapshot: Option<Timestamp>,
     tables: Vec<u32>,
     by: Arc<Activity>,
-}
-
-/// As much of a statement as others are told: PostgreSQL's `track_activity_query_size`.
-const KEPT_STATEMENT_BYTES: usize = 1 << 10;
-
-/// What a session is at, for those whom it is in the way of.
-#[derive(Debug, Default)]
-pub struct Activity {
-    /// `pg_backend_pid()`.
-    pub backend_pid: u32,
-    now: Mutex<(Option<TxnId>, Option<Arc<str>>)>,
-}
-
-impl Activity {
-    /// Nothing yet.
-    pub fn new(backend_pid: u32) -> Arc<Activity> {
-        Arc::new(Activity { backend_pid, now: Mutex::default() })
-    }
-
-    /// A statement begins. What it says is kept until the next one, so of a long one only the beginning is.
-    pub fn runs(&self, statement: &Arc<str>) {
-        let kept = match statement.len() > KEPT_STATEMENT_BYTES {
-            true => Arc::from(&statement[..statement.floor_char_boundary(KEPT_STATEMENT_BYTES)]),
-            false => statement.clone(),
-        };
-        self.now.lock().1 = Some(kept);
-    }
-
-    /// A transaction begins.
-    pub fn begins(&self, transaction: TxnId) {
-        self.now.lock().0 = Some(transaction);
-    }
 }
 
 /// Says which tables a running transaction uses, as of which version; until dropped.
@@ -209,8 +178,8 @@ impl CatalogManager {
     pub fn who_runs(&self, transaction: TxnId) -> Option<(u32, Arc<str>)> {
         let pins = self.pins.lock();
         pins.open.values().find_map(|used| {
-            let now = used.by.now.lock();
-            let statement = now.1.clone().filter(|_| now.0 == Some(transaction))?;
+            let state = used.by.state.lock();
+            let statement = state.statement.clone().filter(|_| state.transaction == Some(transaction))?;
             Some((used.by.backend_pid, statement))
         })
     }

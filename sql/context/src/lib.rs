@@ -2,6 +2,7 @@
 //!
 //! Knows nothing of tables, syntax and plans.
 
+pub mod activity;
 pub mod apart;
 mod cancel;
 mod column;

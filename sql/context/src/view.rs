@@ -34,8 +34,8 @@ pub struct SessionBase {
     pub search_path: Vec<String>,
     /// The zone of [`TypeSettings`].
     pub timezone: sql_types::TimeZone,
-    /// `pg_backend_pid()`.
-    pub backend_pid: u32,
+    /// What is told of it, and of the node's other sessions.
+    pub activity: Arc<crate::activity::Activity>,
     /// All settings by name, in order, as SHOW prints them.
     pub settings: BTreeMap<String, String>,
     /// The settings that are times.

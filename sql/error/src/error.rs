@@ -107,6 +107,10 @@ pub struct ErrorFields {
     pub position: Option<u32>,
     /// Where in the data or the work in hand.
     pub context: Option<String>,
+    /// The schema of the table it is about.
+    pub schema: Option<String>,
+    /// That schema's OID, by which the session finds its name.
+    pub schema_id: Option<u32>,
     /// The table it is about.
     pub table: Option<String>,
     /// The column it is about.
@@ -208,6 +212,20 @@ impl SqlError {
     #[must_use]
     pub fn table(mut self, table: impl Into<String>) -> Self {
         self.0.table = Some(table.into());
+        self
+    }
+
+    /// Names the table, and the OID of its schema.
+    #[must_use]
+    pub fn table_in(mut self, schema_id: u32, table: impl Into<String>) -> Self {
+        self.0.schema_id = Some(schema_id);
+        self.table(table)
+    }
+
+    /// Names the table's schema.
+    #[must_use]
+    pub fn schema(mut self, schema: impl Into<String>) -> Self {
+        self.0.schema = Some(schema.into());
         self
     }
 

@@ -69,7 +69,7 @@ pub fn check_size(key: &[u8], table: &Table, index: &IndexDescriptor) -> Result<
     let message = format!("index row size {bytes} exceeds maximum {KEY_BYTES_MAX} for index \"{name}\"");
     Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message)
         .hint("Index a hash of the value instead, such as its md5.")
-        .table(&table.name)
+        .table_in(table.schema_id, &table.name)
         .constraint(name))
 }
 

@@ -24,7 +24,8 @@ pub(super) fn register(r: &mut Registry) {
         Ok(session.search_path.iter().find(exists).map_or(Datum::Null, |schema| Datum::from(schema.as_str())))
     })
     .stable();
-    r.strict("pg_backend_pid", &[], Int4, |call, _| Ok(Datum::Int4(call.context.session.backend_pid as i32))).stable();
+    r.strict("pg_backend_pid", &[], Int4, |call, _| Ok(Datum::Int4(call.context.session.activity.backend_pid as i32)))
+        .stable();
     r.polymorphic("pg_typeof", &[Arg::Any], Ret::Is(Regtype), |call, _| Ok(Datum::Oid(call.types[0].oid())))
         .called_on_null();
     r.strict("current_setting", &[Text], Text, |call, a| setting(&call.context.session.settings, &a[0], false))

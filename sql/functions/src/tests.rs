@@ -17,7 +17,7 @@ fn functions_give_what_postgres_gives() {
         database_id: 5,
         search_path: Vec::new(),
         timezone: TimeZone::UTC,
-        backend_pid: 7,
+        activity: Arc::default(),
         settings: [].into(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(sql_context::RowIds::new(1, 0)),

@@ -27,7 +27,8 @@ pub use prepared::Prepared;
 pub(crate) use transaction::{DdlState, Handle};
 pub(crate) use utility::done;
 
-use sql_catalog::{Activity, pg_catalog};
+use sql_catalog::pg_catalog;
+use sql_context::activity::{Activity, Phase, PreparedStatement};
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
 use sql_execute::SessionSequences;
@@ -93,8 +94,6 @@ pub struct Notice {
 /// One client's conversation.
 pub struct Session {
     pub(crate) shared: Arc<Shared>,
-    /// Unique on this node.
-    id: u64,
     settings: Settings,
     /// What others are told of it.
     activity: Arc<Activity>,
@@ -134,14 +133,15 @@ impl Session {
                 format!("database \"{}\" does not exist", params.database),
             ));
         };
-        let settings = Settings::new(&params, database.id, &shared)?;
+        let activity = shared.new_activity(params.backend_pid, &params.user, database.id);
+        let settings = Settings::new(&params, &activity, &shared)?;
+        activity.rests(Phase::Idle, settings.application_name());
         let memory = ClientMemory::new(&shared.resources.memory);
         let sequences = SessionSequences::new(&shared.sequences);
         Ok(Session {
-            id: shared.new_session_id(),
             shared,
             settings,
-            activity: Activity::new(params.backend_pid),
+            activity,
             open: Open::default(),
             prepared: BTreeMap::new(),
             settings_hold: memory.nothing(),
@@ -277,7 +277,16 @@ impl Session {
                 format!("prepared statement \"{name}\" already exists"),
             ));
         }
-        let hold = self.memory.hold(name.len() + PREPARED_BYTES)?;
+        let hold = self.memory.hold(2 * name.len() + PREPARED_BYTES)?;
+        if !name.is_empty() {
+            let sql = prepared.statement.sql.clone();
+            let told = PreparedStatement {
+                params: prepared.params.clone(),
+                is_from_sql: prepared.statement.verb() == "PREPARE",
+                sql,
+            };
+            self.activity.state.lock().prepared.insert(name.to_owned(), told);
+        }
         self.prepared.insert(name.to_owned(), (prepared, hold));
         Ok(())
     }
@@ -295,6 +304,22 @@ impl Session {
     /// Forgets a prepared statement; that there was none is no error.
     pub fn close_prepared(&mut self, name: &str) {
         self.prepared.remove(name);
+        self.activity.state.lock().prepared.remove(name);
+    }
+
+    fn close_all_prepared(&mut self) {
+        self.prepared.clear();
+        self.activity.state.lock().prepared.clear();
+    }
+
+    /// Tells others that it waits for its client.
+    fn rest(&self) {
+        let phase = match self.transaction_status() {
+            TransactionStatus::Idle => Phase::Idle,
+            TransactionStatus::InTransaction => Phase::IdleInTransaction,
+            TransactionStatus::Failed => Phase::IdleInFailedTransaction,
+        };
+        self.activity.rests(phase, self.settings.application_name());
     }
 
     /// What the session holds.
@@ -325,6 +350,6 @@ impl Session {
 
 impl std::fmt::Debug for Session {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Session").field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("Session").field("backend_pid", &self.activity.backend_pid).finish_non_exhaustive()
     }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
 use sql_context::RowIds;
+use sql_context::activity::{Activity, Sessions};
 use sql_error::SqlError;
 use sql_execute::{NodeSequences, Resources};
 use txn::TxnId;
@@ -75,6 +76,7 @@ pub struct Shared {
     pub(crate) random: clock::Random,
     pub(crate) row_ids: Arc<RowIds>,
     pub(crate) sequences: Arc<NodeSequences>,
+    sessions: Arc<Sessions>,
     next_session: AtomicU64,
     next_lock: AtomicU64,
 }
@@ -100,6 +102,7 @@ impl Shared {
             manager,
             tasks,
             random,
+            sessions: Arc::default(),
             next_session: AtomicU64::new(1),
             next_lock: AtomicU64::new(1),
         });
@@ -107,9 +110,15 @@ impl Shared {
         Ok(shared)
     }
 
-    /// What a session is known by on this node.
-    pub(crate) fn new_session_id(&self) -> u64 {
-        self.next_session.fetch_add(1, Ordering::Relaxed)
+    /// Enters a session among those of the node.
+    pub(crate) fn new_activity(&self, backend_pid: u32, user: &str, database_id: u32) -> Arc<Activity> {
+        Activity::open(
+            &self.sessions,
+            self.next_session.fetch_add(1, Ordering::Relaxed),
+            backend_pid,
+            user,
+            database_id,
+        )
     }
 
     /// What a lock on a table is going to be known by: no other lock has the same.

@@ -18,7 +18,11 @@ fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N], SqlError> {
     }
 }
 
-fn string(bytes: &[u8]) -> Result<&str, SqlError> {
+/// Bytes from a client as text.
+///
+/// # Errors
+/// 22021 unless they are UTF-8 without a NUL.
+pub fn utf8(bytes: &[u8]) -> Result<&str, SqlError> {
     let text = std::str::from_utf8(bytes)
         .map_err(|_| SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\""))?;
     match text.contains('\0') {
@@ -37,9 +41,9 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
         PgType::Float4 => Datum::Float4(f32::from_be_bytes(fixed(bytes)?)),
         PgType::Float8 => Datum::Float8(f64::from_be_bytes(fixed(bytes)?)),
         PgType::Numeric => Datum::Numeric(Numeric::decode_binary(bytes)?.with_typmod(typmod)?),
-        PgType::Text | PgType::Unknown | PgType::QChar => Datum::Text(string(bytes)?.to_owned()),
-        PgType::Name => Datum::Text(super::text::truncate_name(string(bytes)?).to_owned()),
-        PgType::Varchar | PgType::Bpchar => Datum::Text(fit_string(string(bytes)?, ty, typmod, false)?),
+        PgType::Text | PgType::Unknown | PgType::QChar => Datum::Text(utf8(bytes)?.to_owned()),
+        PgType::Name => Datum::Text(super::text::truncate_name(utf8(bytes)?).to_owned()),
+        PgType::Varchar | PgType::Bpchar => Datum::Text(fit_string(utf8(bytes)?, ty, typmod, false)?),
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Date => Datum::Date(match i32::from_be_bytes(fixed(bytes)?) {
             infinite @ (i32::MAX | i32::MIN) => infinite,
@@ -58,12 +62,12 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
         }
         PgType::Uuid => Datum::Uuid(fixed(bytes)?),
         PgType::Json => {
-            let text = string(bytes)?;
+            let text = utf8(bytes)?;
             json::validate(text)?;
             Datum::Json(text.to_owned())
         }
         PgType::Jsonb => match bytes.split_first() {
-            Some((1, text)) => Datum::Jsonb(json::canonical(string(text)?)?),
+            Some((1, text)) => Datum::Jsonb(json::canonical(utf8(text)?)?),
             Some((version, _)) => {
                 return Err(SqlError::new("XX000", format!("unsupported jsonb version number {version}")));
             }
@@ -198,7 +202,7 @@ fn decode_array(bytes: &[u8], element: PgType, typmod: i32) -> Result<Datum, Sql
 
 /// A parameter as it comes from a client: by its format code, 0 for text and 1 for binary.
 pub fn decode(bytes: &[u8], binary: bool, ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
-    if binary { decode_binary(bytes, ty, typmod) } else { parse_text(string(bytes)?, ty, typmod, settings) }
+    if binary { decode_binary(bytes, ty, typmod) } else { parse_text(utf8(bytes)?, ty, typmod, settings) }
 }
 
 #[cfg(test)]

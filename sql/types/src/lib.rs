@@ -41,7 +41,7 @@ mod text;
 pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
 };
-pub use binary::{decode, decode_binary, encode_binary};
+pub use binary::{decode, decode_binary, encode_binary, utf8};
 pub use cast::{CastContext, cast, cast_context};
 pub use compare::{compare, compare_sql};
 pub use datum::row_bytes;

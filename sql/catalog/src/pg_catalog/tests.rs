@@ -136,7 +136,7 @@ fn context() -> Context {
         database_id: 5,
         search_path: vec!["root".into(), "public".into()],
         timezone: sql_types::TimeZone::UTC,
-        backend_pid: 7,
+        activity: sql_context::activity::Activity::open(&Arc::default(), 1, 7, "root", 5),
         settings: [("server_version".to_owned(), "15.0".to_owned())].into(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(RowIds::new(1, 0)),

@@ -220,7 +220,8 @@ fn unescape(raw: &[u8]) -> Result<String, SqlError> {
 }
 
 fn utf8(bytes: Vec<u8>) -> Result<String, SqlError> {
-    String::from_utf8(bytes).map_err(|_| SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\""))
+    sql_types::utf8(&bytes)?;
+    String::from_utf8(bytes).map_err(SqlError::internal)
 }
 
 fn malformed(message: &str) -> SqlError {

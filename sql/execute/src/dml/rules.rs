@@ -52,7 +52,7 @@ impl Rules {
                     ),
                 )
                 .detail(failing_row(table, context))
-                .table(&table.name)
+                .table_in(table.schema_id, &table.name)
                 .column(&column.name));
             }
         }
@@ -64,7 +64,7 @@ impl Rules {
                     format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name),
                 )
                 .detail(failing_row(table, context))
-                .table(&table.name)
+                .table_in(table.schema_id, &table.name)
                 .constraint(name));
             }
         }

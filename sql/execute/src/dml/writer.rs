@@ -188,6 +188,6 @@ pub fn unique_violation(table: &Table, index: &IndexDescriptor, row: &[Datum], v
         .collect();
     SqlError::new(code::UNIQUE_VIOLATION, format!("duplicate key value violates unique constraint \"{}\"", index.name))
         .detail(format!("Key ({})=({}) already exists.", names.join(", "), values.join(", ")))
-        .table(&table.name)
+        .table_in(table.schema_id, &table.name)
         .constraint(&index.name)
 }

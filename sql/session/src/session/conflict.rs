@@ -11,6 +11,14 @@ impl Session {
     /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those
     /// of streams of rows by whoever reads them.
     pub async fn in_words(&self, mut error: SqlError) -> SqlError {
+        if let Some(id) = error.schema_id {
+            let catalog = self
+                .open
+                .handle
+                .as_ref()
+                .map_or_else(|| self.shared.manager.current(), |handle| handle.catalog().clone());
+            error = catalog.schema_by_id(id).into_iter().fold(error, |error, schema| error.schema(&schema.name));
+        }
         let Some(conflict) = error.take_conflict() else { return error };
         let other = match conflict.other {
             Some(other) => self.transaction_words(other).await,

@@ -78,10 +78,9 @@ impl Session {
     /// # Errors
     /// What committing meets; the implicit transaction is gone then.
     pub async fn sync(&mut self) -> Result<(), SqlError> {
-        if self.open.explicit {
-            return Ok(());
-        }
-        let Err(error) = self.commit().await else { return Ok(()) };
+        let committed = if self.open.explicit { Ok(None) } else { self.commit().await };
+        self.rest();
+        let Err(error) = committed else { return Ok(()) };
         Err(self.in_words(error).await)
     }
 
@@ -101,6 +100,7 @@ impl Session {
         } else {
             self.roll_back().await;
         }
+        self.rest();
     }
 
     /// The client is gone: rolls back whatever is open.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use sql_catalog::{Catalog, pg_catalog};
+use sql_context::activity::Activity;
 use sql_context::timeouts::{Timeouts, parse_ms, show_ms};
 use sql_context::{AskedSettings, SERVER_VERSION, SessionBase, SessionView};
 use sql_error::{SqlError, code};
@@ -126,7 +127,7 @@ pub(super) struct SettingsMark {
 type KnownNames = (Arc<Catalog>, Arc<SessionBase>, Arc<dyn Names>);
 
 impl Settings {
-    pub fn new(params: &SessionParams, database_id: u32, shared: &Shared) -> Result<Settings, SqlError> {
+    pub fn new(params: &SessionParams, activity: &Arc<Activity>, shared: &Shared) -> Result<Settings, SqlError> {
         let mut values: BTreeMap<String, String> =
             KNOWN.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         values.insert("session_authorization".into(), params.user.clone());
@@ -134,10 +135,10 @@ impl Settings {
         let base = SessionBase {
             user: params.user.clone(),
             database: params.database.clone(),
-            database_id,
+            database_id: activity.database_id,
             search_path: search_path("\"$user\", public", &params.user),
             timezone: TimeZone::UTC,
-            backend_pid: params.backend_pid,
+            activity: activity.clone(),
             settings: values,
             timeouts: Timeouts::default(),
             asked_settings: AskedSettings::default(),
@@ -194,6 +195,10 @@ impl Settings {
     /// Whether a view shows the settings as they are now.
     pub fn are_seen_by(&self, view: &SessionView) -> bool {
         Arc::ptr_eq(&view.base, &self.base)
+    }
+
+    pub fn application_name(&self) -> &str {
+        self.base.settings.get("application_name").map_or("", String::as_str)
     }
 
     /// Whether commits give up commit wait.
@@ -396,6 +401,9 @@ impl Settings {
             "DateStyle" => {
                 if !value.to_uppercase().contains("ISO") {
                     return Err(invalid(&value).hint("Only ISO dates are printed."));
+                }
+                if ["DMY", "YMD", "EURO"].iter().any(|order| value.to_uppercase().contains(order)) {
+                    return Err(SqlError::unsupported("another order of a date's fields than MDY"));
                 }
                 value = "ISO, MDY".to_owned();
             }

@@ -117,12 +117,12 @@ impl Session {
                 as_of: self.open.as_of.as_ref().map(|as_of| as_of.timestamp),
             };
             let transaction = self.shared.database.begin(options)?;
-            self.activity.begins(transaction.id());
+            let micros = i64::try_from(transaction.begin_timestamp().wall_ns / 1_000).unwrap_or(i64::MAX);
+            self.activity.begins(transaction.id(), micros);
             pin.reads_from(transaction.read_timestamp());
             if transaction.is_historical() {
                 catalog = self.shared.manager.catalog_of(&transaction, catalog).await?;
             }
-            let micros = i64::try_from(transaction.begin_timestamp().wall_ns / 1_000).unwrap_or(i64::MAX);
             let view = Arc::new(self.settings.view(micros, &catalog));
             self.open.handle =
                 Some(Handle { transaction, catalog, pin, view, buffered: self.memory.nothing(), ddl: None });

@@ -60,7 +60,7 @@ impl Session {
                 return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
             }
             self.settings.reset_all(&mut self.parameter_changes)?;
-            self.prepared.clear();
+            self.close_all_prepared();
             self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
         }
         done(format!("DISCARD {what}"))
@@ -112,7 +112,7 @@ impl Session {
             }
             ast::Statement::Deallocate { name, .. } => {
                 if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all") {
-                    self.prepared.clear();
+                    self.close_all_prepared();
                     return done("DEALLOCATE ALL");
                 }
                 let name = normalize(name);

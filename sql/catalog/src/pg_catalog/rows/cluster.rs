@@ -1,7 +1,8 @@
 //! What stands outside tables: databases, schemas, roles, settings, sessions.
 
 use sql_context::Row;
-use sql_types::Datum;
+use sql_context::activity::Phase;
+use sql_types::{Datum, PgType};
 
 use super::super::context::owner_id;
 use super::super::{Context, ROLES, SUPERUSER_OID, SystemTable};
@@ -109,25 +110,55 @@ pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-/// The session that asks: others are not told of.
+/// The sessions of this node.
 pub(super) fn pg_stat_activity(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let session = &context.session;
     let mut rows = Rows::new(
         table,
-        ["datid", "datname", "pid", "usesysid", "usename", "application_name", "xact_start", "state", "backend_type"],
+        [
+            "datid",
+            "datname",
+            "pid",
+            "usesysid",
+            "usename",
+            "application_name",
+            "xact_start",
+            "state",
+            "query",
+            "backend_type",
+        ],
     );
-    let application = session.settings.get("application_name").cloned().unwrap_or_default();
-    rows.push([
-        oid(session.database_id),
-        text(session.database.as_str()),
-        Datum::Int4(session.backend_pid as i32),
-        oid(owner_id(&session.user)),
-        text(session.user.as_str()),
-        text(application),
-        Datum::TimestampTz(session.types.transaction_micros),
-        text("active"),
-        text("client backend"),
-    ]);
+    for session in context.session.activity.of_node() {
+        let state = session.state.lock();
+        rows.push([
+            oid(session.database_id),
+            context
+                .catalog
+                .database_by_id(session.database_id)
+                .map_or(Datum::Null, |database| text(database.name.as_str())),
+            Datum::Int4(session.backend_pid as i32),
+            oid(owner_id(&session.user)),
+            text(session.user.as_str()),
+            text(state.application_name.as_str()),
+            state.transaction_micros.map_or(Datum::Null, Datum::TimestampTz),
+            text(match state.phase {
+                Phase::Idle => "idle",
+                Phase::Active => "active",
+                Phase::IdleInTransaction => "idle in transaction",
+                Phase::IdleInFailedTransaction => "idle in transaction (aborted)",
+            }),
+            text(state.statement.as_deref().unwrap_or_default()),
+            text("client backend"),
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["name", "statement", "parameter_types", "from_sql"]);
+    for (name, prepared) in &context.session.activity.state.lock().prepared {
+        let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());
+        rows.push([text(name.as_str()), text(&*prepared.sql), types, Datum::Bool(prepared.is_from_sql)]);
+    }
     rows.finish()
 }
 

@@ -418,7 +418,7 @@ impl Session {
                                 table.name
                             ),
                         )
-                        .table(&table.name)
+                        .table_in(table.schema_id, &table.name)
                         .constraint(name)
                     }
                     _ => null_in(error.column.as_deref().unwrap_or_default(), &table.name),
