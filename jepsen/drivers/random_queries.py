@@ -1,4 +1,4 @@
-"""Runs random statements on Meridian and on PostgreSQL, and prints the shortest of those whose answers differ.
+"""Runs random statements on Meridian and on PostgreSQL, and prints those whose answers differ, cut down to what it takes.
 
 usage: random_queries.py MERIDIAN_PORT POSTGRESQL_PORT SEED COUNT
 
@@ -21,15 +21,27 @@ VALUES = {
     "date": ["date '2020-01-01'", "date '2020-01-02'", "date '1969-12-31'"],
     "interval": ["interval '1 day'", "interval '24 hours'", "interval '1 hour'"],
     "float8": ["0::float8", "'-0'::float8", "1.5::float8", "2::float8"],
+    "int8": ["1::int8", "2::int8", "4294967297", "(-4294967295)"],
+    "float4": ["0.1::float4", "1.5::float4", "2::float4", "'-0'::float4"],
+    "timestamp": ["timestamp '2020-01-01'", "timestamp '2020-01-01 12:00'", "timestamp '1969-12-31 23:59:59.5'"],
+    "char(3)": ["'a'::char(3)", "'a '::char(3)", "'ab'::char(3)", "'abc'::char(3)"],
+    "bytea": [r"'\x'::bytea", r"'\x00'::bytea", r"'\x00ff'::bytea", r"'\xff'::bytea"],
+    "jsonb": ["'1'::jsonb", "'1.0'::jsonb", "'null'::jsonb", "'[1]'::jsonb", "'{\"a\": 1}'::jsonb"],
+    "int[]": ["'{}'::int[]", "'{1}'::int[]", "'{1,2}'::int[]", "'{NULL}'::int[]"],
 }
+# The operators that make one value of two, and the aggregates, where a type has others than these.
+OPERATORS = {"text": ["||"], "bytea": ["||"], "int[]": ["||"], "date": [], "timestamp": [], "char(3)": [], "jsonb": [], "float4": []}
+AGGREGATES = {"int": ["count", "sum", "min", "max"], "bool": ["bool_and", "bool_or"], "bytea": [], "jsonb": []}
+AGGREGATES |= {ty: ["min", "max"] for ty in ("text", "date", "timestamp", "char(3)", "int[]", "float4")}
 COLUMNS = {"id": "int", "a": "int", "b": "int", "n": "numeric", "s": "text", "f": "bool", "d": "date", "i": "interval", "x": "float8"}
+COLUMNS |= {"l": "int8", "r": "float4", "ts": "timestamp", "c": "char(3)", "y": "bytea", "j": "jsonb", "v": "int[]"}
 # Rows, primary key, indexes.
 TABLES = {
-    "t1": (9, "id", ["a, b", "s", "d DESC"]),
+    "t1": (9, "id", ["a, b", "s", "d DESC", "l", "c"]),
     "t2": (6, None, []),
-    "t3": (14, "b, id", ["a DESC NULLS LAST, s DESC", "n", "f, a NULLS FIRST", "x"]),
+    "t3": (14, "b, id", ["a DESC NULLS LAST, s DESC", "n", "f, a NULLS FIRST", "x", "r", "ts DESC"]),
     "t4": (0, "id", ["a"]),
-    "t5": (40, "id", ["b", "i"]),
+    "t5": (40, "id", ["b", "i", "y"]),
 }
 COMPARISONS = ["=", "=", "=", "<>", "<", "<=", ">", ">="]
 
@@ -47,7 +59,7 @@ class Generator(random.Random):
         return f"r{self.names}"
 
     def type(self):
-        return self.choice(["int"] * 6 + list(VALUES))
+        return self.choice(["int"] * 9 + list(VALUES))
 
     def types(self):
         return [self.type() for _ in range(self.randint(1, 3))]
@@ -74,8 +86,8 @@ class Generator(random.Random):
             lambda: f"({self.body([ty], scope, depth - 1)} {self.order(1)} LIMIT 1)",
             lambda: f"({self.select([ty], scope, depth - 1, 'total')})",
         ]
-        if ty != "date":
-            forms += [lambda: f"({one()} {'||' if ty == 'text' else self.choice('+-')} {one()})"] * 2
+        if operators := OPERATORS.get(ty, ["+", "-"]):
+            forms += [lambda: f"({one()} {self.choice(operators)} {one()})"] * 2
         return self.choice(forms)()
 
     def condition(self, scope, depth):
@@ -85,12 +97,14 @@ class Generator(random.Random):
         forms = [
             lambda: f"{one()} {by} {one()}",
             lambda: f"{one()} {by} {self.literal(ty)}",
-            lambda: f"{one('int')} {by} {self.literal(self.choice(['int', 'numeric', 'float8']))}",
+            lambda: f"{one('int')} {by} {self.literal(self.choice(['int', 'int8', 'numeric', 'float8']))}",
+            lambda: f"{one('float4')} {by} {self.choice(['0.1', '1.5', '0.1::float8', '2'])}",
+            lambda: f"{one('char(3)')} {by} {one('text')}",
             lambda: f"{one('date')} {by} timestamp '2020-01-01 {self.choice(['00', '12'])}:00'",
             lambda: f"{one()} IS {maybe}NULL",
             lambda: f"{one()} IS {maybe}DISTINCT FROM {one()}",
             lambda: f"{one()} {maybe}IN ({self.literal(ty)}, {self.literal(ty)}, {self.choice([self.literal(ty), one()])})",
-            lambda: f"{one()} {by} {self.choice(['ANY', 'ALL'])} (ARRAY[{self.literal(ty)}, {one()}])",
+            lambda: f"{one()} {by} {self.choice(['ANY', 'ALL'])} (ARRAY[{self.literal(ty)}, {one()}])" if ty != "int[]" else "true",
             lambda: f"{one()} {maybe}BETWEEN {self.literal(ty)} AND {self.literal(ty)}",
             lambda: f"({one('int')}, {one()}) {by} ({self.literal('int')}, {self.literal(ty)})",
             lambda: f"{one('text')} {maybe}LIKE '{self.choice(['a%', 'ab', '_b%', 'a_', '%'])}'",
@@ -137,8 +151,10 @@ class Generator(random.Random):
         return text, scope
 
     def aggregate(self, ty, scope, over=""):
-        names = {"int": ["count", "sum", "min", "max"], "bool": ["bool_and", "bool_or"], "text": ["min", "max"], "date": ["min", "max"]}
-        name = self.choice(names.get(ty, ["sum", "min", "max"]))
+        names = AGGREGATES.get(ty, ["sum", "min", "max"])
+        if not names:
+            return f"(CASE WHEN count(*){over} > 1 THEN {self.literal(ty)} END)"
+        name = self.choice(names)
         argument = self.leaf(self.type() if name == "count" else ty, scope)
         distinct = "DISTINCT " if not over and self.chance(0.15) else ""
         only = f" FILTER (WHERE {self.condition(scope, 0)})" if self.chance(0.15) else ""
@@ -216,18 +232,43 @@ class Generator(random.Random):
                 yield f"INSERT INTO {name} VALUES ({row}, {', '.join(rest)})"
 
 
+def comparable(value):
+    """Equal where the values are, and with an order."""
+    if isinstance(value, (list, dict)):
+        return 2, type(value).__name__, tuple(map(comparable, value.items() if isinstance(value, dict) else value))
+    if isinstance(value, str):
+        # The padding of character(n) says nothing.
+        return 3, value.rstrip(" ")
+    return (0,) if value is None else (1, value)
+
+
 def outcome(connection, statement, is_ordered):
     try:
         with connection.transaction(force_rollback=True):
             cursor = connection.execute(statement.encode(), prepare=False)
-            rows = cursor.fetchall()
+            rows = [tuple(map(comparable, row)) for row in cursor.fetchall()]
             if not is_ordered:
-                rows.sort(key=lambda row: [(value is None, value) for value in row])
+                rows.sort()
             return [column.type_code for column in cursor.description], rows
     except psycopg.Error as error:
         if connection.closed:
             raise
         return f"ERROR {error.diag.sqlstate} {error.diag.message_primary}"
+
+
+def reductions(statement):
+    """Shorter statements: what stands in some parentheses gives way to a constant, or to what stands in parentheses within them."""
+    groups, opened = [], []
+    for at, character in enumerate(statement):
+        if character == "(":
+            opened.append(at)
+        elif character == ")":
+            groups.append((opened.pop(), at + 1))
+    for start, end in sorted(groups, key=lambda group: group[0] - group[1]):
+        inner = [statement[first:last] for first, last in groups if start < first and last < end]
+        for shorter in ["(true)", "(1)", "(NULL)", *sorted(inner, key=len)[-4:]]:
+            if len(shorter) < end - start:
+                yield statement[:start] + shorter + statement[end:]
 
 
 def main():
@@ -240,21 +281,28 @@ def main():
     postgresql.execute("SET jit = off")
     for setting, connection in engines.items():
         connection.execute(f"SET search_path = random; SET vectorize = {setting}")
-    differences, refused, with_rows = [], 0, 0
+
+    def difference(statement, is_ordered, expected):
+        """In words; None if there is none, or PostgreSQL refuses the statement."""
+        for setting, connection in engines.items():
+            if not isinstance(expected, str) and (found := outcome(connection, statement, is_ordered)) != expected:
+                return f"vectorize = {setting}: {str(found)[:200]}\n    PostgreSQL: {str(expected)[:200]}"
+
+    differing, refused, with_rows = [], 0, 0
     for _ in range(count):
         statement, is_ordered = generator.statement()
         expected = outcome(postgresql, statement, is_ordered)
-        if isinstance(expected, str):
-            refused += 1
-            continue
-        with_rows += bool(expected[1])
-        for setting, connection in engines.items():
-            if (found := outcome(connection, statement, is_ordered)) != expected:
-                differences.append(f"{statement}\n    vectorize = {setting}: {str(found)[:200]}\n    PostgreSQL: {str(expected)[:200]}")
-                break
-    print(*sorted(differences, key=len)[:5], sep="\n")
-    print(f"seed {seed}: {count} statements, {refused} refused by PostgreSQL, {with_rows} with rows, {len(differences)} differ")
-    sys.exit(1 if differences or refused > count // 10 else 0)
+        refused += isinstance(expected, str)
+        with_rows += not isinstance(expected, str) and bool(expected[1])
+        if difference(statement, is_ordered, expected):
+            differing.append((statement, is_ordered))
+    for statement, is_ordered in sorted(differing, key=lambda found: len(found[0]))[:5]:
+        differs = lambda text: difference(text, is_ordered, outcome(postgresql, text, is_ordered))
+        while shorter := next(filter(differs, reductions(statement)), None):
+            statement = shorter
+        print(f"{statement}\n    {differs(statement)}")
+    print(f"seed {seed}: {count} statements, {refused} refused by PostgreSQL, {with_rows} with rows, {len(differing)} differ")
+    sys.exit(1 if differing or refused > count // 10 else 0)
 
 
 main()

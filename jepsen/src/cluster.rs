@@ -390,8 +390,16 @@ pub async fn connect(port: u16) -> Result<Client> {
 /// # Errors
 /// When nobody accepts it.
 pub async fn connect_to(address: SocketAddr) -> Result<Client> {
+    connect_to_database(address, "postgres").await
+}
+
+/// The same to another database than `postgres`.
+///
+/// # Errors
+/// When nobody accepts it.
+pub async fn connect_to_database(address: SocketAddr, database: &str) -> Result<Client> {
     let (host, port) = (address.ip(), address.port());
-    let config = format!("host={host} port={port} user=postgres dbname=postgres connect_timeout=5");
+    let config = format!("host={host} port={port} user=postgres dbname={database} connect_timeout=5");
     let (client, connection) = tokio_postgres::connect(&config, NoTls).await?;
     tokio::spawn(async move {
         if let Err(error) = connection.await {

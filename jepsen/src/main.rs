@@ -35,6 +35,8 @@ enum Command {
     Mutants(MutantArguments),
     /// Run the end-to-end suite: drivers, psql, pgbench and faults against real processes.
     Suite(suite::SuiteArguments),
+    /// Run random statements on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
+    Differential(suite::differential::DifferentialArguments),
     /// Run workloads against PostgreSQL, at each isolation level, and compare what is found with what it promises.
     Control(control::ControlArguments),
     /// Check a history that a run left behind, again.
@@ -118,6 +120,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Sim(_) => bail!("simulation runs by itself"),
         Command::Mutants(arguments) => jepsen::sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => suite::run(&arguments).await,
+        Command::Differential(arguments) => suite::differential::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
         Command::Check(arguments) => check(&arguments),
         Command::Allocator(arguments) => jepsen::allocator::run(&arguments),

@@ -2,10 +2,11 @@
 //!
 //! Each check is named, runs by itself, and says what went wrong. The suite ends with `N passed, N failed`.
 
+mod corpus;
 mod deadlock;
 mod definitions;
 mod departures;
-mod differential;
+pub mod differential;
 mod disk;
 mod drivers;
 mod faults;
@@ -71,6 +72,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("asyncpg", |cluster, _| Box::pin(drivers::check(cluster, "asyncpg_check.py"))),
     ("sqlalchemy", |cluster, _| Box::pin(drivers::check(cluster, "sqlalchemy_check.py"))),
     ("differential against PostgreSQL", |cluster, _| Box::pin(differential::check(cluster))),
+    ("the corpus of SQL", |cluster, _| Box::pin(corpus::check(cluster))),
     ("garbage on the ports", |cluster, _| Box::pin(hostile::garbage(cluster))),
     ("oversized messages", |cluster, _| Box::pin(hostile::oversized(cluster))),
     ("half-open connections", |cluster, _| Box::pin(hostile::half_open(cluster))),

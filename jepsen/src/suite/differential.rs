@@ -2,44 +2,80 @@
 //!
 //! The statements, and why some of their answers differ, are in `jepsen/differential`. Random ones follow, none of whose answers may differ.
 
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use clock::Random;
+use pgwire_server::cli::parse_duration;
 
-use super::drivers::run;
+use super::{drivers, on_own_cluster};
 use crate::bench::{Server, find_postgres};
 use crate::cluster::Cluster;
 
-/// For how long the comparison may take.
-const BOUND: Duration = Duration::from_secs(300);
+/// For how long one comparison may take.
+const BOUND: Duration = Duration::from_secs(600);
 
-/// Which random statements, and how many.
-const SEED: u64 = 1;
-const RANDOM_STATEMENTS: u64 = 1_500;
+/// How many random statements one seed makes, on tables of its own.
+const STATEMENTS_A_SEED: u64 = 1_000;
+
+/// `jepsen differential`
+#[derive(Clone, Debug, Args)]
+pub struct DifferentialArguments {
+    /// For how long further seeds are begun.
+    #[arg(long, default_value = "60s", value_parser = parse_duration)]
+    time: Duration,
+    /// The first seed, which the next ones follow; a random one if it is not given.
+    #[arg(long)]
+    seed: Option<u64>,
+}
+
+/// Compares the answers to random statements, seed after seed, on a fresh cluster and a fresh PostgreSQL.
+///
+/// # Errors
+/// With the first seed whose answers differ, and its shortest statements that show it.
+pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
+    let first = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
+    on_own_cluster("differential", Cluster::start, async |cluster| {
+        let (postgres, begun) = (start_postgres(cluster, "random").await?, Instant::now());
+        for seed in (first..).take_while(|seed| *seed == first || begun.elapsed() < arguments.time) {
+            println!("{}", compare_random(cluster, &postgres, seed).await?);
+        }
+        Ok(())
+    })
+    .await
+}
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
+    let postgres = start_postgres(cluster, "differential").await?;
+    let scripts = files_in("differential")?.into_iter().map(|path| path.to_string_lossy().into_owned());
+    let said = drivers::run("differential.py", ports(cluster, &postgres).into_iter().chain(scripts), BOUND).await?;
+    Ok(format!("{said}; {}", compare_random(cluster, &postgres, 1).await?))
+}
+
+async fn compare_random(cluster: &Cluster, postgres: &Server, seed: u64) -> Result<String> {
+    let which = [seed, STATEMENTS_A_SEED].map(|number| number.to_string());
+    drivers::run("random_queries.py", ports(cluster, postgres).into_iter().chain(which), BOUND).await
+}
+
+fn ports(cluster: &Cluster, postgres: &Server) -> [String; 2] {
+    [cluster.node(1).ports().sql, postgres.port()].map(|port| port.to_string())
+}
+
+/// A fresh PostgreSQL, in a folder of this name beside the cluster's data.
+pub(super) async fn start_postgres(cluster: &Cluster, folder: &str) -> Result<Server> {
     let bin =
         find_postgres().context("there is no PostgreSQL server below /usr/lib/postgresql; .ci/tools installs one")?;
-    let directory = cluster.config().directory.join("postgres");
-    let server = Server::start(&bin, &directory, 0).await?;
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("differential");
-    let mut paths: Vec<String> = Vec::new();
-    for entry in std::fs::read_dir(&scripts).with_context(|| format!("cannot read {}", scripts.display()))? {
-        paths.push(entry?.path().to_string_lossy().into_owned());
-    }
-    paths.sort();
-    if paths.is_empty() {
-        bail!("there are no statements in {}", scripts.display());
-    }
-    let ports = [cluster.node(1).ports().sql.to_string(), server.port().to_string()];
-    let said = run("differential.py", ports.iter().cloned().chain(paths), BOUND).await;
-    let random = run(
-        "random_queries.py",
-        ports.into_iter().chain([SEED, RANDOM_STATEMENTS].map(|number| number.to_string())),
-        BOUND,
-    )
-    .await;
-    server.stop().await;
-    Ok(format!("{}; {}", said?, random?))
+    Server::start(&bin, &cluster.config().directory.join(folder), 0).await
+}
+
+/// The files of a folder that is named from this crate's, in order.
+pub(super) fn files_in(folder: &str) -> Result<Vec<PathBuf>> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+    let entries = std::fs::read_dir(&folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    ensure!(!files.is_empty(), "there are no files in {}", folder.display());
+    files.sort();
+    Ok(files)
 }

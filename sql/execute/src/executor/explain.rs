@@ -114,7 +114,8 @@ impl Printer<'_, '_> {
         }
         rel.node.for_each_expr(|expr| exprs.push(expr));
         let is_vectorized = self.run.vectorizes && vectorized::takes(rel, self.run.plan);
-        let mut node = PlanNode { depth, ..self.describe(rel, is_vectorized) };
+        let mut node = self.describe(rel, is_vectorized);
+        node.depth = depth;
         node.output = top.columns.iter().map(|id| self.column(*id)).collect();
         node.detail("Filter", self.list(conditions, " AND "));
         node.actual = match self.statistics(top) {

@@ -11,7 +11,7 @@ use sql_catalog::pg_catalog;
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, StatementKind};
-use sql_types::{Datum, PgType, from_sqlparser};
+use sql_types::{Datum, from_sqlparser};
 use sqlparser::ast::{self, Expr};
 
 use super::settings::boolean;

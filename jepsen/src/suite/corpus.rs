@@ -1,0 +1,86 @@
+//! The sqllogictest files of `sql/tests/corpus`, on Meridian and on PostgreSQL: what they expect is what PostgreSQL answers.
+//!
+//! Each file runs in a database of its own. Values are compared in their text forms, `NULL` and `(empty)` aside; errors by SQLSTATE.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use async_trait::async_trait;
+use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Record, Runner};
+use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
+
+use super::differential::{files_in, start_postgres};
+use crate::cluster::{Cluster, connect, connect_to_database};
+
+pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
+    let postgres = start_postgres(cluster, "corpus").await?;
+    let files = files_in("../sql/tests/corpus")?;
+    let (mut records, mut wrong) = (0, Vec::new());
+    for (server, port) in [("PostgreSQL", postgres.port()), ("Meridian", cluster.node(1).ports().sql)] {
+        records = 0;
+        for (number, file) in files.iter().enumerate() {
+            let ran =
+                run_file(port, &format!("corpus_{number}"), file, |error| wrong.push(format!("{server}: {error}")));
+            records += ran.await.with_context(|| format!("{} on {server}", file.display()))?;
+        }
+    }
+    postgres.stop().await;
+    ensure!(wrong.is_empty(), "{} records fail:\n{}", wrong.len(), wrong.join("\n"));
+    Ok(format!("{records} records of {} files pass on both servers", files.len()))
+}
+
+/// Runs a file to its end, and tells of each record that fails. Returns how many there are.
+async fn run_file(port: u16, database: &str, file: &Path, mut fails: impl FnMut(String)) -> Result<usize> {
+    connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
+    let client = connect_to_database(([127, 0, 0, 1], port).into(), database).await?;
+    client.batch_execute("SET TimeZone = 'UTC'").await?;
+    let mut connection = Some(Connection(client));
+    let mut runner = Runner::new(|| std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
+    let mut count = 0;
+    for record in sqllogictest::parse_file(file)? {
+        count += usize::from(matches!(record, Record::Statement { .. } | Record::Query { .. }));
+        if let Err(error) = runner.run_async(record).await {
+            fails(error.to_string());
+        }
+    }
+    Ok(count)
+}
+
+struct Connection(Client);
+
+#[async_trait]
+impl AsyncDB for Connection {
+    type Error = tokio_postgres::Error;
+    type ColumnType = DefaultColumnType;
+
+    async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Self::Error> {
+        let mut output = DBOutput::StatementComplete(0);
+        for message in self.0.simple_query(sql).await? {
+            match (message, &mut output) {
+                (SimpleQueryMessage::RowDescription(columns), _) => {
+                    output = DBOutput::Rows { types: vec![DefaultColumnType::Any; columns.len()], rows: Vec::new() };
+                }
+                (SimpleQueryMessage::Row(row), DBOutput::Rows { rows, .. }) => rows.push(vec![line(&row)]),
+                (SimpleQueryMessage::CommandComplete(rows), DBOutput::StatementComplete(count)) => *count = rows,
+                _ => {}
+            }
+        }
+        Ok(output)
+    }
+
+    async fn shutdown(&mut self) {}
+
+    fn error_sql_state(error: &Self::Error) -> Option<String> {
+        error.code().map(|state| state.code().to_owned())
+    }
+}
+
+/// A row as the files write it, and sort it.
+fn line(row: &SimpleQueryRow) -> String {
+    let value = |place| match row.get(place) {
+        None => "NULL".to_owned(),
+        Some("") => "(empty)".to_owned(),
+        Some(text) => text.replace('\n', "\\n"),
+    };
+    (0..row.len()).map(value).collect::<Vec<_>>().join(" ")
+}
