@@ -32,9 +32,7 @@ SELECT 'abc' COLLATE "C" < 'abd';
 SELECT 'a' < 'B', 'a' COLLATE "C" < 'B';
 SELECT ('x' || generate_series)::text FROM generate_series(1, 3);
 SELECT string_to_table('a,b', ',');
--- refused: not written yet
 SELECT 'hello' SIMILAR TO 'h(e|a)llo';
--- refused: its rows are arrays
 SELECT regexp_matches('foobar', '(o)(b)');
 -- refused: not written yet
 SELECT unistr('\0041');

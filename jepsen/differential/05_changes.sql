@@ -35,7 +35,6 @@ UPDATE t SET n = n + 1, name = upper(name) WHERE id IN (1, 2) RETURNING id, name
 UPDATE t SET n = -1 WHERE id = 1;
 UPDATE t SET name = NULL WHERE id = 1;
 UPDATE t SET (name, n) = ('p', 8) WHERE id = 2 RETURNING name, n;
--- refused: not written yet
 UPDATE t SET (name, n) = (SELECT 'q', 9) WHERE id = 2 RETURNING name, n;
 UPDATE t SET n = DEFAULT, name = DEFAULT WHERE id = 2 RETURNING name, n;
 UPDATE t SET nothing = 1;

@@ -131,7 +131,7 @@ LISTEN x;
 DECLARE c CURSOR FOR SELECT 1;
 -- refused: rows are locked, not tables
 LOCK TABLE types;
--- refused: plans are told as text
+-- differs: the plans are our own
 EXPLAIN (FORMAT json) SELECT 1;
 VACUUM types;
 ANALYZE types;

@@ -165,7 +165,6 @@ SELECT * FROM rt FOR UPDATE SKIP LOCKED;
 SELECT * FROM ONLY rt;
 -- refused: not written yet
 SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x;
--- refused: not written yet
 SELECT * FROM generate_series(1, 2) WITH ORDINALITY;
 -- refused: there are no composite values
 SELECT * FROM json_to_recordset('[{"a":1}]') AS x(a int);
@@ -177,7 +176,6 @@ SELECT n FROM rt GROUP BY DISTINCT n;
 SELECT count(*) FILTER (WHERE n > 0) FROM rt;
 -- refused: not written yet
 SELECT sum(n) OVER (ORDER BY id GROUPS BETWEEN 1 PRECEDING AND CURRENT ROW EXCLUDE TIES) FROM rt;
--- refused: not written yet
 SELECT n FROM rt FETCH FIRST 2 ROWS WITH TIES;
 SELECT n FROM rt ORDER BY n FETCH FIRST ROW ONLY;
 SELECT n FROM rt OFFSET 1 ROWS;
@@ -186,7 +184,6 @@ SELECT n FROM rt LIMIT ALL;
 SELECT n FROM rt ORDER BY n USING <;
 SELECT n FROM rt NATURAL JOIN rt r2;
 SELECT 1 UNION ALL BY NAME SELECT 2;
--- refused: there are no composite values
 SELECT n FROM rt WHERE (id, n) IN (SELECT 1, 2);
 SELECT (SELECT 1, 2);
 SELECT EXISTS (SELECT 1), NOT EXISTS (SELECT 1 WHERE false);
@@ -199,17 +196,13 @@ SELECT xmlelement(name a);
 SELECT 'a' IS NORMALIZED;
 -- differs: the parser takes a subscript behind an array's brackets too
 SELECT ARRAY[1,2,3][1:2];
--- refused: there are no composite values
 SELECT ROW(1, 'a');
--- refused: there are no composite values
 SELECT ROW(rt.*) FROM rt;
--- refused: there are no composite values
 SELECT (ROW(1,2)).f1;
 SELECT CAST('1' AS int), int4 '1', int4('1');
 SELECT 1 OPERATOR(pg_catalog.+) 2;
 -- refused: not written yet
 SELECT @ -5, |/ 4, ||/ 27, 5 !;
--- refused: not written yet
 SELECT 'a' LIKE ANY (ARRAY['a']), 'a' ~ ANY (ARRAY['a']);
 SELECT 1 = SOME (ARRAY[1]);
 -- refused: not written yet
@@ -236,7 +229,6 @@ INSERT INTO rt (id) SELECT 62 ON CONFLICT DO NOTHING;
 -- refused: not written yet
 INSERT INTO rt (id, n) VALUES (63, 1) ON CONFLICT (id) WHERE n > 0 DO NOTHING;
 UPDATE ONLY rt SET n = 5 WHERE id = 60;
--- refused: there are no composite values
 UPDATE rt SET (n) = ROW(6) WHERE id = 60;
 -- refused: there are no cursors in SQL
 UPDATE rt SET n = 1 WHERE CURRENT OF c;

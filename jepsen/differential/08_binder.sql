@@ -99,7 +99,8 @@ SELECT generate_series(1, 9000000000) LIMIT 1;
 -- What is computed, and how often
 CREATE SEQUENCE s;
 WITH w AS (SELECT nextval('s') AS x) SELECT a.x, b.x, (SELECT x FROM w), currval('s') FROM w a, w b;
-SELECT id, nextval('s'), (SELECT nextval('s')) > 0, CASE WHEN id > 100 THEN nextval('s') END FROM q ORDER BY n, id LIMIT 2;
+SELECT id, nextval('s') > 0, (SELECT nextval('s')) > 0, CASE WHEN id > 100 THEN nextval('s') END FROM q ORDER BY n, id LIMIT 2;
+SELECT currval('s');
 SELECT x = x, nullif(nextval('s'), 0) FROM (SELECT random() AS x) r;
 SELECT CASE WHEN id = 1 THEN 0 ELSE (SELECT 1 / (p.id - 1)) END, coalesce(id, (SELECT id FROM q)) FROM p ORDER BY id;
 SELECT (SELECT id FROM q);

@@ -248,14 +248,14 @@ fn queries_nest() {
 }
 
 #[test]
-fn names_used_twice_by_the_next_are_refused_before_they_are_planned() {
+fn names_used_twice_by_the_next_are_computed_once() {
     on_a_small_stack(|mut session| async move {
-        for (names, code) in [(6, None), (40, Some("54001"))] {
+        for names in [6, 40] {
             let twice = |at| format!(", w{} AS (SELECT x.a FROM w{at} AS x, w{at} AS y WHERE x.a = y.a)", at + 1);
             let named: String = (0..names).map(twice).collect();
             let text = format!("WITH w0 AS (SELECT a FROM t){named} SELECT * FROM w{names}");
-            let answered = answer(&mut session, "WITH", &text).await;
-            assert_eq!(answered.err().map(|error| error.code), code, "{names} names");
+            let expected = answer(&mut session, "WITH", "SELECT a FROM t").await.expect("read");
+            assert_eq!(answer(&mut session, "WITH", &text).await.expect("answered"), expected, "{names} names");
         }
     });
 }

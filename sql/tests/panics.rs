@@ -138,7 +138,9 @@ fn a_panic_while_planning_is_an_error_of_its_statement() {
         let node = support::nodes_on(1, 33, SqlSettings::default(), tasks.clone(), tasks).await.remove(0);
         let (mut one, mut other) = (session(&node).await, session(&node).await);
         run(&mut one, "CREATE TABLE t (a int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 5)").await.expect("made");
-        let text = "SELECT max(u.n) + 1 FROM t JOIN t AS u ON u.a = t.a WHERE t.n + 1 > 3 GROUP BY t.n ORDER BY 1";
+        // Large enough to be planned apart, where what planning holds is looked at.
+        let joins: String = (0..100).map(|at| format!(" JOIN t AS u{at} ON u{at}.a = t.a")).collect();
+        let text = &format!("SELECT max(u0.n) + 1 FROM t{joins} WHERE t.n + 1 > 3 GROUP BY t.n ORDER BY 1");
         let mut panicked = 0;
         // At the first look, at one somewhat later, and so on, until there are no more.
         for looks in (0..).step_by(20) {

@@ -195,6 +195,7 @@ impl Session {
         param_types: &[Option<PgType>],
         options: &ExecuteOptions,
     ) -> Result<Arc<Prepared>, SqlError> {
+        self.activity.runs(&statement.sql);
         let mut deadline = self.deadline(options);
         deadline.hold(&options.cancel, self.prepare_at_length(statement, param_types)).await
     }

@@ -42,7 +42,7 @@ fn figured(expr: &Expr) -> Option<(String, bool)> {
             Some((name, true)) => name,
             _ => return Some(("case".to_owned(), false)),
         },
-        Expr::Subquery(query) => return first_column(query).map(|name| (name, true)),
+        Expr::Subquery(query) => first_column(query).unwrap_or_else(|| "?column?".to_owned()),
         other => named_by_kind(other)?,
     };
     Some((strong, true))

@@ -90,7 +90,16 @@ impl Binder<'_> {
             return fail(code::WINDOWING_ERROR, "window functions are not allowed in GROUP BY");
         }
         check_comparable(&key.ty, "equality")?;
-        Ok(self.compute(keys, key))
+        // Of two outputs with the same expression, one may be in a grouping set that the other is not in.
+        let is_twin = |other: &Output| other.expr == key;
+        match place.filter(|place| keys.find(&key).is_some() && outputs[..*place].iter().any(is_twin)) {
+            Some(place) => {
+                let id = self.compute_apart(keys, key);
+                outputs[place].expr = self.column(id);
+                Ok(id)
+            }
+            None => Ok(self.compute(keys, key)),
+        }
     }
 
     /// Makes an expression over rows one over groups. `later` are the columns that operators above the groups add.

@@ -25,7 +25,7 @@ pub(super) struct Ordering {
 
 impl Computed {
     pub fn find(&self, expr: &Expr) -> Option<ColumnId> {
-        self.0.iter().find(|(_, known)| known == expr).map(|(id, _)| *id)
+        self.0.iter().find(|(id, known)| known == expr || expr.as_column() == Some(*id)).map(|(id, _)| *id)
     }
 
     pub fn ids(&self) -> Vec<ColumnId> {
@@ -58,6 +58,13 @@ impl Binder<'_> {
     fn compute_anew(&mut self, computed: &mut Computed, expr: Expr) -> ColumnId {
         let own = expr.as_column().filter(|_| self.uses_own_columns(&expr));
         let id = own.unwrap_or_else(|| self.new_column(expr.ty.clone()));
+        computed.0.push((id, expr));
+        id
+    }
+
+    /// A new column for an expression, though another has its value.
+    pub(super) fn compute_apart(&mut self, computed: &mut Computed, expr: Expr) -> ColumnId {
+        let id = self.new_column(expr.ty.clone());
         computed.0.push((id, expr));
         id
     }

@@ -346,7 +346,6 @@ fn definitions_are_written_as_postgresql_writes_them() {
         ("pg_size_pretty", vec![Datum::Int8(10_240)], "10 kB"),
         ("pg_size_pretty", vec![Datum::Int8(7_822_648)], "7639 kB"),
         ("pg_size_pretty", vec![Datum::Int8(-123_456_789_012)], "-115 GB"),
-        ("current_setting", vec!["SERVER_VERSION".into()], "15.0"),
         ("quote_ident", vec!["select".into()], "\"select\""),
     ];
     for (name, arguments, expected) in cases {

@@ -178,12 +178,13 @@ impl Printer<'_, '_> {
             // What the right side does before its first row, it does once.
             (Node::Join(..), [left, right]) => left.total + right.startup + left.rows * (right.total - right.startup),
             (Node::Probe(probe), [_, lookup]) if probe.is_indexed => lookup.total,
-            _ => inputs.iter().map(|input| input.total).sum(),
+            (Node::Limit(..), [input]) => input.startup + (input.total - input.startup) * estimate(rel) / input.rows,
+            _ => inputs.iter().fold(0.0, |sum, input| sum + input.total),
         };
         let startup = match &rel.node {
             Node::Probe(probe) if probe.is_indexed => 0.0,
             Node::Sort(..) | Node::Aggregate(_) | Node::Probe(_) => below,
-            _ => inputs.iter().map(|input| input.startup).sum(),
+            _ => inputs.iter().fold(0.0, |sum, input| sum + input.startup),
         };
         let width =
             |id: &ColumnId| usize::try_from(self.run.plan.columns[*id].ty.base.typlen()).unwrap_or(VARYING_WIDTH);

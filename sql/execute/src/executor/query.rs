@@ -64,7 +64,9 @@ fn batches(plan: Arc<QueryPlan>, running: Running, work: Work) -> Items<Batch> {
     let producer = interrupt::scope(work.clone(), async move {
         let (mut run, mut cursor) = (apart(&plan, &running, &work), Cursor::new(&plan.rel));
         loop {
-            let batch = run.rows(&mut cursor, PIECE_BYTES).await.and_then(|rows| Batch::counted(rows, &running.memory));
+            // Half a piece, so that the row which passes it still leaves a batch too small to be counted.
+            let batch =
+                run.rows(&mut cursor, PIECE_BYTES / 2).await.and_then(|rows| Batch::counted(rows, &running.memory));
             let is_last = !batch.as_ref().is_ok_and(|batch| !batch.rows.is_empty());
             if sender.send(batch).await.is_err() || is_last {
                 return;

@@ -12,6 +12,9 @@ use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
 /// For up to so many rows, an index is likely to be faster than reading all of a table.
 const LOOKUP_ROWS_MAX: f64 = 1_000.0;
 
+/// The next item is chosen among so many of those that are written first, so that thousands of joins are planned in time.
+const CANDIDATES_MAX: usize = 32;
+
 /// Something to be joined.
 struct Item {
     rel: Rel,
@@ -102,7 +105,7 @@ fn choose(items: &[Item], waiting: &[Waiting], missing: &Columns, all: &Columns)
         let rows = rows_for_each(item, conditions);
         Some((!is_connected && rows > 1.0, rows, place))
     };
-    let costs = items.iter().enumerate().filter_map(cost);
+    let costs = items.iter().take(CANDIDATES_MAX).enumerate().filter_map(cost);
     costs.min_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1))).map(|(.., place)| place)
 }
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql_context::Column;
 use sql_context::timeouts::Deadline;
-use sql_error::stack::contained_async;
+use sql_context::{Column, interrupt};
+use sql_error::stack::{contained, contained_async};
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::RowStream;
 use sql_execute::dml::clauses::Changed;
@@ -21,6 +21,9 @@ use super::{ExecuteOptions, LONG_TEXT_BYTES, Outcome, Prepared, RowsTag, Session
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
 const ATTEMPTS: u32 = 64;
+
+/// A statement of more levels, of which each table is one, is planned apart from what serves clients, and can be stopped meanwhile.
+const PLANNED_HERE_LEVELS_MAX: usize = 48;
 
 impl Session {
     /// Executes a statement; in the open transaction, or in an implicit one.
@@ -404,17 +407,15 @@ impl Session {
                 Some(handle) => (handle.catalog().clone(), self.view()),
                 None => (self.shared.manager.current(), self.view()),
             };
-            let result = if statement.text.len() > LONG_TEXT_BYTES {
+            let result = if statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX {
                 let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
-                let plan = async move {
-                    Planned::new(
-                        &statement,
-                        &given,
-                        FunctionContext { catalog: &catalog, session: &view },
-                        settings_version,
-                    )
+                let resources = self.shared.resources.clone();
+                let plan = move || {
+                    let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
+                    let context = FunctionContext { catalog: &catalog, session: &view };
+                    Planned::new(&statement, &given, context, settings_version)
                 };
-                self.shared.resources.apart.run(plan).await
+                self.shared.resources.apart.run(async move { contained(0, plan) }).await
             } else {
                 Planned::new(statement, given, FunctionContext { catalog: &catalog, session: &view }, settings_version)
             };
