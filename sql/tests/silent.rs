@@ -115,10 +115,10 @@ fn a_rollback_does_not_wait_for_those_that_do_not_answer() {
             .await
             .expect("made");
         run(&mut a, "CREATE TABLE u (id int PRIMARY KEY)").await.expect("made");
+        run(&mut a, "BEGIN; ALTER TABLE u ADD COLUMN n int").await.expect("altered");
         for session in [&mut a, &mut b, &mut c] {
             run(session, "SET statement_timeout = '200ms'").await.expect("set");
         }
-        run(&mut a, "BEGIN; ALTER TABLE u ADD COLUMN n int").await.expect("altered");
         run(&mut b, "BEGIN; SAVEPOINT s; UPDATE t SET n = 2 WHERE id = 1").await.expect("locked");
         fall_silent(&silence, &mut c).await;
         in_time(&mut b, "ROLLBACK TO s").await.expect("back at the savepoint");

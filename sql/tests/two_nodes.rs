@@ -101,6 +101,18 @@ fn a_dead_node_blocks_nobody_for_long() {
 }
 
 #[test]
+fn a_definition_knows_the_table_that_another_node_has_just_created() {
+    in_runtime(async {
+        let (one, two) = nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        for text in ["CREATE INDEX ON t (n); DROP TABLE t", "DROP TABLE IF EXISTS t", "SHOW COLUMNS FROM t"] {
+            run(&mut a, "CREATE TABLE t (n int)").await.expect("there is none yet");
+            run(&mut b, text).await.expect(text);
+        }
+    });
+}
+
+#[test]
 fn two_nodes_do_not_create_one_name_twice() {
     in_runtime(async {
         let (one, two) = nodes().await;

@@ -325,6 +325,11 @@ impl Session {
 
     /// Begins the transaction that a statement runs in, with the plan it runs by.
     async fn begin(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
+        if self.open.handle.is_none() && prepared.planned.load().plan.resolves_names_late(&prepared.statement) {
+            // Another node may have created a moment ago what it names, and IF EXISTS would not even fail.
+            self.shared.manager.ensure_lease().await?;
+            Box::pin(self.shared.manager.refresh()).await?;
+        }
         self.handle().await?;
         let planned = self.current_plan(prepared).await?;
         self.use_tables(&planned.tables).await?;
@@ -480,6 +485,17 @@ fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {
 }
 
 impl Plan {
+    /// Whether the statement looks for tables and their like only as it is executed.
+    fn resolves_names_late(&self, statement: &Statement) -> bool {
+        use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
+        matches!(self, Plan::Utility)
+            && match &**statement.kind {
+                ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
+                SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
+                _ => self.writes(statement).is_some(),
+            }
+    }
+
     /// What in it writes, in words; none when nothing does.
     pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
         let writes = match self {
