@@ -6,15 +6,15 @@
 //!
 //! Knows nothing of what runs on the cluster.
 
+mod child_process;
 mod container;
 mod containers;
-mod ground;
+mod deployment;
 mod links;
 mod namespaces;
 mod node;
 mod ports;
 mod process;
-mod tied;
 mod volume;
 
 use std::net::SocketAddr;
@@ -24,14 +24,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use tokio_postgres::{Client, NoTls};
 
-pub use ground::Confinement;
+pub use child_process::child_command;
+pub use deployment::Confinement;
 pub use namespaces::Namespaces;
 pub use node::{Node, Signal};
 pub use ports::{Ports, free_port_run, free_ports};
-pub use tied::tied_command;
 pub use volume::Volume;
 
-use ground::Ground;
+use deployment::Deployment;
 use links::Links;
 use node::NodeSpec;
 
@@ -137,8 +137,8 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`].
     pub async fn found(config: ClusterConfig) -> Result<Self> {
-        let ground = Ground::prepare(&config).await?;
-        let sites: Vec<_> = (0..config.nodes).map(|index| ground.site(index)).collect();
+        let deployment = Deployment::prepare(&config).await?;
+        let sites: Vec<_> = (0..config.nodes).map(|index| deployment.site(index)).collect();
         let join: Vec<String> = sites.iter().map(|site| format!("{}:{}", site.address.0, site.address.1)).collect();
         let directory = std::path::absolute(&config.directory)?;
         let mut arguments = config.arguments.clone();
@@ -159,7 +159,7 @@ impl Cluster {
                 volume_mib: config.volume_mib,
             })?);
         }
-        let links = Links::new(ground, config.nodes);
+        let links = Links::new(deployment, config.nodes);
         let later = nodes.split_off(config.nodes - config.later);
         let mut cluster = Cluster { config, nodes, later, node_ids: Vec::new(), links };
         for node in &mut cluster.nodes {
@@ -191,7 +191,7 @@ impl Cluster {
         let address = format!("{}:{}", ports.host, ports.rpc);
         let mut last = String::new();
         for _ in 0..100 {
-            let output = tied_command(&self.config.binary)
+            let output = child_command(&self.config.binary)
                 .args(["init", "--host", &address, "--log", "warn"])
                 .output()
                 .await

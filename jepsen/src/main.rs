@@ -41,7 +41,7 @@ enum Command {
     Control(control::ControlArguments),
     /// Check a history that a run left behind, again.
     Check(CheckArguments),
-    /// Run pgbench's TPC-B on a fresh cluster, with a fault in the middle if wanted, and check its books.
+    /// Run pgbench's TPC-B on a fresh cluster, with a fault in the middle if wanted, and audit its tables.
     Pgbench(pgbench::PgbenchArguments),
     /// Let the product decide where replicas and leases go in a large cluster of numbers, from several starts, and plot what comes of it.
     Allocator(AllocatorArguments),

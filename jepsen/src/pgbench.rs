@@ -10,7 +10,7 @@
 //! pgbench repeats transactions that a serialization failure ended, and gives up a client whose transaction ended in any other
 //! error. So a client that was given up stands for one transaction of unknown outcome, at most.
 
-mod books;
+mod audit;
 mod tool;
 
 use std::cell::Cell;
@@ -154,10 +154,10 @@ pub(crate) async fn initialise(cluster: &Cluster, scale: u32) -> Result<Duration
 
 /// Runs pgbench once on tables that are there, and checks what came of it. Returns what to tell people.
 pub(crate) async fn once(cluster: &mut Cluster, settings: Settings, directory: &Path) -> Result<String> {
-    let ranges = books::wait_for_ranges(cluster, settings.ranges).await?;
-    let before = books::read(cluster, cluster.len() - 1).await?;
+    let ranges = audit::wait_for_ranges(cluster, settings.ranges).await?;
+    let before = audit::read(cluster, cluster.len() - 1).await?;
     before.check().context("before the run")?;
-    let holder = books::leaseholder(cluster).await?;
+    let holder = audit::leaseholder(cluster).await?;
     let gateway = match settings.blow {
         Blow::None => 0,
         Blow::Kill | Blow::Pause | Blow::Kills => (holder + 1) % cluster.len(),
@@ -174,7 +174,7 @@ pub(crate) async fn once(cluster: &mut Cluster, settings: Settings, directory: &
     struck?;
     let figures = figures?;
     cluster.wait_until_ready().await?;
-    let after = books::read(cluster, cluster.len() - 1).await?;
+    let after = audit::read(cluster, cluster.len() - 1).await?;
     after.check()?;
     judge(&figures, after.transactions - before.transactions, settings)?;
     Ok(format!(
@@ -207,10 +207,10 @@ pub(crate) async fn beside<T>(
         (0..gateways).map(|node| through(cluster.node(node).ports().sql)).collect::<Vec<_>>(),
     );
     let (done, runs) = tokio::try_join!(async { other(cluster).await.inspect(|_| is_done.set(true)) }, runs)?;
-    let (books, runs) = (books::read(cluster, 0).await?, runs.concat());
-    books.check()?;
+    let (totals, runs) = (audit::read(cluster, 0).await?, runs.concat());
+    totals.check()?;
     let (processed, retried) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.processed, sum.1 + run.retried));
-    ensure!(books.transactions == processed, "{processed} transactions were acknowledged: {books:?}");
+    ensure!(totals.transactions == processed, "{processed} transactions were acknowledged: {totals:?}");
     let gap = runs.iter().map(|run| run.longest_gap).max().unwrap_or_default();
     Ok((done, format!("{processed} transactions, {retried} retried, 0 failed, longest gap at a gateway {gap:.1?}")))
 }

@@ -36,7 +36,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use pgwire_server::cli::parse_duration;
 
-use crate::cluster::{Cluster, ClusterConfig, tied_command};
+use crate::cluster::{Cluster, ClusterConfig, child_command};
 use crate::pgbench::{self, Blow, Mode};
 
 /// `jepsen suite`
@@ -173,7 +173,7 @@ async fn until(what: &str, is_so: impl AsyncFn() -> Result<bool>) -> Result<Dura
 
 /// Runs `meridian` with nothing to read; returns what it prints.
 async fn meridian(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
-    let command = tied_command(&cluster.config().binary).args(arguments).stdin(Stdio::null()).output();
+    let command = child_command(&cluster.config().binary).args(arguments).stdin(Stdio::null()).output();
     let output = tokio::time::timeout(PATIENCE, command).await.context("the command does not end")??;
     let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "meridian {arguments:?}: {said}{complained}");

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use jepsen::sim::fleet::{self, FleetOptions};
+use jepsen::sim::parallel_runner::{self, RunnerOptions};
 use jepsen::sim::plan::Fault;
 use jepsen::sim::run::{founding_of, plan_of, settings_of};
 use jepsen::sim::strike::Blow;
@@ -15,11 +15,11 @@ use jepsen::workload;
 fn run(runs: Vec<RunOptions>, mutant: Option<&str>) -> Vec<Outcome> {
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_jepsen"));
     let mutant = mutant.map(str::to_owned);
-    let options = FleetOptions { binary, jobs: 2, bound: None, mutant, stop_at_failure: false };
+    let options = RunnerOptions { binary, jobs: 2, bound: None, mutant, stop_at_failure: false };
     let mut outcomes = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime is to be had");
     runtime
-        .block_on(fleet::run(runs, &options, |finished, _| {
+        .block_on(parallel_runner::run(runs, &options, |finished, _| {
             outcomes.push(finished.outcome.clone().unwrap_or_else(|words| panic!("{:?}: {words}", finished.options)));
         }))
         .expect("processes can be started");

@@ -8,11 +8,11 @@
 //! ```
 //!
 //! [`latches`] isolate overlapping requests while they run; [`lock_table`] orders those that wait for transactions;
-//! [`timestamp_cache`] keeps writes above the reads served; [`waits`] remembers who waits for whom, and finds
+//! [`timestamp_cache`] keeps writes above the reads served; [`wait_for_graph`] remembers who waits for whom, and finds
 //! deadlocks. Each is a data structure by itself, and none knows of replication; the
 //! replica strings them together.
 
 pub mod latches;
 pub mod lock_table;
 pub mod timestamp_cache;
-pub mod waits;
+pub mod wait_for_graph;

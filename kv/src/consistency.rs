@@ -38,9 +38,9 @@
 //! The module knows nothing of messages.
 
 mod digest;
-mod pace;
+mod limits;
 mod verdict;
 
 pub use digest::{Digest, Entry, Piece, Walk, describe_key, differing};
-pub use pace::CheckLimits;
+pub use limits::CheckLimits;
 pub use verdict::{Answer, CheckStatus, Verdict, judge};

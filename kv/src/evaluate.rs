@@ -34,7 +34,7 @@ pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 use crate::api::*;
 use crate::command::{Command, Trigger};
 use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
-use crate::concurrency::waits::Waits;
+use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::mvcc::{FoundIntent, MvccStats, ReadAt};
 use crate::replica::RangeView;
@@ -49,7 +49,7 @@ pub(crate) struct Input<'a> {
     pub reader: &'a dyn Reader,
     pub view: &'a RangeView,
     pub cache: &'a TimestampCache,
-    pub waits: &'a Waits,
+    pub waits: &'a WaitForGraph,
     pub settings: &'a Settings,
     /// This node's clock, read for this evaluation.
     pub now: Timestamp,

@@ -1,13 +1,13 @@
 //! One process of the cluster: a store, a router, and what keeps them healthy.
 //!
 //! ```text
-//!   Node::start ─▶ identity: former life, bootstrap, or join ─▶ store ─▶ router ─▶ heartbeat, zones, keeper, checker, disk
+//!   Node::start ─▶ identity: former life, bootstrap, or join ─▶ store ─▶ router ─▶ heartbeat, zones, maintenance, checker, disk
 //!   Node::sender ─▶ the router
 //!   Node::admin  ─▶ ranges, nodes, splits, lease transfers, status
 //!
 //!   join:  new node ── Join(address, locality) ─▶ any node ── Increment(node counter) ─▶ its range
 //!                   ◀─ cluster, node ID, who is there ──┘
-//!          new node ── Announce(descriptor) ─▶ every node, whose keepers look at once for ranges to copy to it
+//!          new node ── Announce(descriptor) ─▶ every node, which looks at once for ranges to copy to it
 //! ```
 //!
 //! Nothing here waits for a tick to make progress: ticks only catch what an event missed.
@@ -18,19 +18,20 @@ mod departure;
 mod explain;
 mod fence;
 mod founding;
+mod gc_queue;
 mod handler;
 mod heartbeat;
 mod hibernation;
 mod identity;
-mod keeper;
 mod learners;
+mod lease_shedding;
+mod maintenance;
 mod merge;
 pub mod message;
 mod protection;
 mod range_view;
-mod relief;
+mod replicate_queue;
 mod sessions;
-mod tend;
 mod zones;
 
 #[cfg(test)]
@@ -44,7 +45,7 @@ use clock::{ClockFault, Hlc, Random, Tasks, Timestamp};
 use parking_lot::Mutex;
 use raft_groups::disk::Dir;
 use raft_groups::wal::{Wal, WalError, WalOptions};
-use raft_groups::{Class, GroupConfig, GroupError, GroupHost, NodeId, Transport};
+use raft_groups::{Class, GroupConfig, GroupError, MultiRaft, NodeId, Transport};
 use tokio::sync::{oneshot, watch};
 
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
@@ -189,7 +190,7 @@ pub(crate) struct Shared {
     raft_tasks: Tasks,
     settings: Settings,
     zones: zones::KnownZones,
-    keeper: keeper::Keeper,
+    maintenance: maintenance::Maintenance,
     checker: checker::Checker,
     /// Set once the node has sessions.
     sessions: OnceLock<SessionLookup>,
@@ -260,7 +261,7 @@ impl Node {
             raft_tasks: config.raft_tasks,
             settings: config.settings,
             zones: zones::KnownZones::default(),
-            keeper: keeper::Keeper::default(),
+            maintenance: maintenance::Maintenance::default(),
             checker: checker::Checker::new(config.random.fork(&format!("checker {node_id}"))),
             join,
             sessions: OnceLock::new(),
@@ -281,7 +282,7 @@ impl Node {
         let (shared, tasks) = (&self.shared, &self.shared.tasks);
         drop(tasks.spawn("heartbeat", heartbeat::run(shared.clone())));
         drop(tasks.spawn("zones", zones::run(shared.clone())));
-        drop(tasks.spawn("keeper", keeper::run(shared.clone())));
+        drop(tasks.spawn("maintenance", maintenance::run(shared.clone())));
         drop(tasks.spawn("hibernation", hibernation::run(shared.clone())));
         drop(tasks.spawn("newborn", hibernation::confirm_newborn(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
@@ -401,7 +402,7 @@ async fn open_store(
 ) -> Result<(Wal, Arc<Store>), NodeError> {
     let (log_dir, wal_options, raft_tasks) = (config.log_dir.clone(), config.wal.clone(), config.raft_tasks.clone());
     let wal = config.raft_tasks.blocking(move || Wal::open(log_dir, wal_options, raft_tasks)).await?;
-    let host = GroupHost::new(
+    let multi_raft = MultiRaft::new(
         NodeId(node_id),
         wal.clone(),
         config.transport.clone(),
@@ -413,7 +414,7 @@ async fn open_store(
     let store = Store::start(StoreParts {
         node_id,
         engine: config.engine.clone(),
-        host,
+        multi_raft,
         router: router.clone(),
         hlc: config.hlc.clone(),
         tasks: config.tasks.clone(),

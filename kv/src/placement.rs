@@ -5,7 +5,7 @@
 //!
 //!   descriptor   v1            v1 l2 l3         v1 l2 l3           v1 v2 v3
 //!   Raft         v1            v1               v1 l2 l3           v1 v2 v3
-//!   action       Add(n2,n3)    JoinLearners     ChangeVoters       Settle      (up-replication, step by step)
+//!   action       Add(n2,n3)    JoinLearners     ChangeVoters       SyncDescriptor   (up-replication, step by step)
 //!
 //!   order        finish a merge, and what Raft began ─▶ give up learners ─▶ make voters of those that are ready
 //!                ─▶ split between zones ─▶ add copies ─▶ drop copies ─▶ split ─▶ move a copy, then the lease, for the zone
@@ -227,7 +227,7 @@ pub enum Action {
         replicas: Vec<u64>,
     },
     /// Make the descriptor say what Raft's membership is.
-    Settle,
+    SyncDescriptor,
     /// Give the lease, and leadership with it, to the voter on this node.
     TransferLease {
         /// The node.
@@ -259,7 +259,7 @@ impl Action {
             Action::JoinLearners { .. } => "join_learners",
             Action::ChangeVoters { .. } => "change_voters",
             Action::DropLearners { .. } => "drop_learners",
-            Action::Settle => "enter_voters",
+            Action::SyncDescriptor => "enter_voters",
             Action::TransferLease { .. } => "transfer_lease",
             Action::Split | Action::SplitAt { .. } => "split",
             Action::Freeze(_) => "freeze",
@@ -282,7 +282,7 @@ impl fmt::Display for Action {
             Action::JoinLearners { replicas } => write!(f, "send replicas {} what they lack", list(replicas)),
             Action::ChangeVoters { voters } => write!(f, "make replicas {} the voters", list(voters)),
             Action::DropLearners { replicas } => write!(f, "drop replicas {}", list(replicas)),
-            Action::Settle => write!(f, "enter the voters"),
+            Action::SyncDescriptor => write!(f, "enter the voters"),
             Action::TransferLease { node, .. } => write!(f, "transfer the lease to node {node}"),
             Action::Split | Action::SplitAt { .. } => write!(f, "split"),
             Action::Freeze(freeze) => write!(f, "freeze for a merge into range {}", freeze.left_range_id),

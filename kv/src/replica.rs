@@ -6,11 +6,11 @@
 //!   log ─▶ apply: effects ⧺ applied state, one engine batch ─▶ the waiting request is answered, its latches leave
 //! ```
 //!
-//! - [`Replica::send`] is the leaseholder's side ([`mod@send`], [`wait`], [`propose`], [`lease`]).
+//! - [`Replica::send`] is the leaseholder's side ([`mod@send`], [`lock_waiter`], [`propose`], [`lease`]).
 //! - [`raft_groups::StateMachine`] is every copy's side ([`mod@apply`]).
 //!
 //! Invariants: `propose_once` (a command is handed to the log at most once; what is retried is the request, and only
-//! when its command certainly cannot apply); `latches_until_fate` (latches leave only after the command applied
+//! when its command certainly cannot apply); `latches_until_outcome` (latches leave only after the command applied
 //! here, or a newer lease sequence did, under which it cannot; or with the lease, when a snapshot hides what became of it); `read_protected`, `lease_disjointness` and
 //! `applied_with_effects` in the modules they belong to. Bounds and threshold are read from the same engine
 //! snapshot as the data: both change only under the write half of the view's lock, which spans the engine's write.
@@ -24,14 +24,15 @@ pub mod admin;
 mod apply;
 mod audit;
 mod check;
-mod clean;
 mod clear;
 mod events;
 pub(crate) mod extent;
+mod gc;
 mod lease;
 mod load;
 mod load_split;
 mod local;
+mod lock_waiter;
 mod merge;
 mod propose;
 mod proposer;
@@ -39,7 +40,6 @@ mod resolve;
 mod send;
 pub mod state;
 mod touched;
-mod wait;
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -61,7 +61,7 @@ use crate::api::{BatchRequest, KvError, Sender, error_detail};
 use crate::concurrency::latches::Latches;
 use crate::concurrency::lock_table::LockTable;
 use crate::concurrency::timestamp_cache::TimestampCache;
-use crate::concurrency::waits::Waits;
+use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, EngineWriter, Reader};
@@ -161,8 +161,8 @@ pub struct Replica {
     latches: Arc<Latches>,
     locks: LockTable,
     reads: TimestampCache,
-    waits: Waits,
-    upkeep: clean::Upkeep,
+    waits: WaitForGraph,
+    upkeep: gc::Upkeep,
     touched: touched::Touched,
     load: load::LoadMeter,
     split_finder: load_split::SplitFinder,
@@ -220,8 +220,8 @@ impl Replica {
             latches: Arc::new(Latches::default()),
             locks: LockTable::default(),
             reads: TimestampCache::new(low_water),
-            waits: Waits::default(),
-            upkeep: clean::Upkeep::default(),
+            waits: WaitForGraph::default(),
+            upkeep: gc::Upkeep::default(),
             touched: touched::Touched::default(),
             load: load::LoadMeter::default(),
             split_finder: load_split::SplitFinder::default(),

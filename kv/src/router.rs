@@ -15,13 +15,13 @@
 //!
 //! It knows nothing of leases but who seems to hold them, and nothing of what the requests mean beyond their keys.
 
-mod attempt;
+mod batch_splitter;
 mod cache;
+mod circuit_breaker;
 mod outcome;
-mod pieces;
-mod silence;
+mod replica_selection;
+mod request_state;
 mod spans;
-mod trip;
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -33,8 +33,8 @@ use parking_lot::{Mutex, RwLock};
 use raft_groups::Transport;
 
 use self::cache::{CachedRange, RangeCache};
-use self::silence::Silence;
-use self::trip::Trip;
+use self::circuit_breaker::CircuitBreaker;
+use self::request_state::RequestState;
 use crate::Settings;
 use crate::api::{BatchRequest, BatchResponse, KvError, Sender};
 use crate::descriptor::RangeDescriptor;
@@ -60,7 +60,7 @@ pub struct Router {
     settings: Settings,
     local: OnceLock<Weak<dyn LocalRanges>>,
     cache: Mutex<RangeCache>,
-    silence: Silence,
+    breaker: CircuitBreaker,
     first_range: RwLock<Option<RangeDescriptor>>,
     /// One directory lookup at a time, as long as each is short: the others find what it brought.
     pub(crate) lookup: tokio::sync::Mutex<()>,
@@ -90,7 +90,7 @@ impl Router {
             settings,
             local: OnceLock::new(),
             cache: Mutex::default(),
-            silence: Silence::default(),
+            breaker: CircuitBreaker::default(),
             first_range: RwLock::default(),
             lookup: tokio::sync::Mutex::default(),
         }
@@ -126,7 +126,7 @@ impl Router {
 
     /// The same, once everyone known has been asked.
     pub async fn first_range_anew(&self, timeout: Duration) -> Option<RangeDescriptor> {
-        self.discover_first_range(&Trip::new(timeout)).await;
+        self.discover_first_range(&RequestState::new(timeout)).await;
         self.first_range()
     }
 
@@ -136,18 +136,18 @@ impl Router {
     }
 
     /// Routes until every request has been answered.
-    async fn route(&self, batch: &BatchRequest, trip: &Trip) -> Result<BatchResponse, KvError> {
+    async fn route(&self, batch: &BatchRequest, state: &RequestState) -> Result<BatchResponse, KvError> {
         let spans = batch.requests.iter().map(|request| spans::span_of(&batch.header, request));
         let spans = spans.collect::<Result<Vec<_>, _>>()?;
         let Some(first) = spans.first() else { return Err(KvError::invalid("a batch without requests")) };
-        let mut backoff = trip::Backoff::new();
+        let mut backoff = request_state::Backoff::new();
         let mut replans = 0_u32;
         loop {
-            let range = self.range_of(&first.start, trip).await?;
+            let range = self.range_of(&first.start, state).await?;
             if !spans.iter().all(|span| spans::covers(&range.descriptor, span)) {
-                return Box::pin(pieces::send(self, batch, &spans, trip)).await;
+                return Box::pin(batch_splitter::send(self, batch, &spans, state)).await;
             }
-            match self.send_to_range(range, batch, trip).await {
+            match self.send_to_range(range, batch, state).await {
                 Ok(response) => return Ok(response),
                 // The first time, what the replica said is enough to go on.
                 Err(Routed::Replan) if replans == 0 => replans += 1,
@@ -158,13 +158,13 @@ impl Router {
     }
 
     /// The range that contains the key.
-    async fn range_of(&self, key: &[u8], trip: &Trip) -> Result<CachedRange, KvError> {
-        self.find(|cache| cache.get(key), keys::meta_scan_start(key), key, trip).await
+    async fn range_of(&self, key: &[u8], state: &RequestState) -> Result<CachedRange, KvError> {
+        self.find(|cache| cache.get(key), keys::meta_scan_start(key), key, state).await
     }
 
     /// The range that contains the keys just below `end`, which is not empty.
-    async fn range_before(&self, end: &[u8], trip: &Trip) -> Result<CachedRange, KvError> {
-        self.find(|cache| cache.get_before(end), keys::meta(end), end, trip).await
+    async fn range_before(&self, end: &[u8], state: &RequestState) -> Result<CachedRange, KvError> {
+        self.find(|cache| cache.get_before(end), keys::meta(end), end, state).await
     }
 
     async fn find(
@@ -172,18 +172,18 @@ impl Router {
         cached: impl Fn(&RangeCache) -> Option<CachedRange>,
         directory_key: Bytes,
         key: &[u8],
-        trip: &Trip,
+        state: &RequestState,
     ) -> Result<CachedRange, KvError> {
         if key < keys::MIN {
             return Err(KvError::invalid("the key belongs to no range: keys start at \\x02"));
         }
-        let mut backoff = trip::Backoff::new();
+        let mut backoff = request_state::Backoff::new();
         loop {
             if let Some(range) = cached(&self.cache.lock()) {
                 return Ok(range);
             }
             if key < directory::ROOT_END {
-                self.discover_first_range(trip).await;
+                self.discover_first_range(state).await;
             } else {
                 // Not for long: one that hangs must not hold up everything that this node looks for.
                 // And not for the root, which is read on the way by whoever holds the lock.
@@ -194,7 +194,7 @@ impl Router {
                 if let Some(range) = cached(&self.cache.lock()) {
                     return Ok(range);
                 }
-                let entries = directory::lookup(self, directory_key.clone(), trip.remaining_ms()).await?;
+                let entries = directory::lookup(self, directory_key.clone(), state.remaining_ms()).await?;
                 // The first is the one that was asked for; it is inserted last, to win over what it overlaps.
                 for descriptor in entries.iter().rev() {
                     self.learn(descriptor);
@@ -215,17 +215,17 @@ impl Sender for Router {
             0 => self.settings.request_timeout(),
             timeout_ms => Duration::from_millis(timeout_ms),
         };
-        let trip = Trip::new(timeout);
+        let state = RequestState::new(timeout);
         let routed = async {
-            match self.route(&batch, &trip).await {
-                Err(error) if trip.perhaps_applied() => outcome::find(self, &batch, error, &trip).await,
+            match self.route(&batch, &state).await {
+                Err(error) if state.perhaps_applied() => outcome::find(self, &batch, error, &state).await,
                 result => result,
             }
         };
         tokio::select! {
             biased;
             result = routed => result,
-            () = trip.overdue(GRACE) => Err(trip.give_up(&self.registry)),
+            () = state.overdue(GRACE) => Err(state.give_up(&self.registry)),
         }
     }
 }

@@ -10,15 +10,15 @@
 //! ```
 //!
 //! Replicas come and go one at a time (`lifecycle`), by a worker of their own, since application asks for it and may
-//! not wait. What they leave is cleared beside that ([`chores`]), and nobody else's until it is ([`claims`]).
+//! not wait. What they leave is cleared beside that ([`cleanup`]), and nobody else's until it is ([`claims`]).
 //!
 //! Invariants: `one_replica_per_range`; `replica_ids_never_return` (a replica ID below the tombstone's is refused);
 //! `range_tiling` on this store (replicas with data do not overlap); `span_claimed`.
 //!
 //! It knows nothing of other nodes but that its replicas have peers there.
 
-mod chores;
 mod claims;
+mod cleanup;
 mod data;
 mod disk;
 mod events;
@@ -40,7 +40,7 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use clock::{Hlc, Random, Tasks};
 use parking_lot::RwLock;
-use raft_groups::GroupHost;
+use raft_groups::MultiRaft;
 use tokio::sync::{Notify, mpsc};
 
 pub use disk::DiskGuard;
@@ -71,7 +71,7 @@ pub struct StoreParts {
     /// Where data is kept.
     pub engine: Arc<dyn Engine>,
     /// Where logs are kept.
-    pub host: Arc<GroupHost>,
+    pub multi_raft: Arc<MultiRaft>,
     /// The way to other ranges; it learns what the replicas here know.
     pub router: Arc<Router>,
     /// The node's clock.
@@ -103,7 +103,7 @@ pub struct Store {
     sending: sending::Sending,
     newborn: hibernation::Newborn,
     /// Where what is cleared is cleared.
-    chores: Tasks,
+    cleanups: Tasks,
     /// Why the store cannot go on, once it cannot.
     failure: Failure,
     work: mpsc::UnboundedSender<Work>,
@@ -223,11 +223,11 @@ impl Store {
         self.parts.disk.close();
         let mut lifecycle = self.lifecycle.lock().await;
         *lifecycle = Lifecycle::Closed;
-        self.chores.stop().await;
+        self.cleanups.stop().await;
         // First no more requests, then no more log.
         let held = std::mem::take(&mut *self.held.write());
         held.values().for_each(|held| held.replica.shut_down());
-        self.parts.host.shutdown().await;
+        self.parts.multi_raft.shutdown().await;
         held.values().for_each(|held| held.log.set(LogState::Detached));
     }
 

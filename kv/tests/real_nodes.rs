@@ -102,14 +102,14 @@ async fn get(node: &Node, key: &str) -> Result<Option<Bytes>, KvError> {
 }
 
 async fn replicated(machines: &[Machine]) {
-    let is_settled = |machine: &Machine| {
+    let is_replicated = |machine: &Machine| {
         let all = machine.node().store().all();
         all.len() == 2
             && all.iter().all(|(_, held)| held.replica.descriptor().replicas.iter().all(|r| r.role == 0))
             && all.iter().all(|(_, held)| held.replica.descriptor().replicas.len() == 3)
     };
     let done = async {
-        while !machines.iter().all(is_settled) {
+        while !machines.iter().all(is_replicated) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };

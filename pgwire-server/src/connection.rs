@@ -17,8 +17,8 @@
 
 mod copy;
 mod extended;
-mod farewell;
 mod rows;
+mod shutdown;
 mod simple;
 mod startup;
 #[cfg(test)]
@@ -40,9 +40,9 @@ use crate::cancel::{CancelKey, CancelRegistry};
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
-pub use farewell::Farewell;
-use farewell::Guest;
 use rows::Scratch;
+pub use shutdown::Shutdown;
+use shutdown::ShutdownListener;
 
 /// What the connections of a node share.
 pub struct Shared {
@@ -55,15 +55,15 @@ pub struct Shared {
     /// What is counted.
     pub metrics: Arc<Metrics>,
     /// Tells clients that the node stops.
-    pub farewell: Farewell,
+    pub shutdown: Shutdown,
 }
 
 impl Shared {
     /// Says goodbye to all clients, and returns once they have left, or have had time enough to hear it.
     pub async fn stop(&self) {
-        self.farewell.say();
+        self.shutdown.announce();
         self.cancels.cancel_all();
-        self.farewell.all_left().await;
+        self.shutdown.all_left().await;
     }
 }
 
@@ -103,7 +103,7 @@ struct Connection<S> {
     session: Session,
     shared: Arc<Shared>,
     key: CancelKey,
-    guest: Guest,
+    shutdown_listener: ShutdownListener,
     portals: HashMap<String, Portal>,
     scratch: Scratch,
     /// When the statement at hand began.
@@ -120,13 +120,13 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
     let mut framed = Framed::new(socket, &shared.sql.client_memory());
-    let mut guest = shared.farewell.welcome();
+    let mut shutdown_listener = shared.shutdown.listen();
     let key = shared.cancels.register();
     let session = tokio::select! {
         biased;
         session = startup::start(&mut framed, Arc::clone(&shared), key) => session,
-        () = guest.told() => {
-            framed.send(&backend::error("FATAL", &farewell::shutting_down()));
+        () = shutdown_listener.announced() => {
+            framed.send(&backend::error("FATAL", &shutdown::shutting_down()));
             let _ = framed.flush().await;
             None
         }
@@ -140,7 +140,7 @@ where
         session,
         shared: Arc::clone(&shared),
         key,
-        guest,
+        shutdown_listener,
         portals: HashMap::new(),
         scratch: Scratch::default(),
         begun: tokio::time::Instant::now(),
@@ -175,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Ok(Ok(())) => {}
                 Ok(Err(Failure::Wire(error))) => return Err(error),
                 // It was cancelled for that, most likely.
-                Ok(Err(Failure::Sql(_))) if self.guest.must_leave() => return self.dismiss().await,
+                Ok(Err(Failure::Sql(_))) if self.shutdown_listener.is_announced() => return self.dismiss().await,
                 Ok(Err(Failure::Sql(error))) => self.fail(&error, simple).await?,
                 Err(_) => return self.end_after_panic().await,
             }
@@ -196,7 +196,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Tells the client that the node stops.
     async fn dismiss(&mut self) -> Result<(), WireError> {
-        self.framed.send(&backend::error("FATAL", &farewell::terminating()));
+        self.framed.send(&backend::error("FATAL", &shutdown::terminating()));
         Ok(self.framed.flush().await?)
     }
 
@@ -215,7 +215,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         let message = tokio::select! {
             biased;
-            () = self.guest.told() => {
+            () = self.shutdown_listener.announced() => {
                 self.dismiss().await?;
                 None
             }

@@ -36,7 +36,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use crate::cancel::CancelRegistry;
-use crate::connection::{Farewell, Shared};
+use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
@@ -209,7 +209,7 @@ impl StartingNode {
             cancels: CancelRegistry::new(kv.node_id(), self.random.fork("cancel")),
             tasks: connections.clone(),
             metrics: Arc::clone(&metrics),
-            farewell: Farewell::default(),
+            shutdown: Shutdown::default(),
         });
         // The first and only word on it.
         let _ = admin.set(Arc::downgrade(&kv.admin()));

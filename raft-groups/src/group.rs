@@ -18,13 +18,13 @@ mod durability;
 mod end;
 mod heartbeats;
 mod log_store;
-mod machine;
 mod peer;
 pub mod recovery;
 mod runtime;
 mod serve;
 mod snapshot;
 mod start;
+mod state_machine_adapter;
 mod status;
 mod types;
 mod wire;
@@ -57,8 +57,8 @@ pub(crate) use wire::{RaftAnswer, RaftCall, RaftRequest, SnapshotRequest};
 use self::durability::InUse;
 use self::end::EndCause;
 use self::log_store::SyncedMark;
-use self::machine::Machine;
 use self::snapshot::Receiver;
+use self::state_machine_adapter::StateMachineAdapter;
 use self::types::{Answer, Command, Types};
 use crate::state_machine::StateMachine;
 use crate::wal::{GroupLog, LogSize};
@@ -121,7 +121,7 @@ pub struct Group {
 /// How long a worker of a stopped group may wait for the log before it is told not to.
 const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
-type Raft = openraft::Raft<Types, Machine>;
+type Raft = openraft::Raft<Types, StateMachineAdapter>;
 type WriteError = RaftError<Types, ClientWriteError<Types>>;
 
 struct Inner {

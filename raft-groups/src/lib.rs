@@ -11,8 +11,8 @@
 
 pub mod disk;
 pub mod group;
-mod host;
 mod ids;
+mod multi_raft;
 pub mod network;
 mod position;
 pub mod state_machine;
@@ -21,8 +21,8 @@ pub mod wal;
 pub use group::{
     Group, GroupEnd, GroupError, GroupStatus, PeerProgress, ProposeError, describe_message, initial_state,
 };
-pub use host::{AbsentGroupCallback, GroupConfig, GroupEndCallback, GroupHost};
 pub use ids::{GroupId, NodeId, ReplicaId};
+pub use multi_raft::{AbsentGroupCallback, GroupConfig, GroupEndCallback, MultiRaft};
 pub use network::{
     Class, GrpcConfig, GrpcTransport, Handler, LinkFaults, NetworkError, Passage, SimNetwork, SimTransport, Stage,
     Transport,

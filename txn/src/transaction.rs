@@ -24,10 +24,10 @@
 
 mod bulk;
 mod commit;
-mod finish;
 mod leased;
 mod read;
 mod refresh;
+mod rollback;
 mod savepoint;
 mod write;
 

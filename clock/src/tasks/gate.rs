@@ -7,7 +7,7 @@
 //!                         happen between the pieces of a long step cannot be put at a time
 //! ```
 //!
-//! Production processes have no gate. Tasks that a library starts by itself do not pass through one.
+//! Production processes have no gate. Tasks that openraft starts by itself do not pass through one.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -23,7 +23,7 @@ const BYTES_A_SECOND: u64 = 256 * MIB;
 
 /// How long a leader's share of moves lasts, and what of it passes before moves, in seconds: as in a node.
 const PERIOD: u64 = 5;
-const SETTLE: u64 = 2;
+const QUIET: u64 = 2;
 
 /// A node silent for longer is suspect, or taken for dead, in seconds: the product's settings.
 const SUSPECT_AFTER: u64 = 4;
@@ -388,7 +388,7 @@ impl Model {
         let action = placement::decide(&range.view, &cluster).action;
         if action == Action::Nothing {
             // Once a period, while moves are allowed: a node looks more often, and mostly finds the same.
-            range.due = (now / PERIOD + 1) * PERIOD + SETTLE + index as u64 % (PERIOD - SETTLE);
+            range.due = (now / PERIOD + 1) * PERIOD + QUIET + index as u64 % (PERIOD - QUIET);
         }
         if matches!(action, Action::Move { .. } | Action::TransferLease { .. }) {
             let Node { shares: (_, shares), openings, .. } = &mut self.nodes[leader];
@@ -399,7 +399,7 @@ impl Model {
     }
 
     fn openings(&mut self, leader: usize, cluster: &ClusterView) -> Arc<Openings> {
-        if self.now % PERIOD < SETTLE {
+        if self.now % PERIOD < QUIET {
             return Arc::default();
         }
         let (period, node) = (self.now / PERIOD, &mut self.nodes[leader]);
@@ -421,7 +421,7 @@ impl Model {
             Action::JoinLearners { replicas } => replicas.into_iter().for_each(|replica| self.send(index, replica)),
             Action::ChangeVoters { voters } => self.change_voters(index, voters),
             Action::DropLearners { replicas } => self.ranges[index].drop_learners(&replicas),
-            Action::Settle => self.ranges[index].settle(),
+            Action::SyncDescriptor => self.ranges[index].sync_descriptor(),
             Action::TransferLease { node, .. } => {
                 let range = &mut self.ranges[index];
                 let heir = range
@@ -491,7 +491,7 @@ impl Range {
         self.arrivals.retain(|replica, _| !replicas.contains(replica));
     }
 
-    fn settle(&mut self) {
+    fn sync_descriptor(&mut self) {
         let (voters, learners) = (&self.view.raft_voters, &self.view.raft_learners);
         let is_member = |id: &u64| voters.contains(id) || learners.contains(id);
         self.view.descriptor.replicas.retain(|replica| is_member(&replica.replica_id));

@@ -111,11 +111,11 @@ pub fn check(initial: Option<u64>, operations: &[Operation]) -> Outcome {
 
 /// Checks the operations on one register, looking at no more than so many states.
 pub fn check_within(initial: Option<u64>, operations: &[Operation], states_max: usize) -> Outcome {
-    Search::new(initial, &settle_unknown(initial, operations)).run(initial, states_max)
+    Search::new(initial, &bound_unknown(initial, operations)).run(initial, states_max)
 }
 
 /// The operations with their indices, unknown ones left out or ended where that is known to be right.
-fn settle_unknown(initial: Option<u64>, operations: &[Operation]) -> Vec<(usize, Operation)> {
+fn bound_unknown(initial: Option<u64>, operations: &[Operation]) -> Vec<(usize, Operation)> {
     let mut writers: HashMap<u64, usize> = initial.into_iter().map(|value| (value, 1)).collect();
     let mut first_seen: HashMap<u64, u64> = HashMap::new();
     // By replacements that may have taken effect.
@@ -135,7 +135,7 @@ fn settle_unknown(initial: Option<u64>, operations: &[Operation]) -> Vec<(usize,
             _ => {}
         }
     }
-    let settled = operations.iter().enumerate().filter_map(|(index, operation)| {
+    let bounded = operations.iter().enumerate().filter_map(|(index, operation)| {
         let mut operation = *operation;
         match (operation.completed, operation.action) {
             (None, Action::Read(_)) => return None,
@@ -152,7 +152,7 @@ fn settle_unknown(initial: Option<u64>, operations: &[Operation]) -> Vec<(usize,
         }
         Some((index, operation))
     });
-    settled.collect()
+    bounded.collect()
 }
 
 /// The end of a list, and the place of its head.

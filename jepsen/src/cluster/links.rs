@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::Cluster;
-use super::ground::Ground;
+use super::deployment::Deployment;
 
 /// A link, in one direction.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,21 +21,21 @@ struct Link {
 /// All links of a cluster.
 #[derive(Debug)]
 pub(super) struct Links {
-    ground: Ground,
+    deployment: Deployment,
     /// By sender, then by receiver.
     faults: Vec<Vec<Link>>,
 }
 
 impl Links {
-    pub fn new(ground: Ground, nodes: usize) -> Links {
-        Links { ground, faults: vec![vec![Link::default(); nodes]; nodes] }
+    pub fn new(deployment: Deployment, nodes: usize) -> Links {
+        Links { deployment, faults: vec![vec![Link::default(); nodes]; nodes] }
     }
 }
 
 impl Cluster {
     /// How links are cut here, in words.
     pub fn cutter(&self) -> &'static str {
-        self.links.ground.cutter()
+        self.links.deployment.cutter()
     }
 
     /// Cuts or heals one direction of a link. Does nothing when it is so already.
@@ -47,8 +47,8 @@ impl Cluster {
             return Ok(());
         }
         self.links.faults[from][to].cut = cut;
-        if self.links.ground.cuts_links() {
-            self.links.ground.set_cut(from, to, cut).await
+        if self.links.deployment.cuts_links() {
+            self.links.deployment.set_cut(from, to, cut).await
         } else {
             self.set_hook(from, to).await
         }
@@ -75,7 +75,7 @@ impl Cluster {
         let fault = self.links.faults[from][to];
         let apart = self.nodes[from].region() != self.nodes[to].region();
         let distance = if apart { self.config.latency / 2 } else { Duration::ZERO };
-        let cut = fault.cut && !self.links.ground.cuts_links();
+        let cut = fault.cut && !self.links.deployment.cuts_links();
         let nothing_to_say = !self.config.fault_hooks && !cut && (distance + fault.delay).is_zero();
         if from == to || nothing_to_say {
             return Ok(());

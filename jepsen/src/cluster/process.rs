@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::process::Child;
 
+use super::child_command;
 use super::namespaces::Namespace;
 use super::node::{Launch, Signal};
-use super::tied_command;
 
 /// A process, running or not.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl Process {
             return Ok(());
         }
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&launch.log)?;
-        let mut command = tied_command(&launch.binary);
+        let mut command = child_command(&launch.binary);
         command.args(&launch.arguments).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         command.envs(launch.environment.iter().map(|(name, value)| (name, value)));
         if let Some(namespace) = &self.namespace {

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 
 use super::Mode;
-use crate::cluster::tied_command;
+use crate::cluster::child_command;
 
 /// How much longer than its time pgbench may take: a statement waits up to 10 s for a quorum, and each is tried again.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -64,7 +64,7 @@ struct Said {
 }
 
 async fn pgbench(port: u16, arguments: &[&str], patience: Duration) -> Result<Said> {
-    let output = tied_command("pgbench")
+    let output = child_command("pgbench")
         .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string()])
         .args(arguments)
         .arg("postgres")

@@ -13,7 +13,7 @@ use tracing::{Event, Subscriber};
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-use super::watch::Watch;
+use super::monitor::Monitor;
 
 /// What a node told.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -204,7 +204,7 @@ fn from_hex(text: &str) -> Bytes {
     (0..text.len()).step_by(2).filter_map(digit).collect()
 }
 
-struct AuditLayer(Watch);
+struct AuditLayer(Monitor);
 
 impl<S: Subscriber> Layer<S> for AuditLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
@@ -217,19 +217,19 @@ impl<S: Subscriber> Layer<S> for AuditLayer {
 }
 
 thread_local! {
-    /// The watch of the run on this thread.
-    static WATCH: RefCell<Option<Watch>> = const { RefCell::new(None) };
+    /// The monitor of the run on this thread.
+    static MONITOR: RefCell<Option<Monitor>> = const { RefCell::new(None) };
 }
 
-/// Runs something with a watch that hears audit events and panics of this thread.
-pub fn audited<T>(watch: &Watch, log: &str, run: impl FnOnce() -> T) -> T {
+/// Runs something with a monitor that hears audit events and panics of this thread.
+pub fn audited<T>(monitor: &Monitor, log: &str, run: impl FnOnce() -> T) -> T {
     hear_panics();
-    WATCH.set(Some(watch.clone()));
-    let layer = AuditLayer(watch.clone()).with_filter(filter_fn(|metadata| metadata.target() == "audit"));
+    MONITOR.set(Some(monitor.clone()));
+    let layer = AuditLayer(monitor.clone()).with_filter(filter_fn(|metadata| metadata.target() == "audit"));
     let filter = tracing_subscriber::EnvFilter::try_new(log).unwrap_or_default();
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_filter(filter);
     let result = tracing::subscriber::with_default(tracing_subscriber::registry().with(layer).with(lines), run);
-    WATCH.set(None);
+    MONITOR.set(None);
     result
 }
 
@@ -238,8 +238,8 @@ fn hear_panics() {
     ONCE.call_once(|| {
         let former = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            match WATCH.try_with(|watch| watch.borrow().clone()).ok().flatten() {
-                Some(watch) => {
+            match MONITOR.try_with(|monitor| monitor.borrow().clone()).ok().flatten() {
+                Some(monitor) => {
                     let words = panic.payload_as_str().unwrap_or("a panic");
                     let place =
                         panic.location().map_or_else(String::new, |at| format!(" ({}:{})", at.file(), at.line()));
@@ -248,7 +248,7 @@ fn hear_panics() {
                         Some((name, rest)) if !name.contains(' ') => (name, rest),
                         _ => ("panic", words),
                     };
-                    watch.report_later(name, &format!("{witness}{place}"));
+                    monitor.report_later(name, &format!("{witness}{place}"));
                 }
                 None => former(panic),
             }

@@ -8,9 +8,9 @@
 //! ```
 //!
 //! Everything a node starts goes through the gate of its present life, so that a pause stops it where it stands and a crash
-//! leaves nothing of it behind. Handles are shared: faults overlap, and the watch looks at all nodes while they run.
+//! leaves nothing of it behind. Handles are shared: faults overlap, and the monitor looks at all nodes while they run.
 
-mod harm;
+mod fault_injection;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -25,10 +25,10 @@ use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
 
 use super::links::Links;
+use super::monitor::Monitor;
 use super::node::{self, Parts};
 use super::session::{Clients, SimDatabase};
 use super::strike::Strike;
-use super::watch::Watch;
 
 /// How a simulated cluster is made.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ struct Shared {
     /// Whose each node ID is: the slot, and how many nodes there had been in it before.
     identities: Mutex<BTreeMap<u64, (usize, u64)>>,
     database: SimDatabase,
-    watch: Watch,
+    monitor: Monitor,
 }
 
 /// Where a node stands.
@@ -164,21 +164,21 @@ pub enum Death {
 
 impl SimCluster {
     /// The nodes of a new cluster. None of them runs yet; the first one founds it when it starts, the others join.
-    pub fn new(seed: u64, settings: SimSettings, watch: Watch) -> SimCluster {
+    pub fn new(seed: u64, settings: SimSettings, monitor: Monitor) -> SimCluster {
         let random = Random::from_seed(seed);
         let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
         let network = SimNetwork::new(random.fork("network"), tasks.clone());
         let time = SimulatedTime::starting_at(START_NS, settings.clock_error);
         let far = settings.far.map(|far| (settings.nodes - 1, far));
         let links = Links::drawn(&random.fork("links"), far);
-        watch.begin(&time, &network, &settings);
+        monitor.begin(&time, &network, &settings);
         let clients = Clients {
             rate: settings.rate,
             thinking: settings.thinking,
             prelude: settings.prelude,
             random: random.fork("thinking"),
         };
-        let database = SimDatabase::new(watch.clone(), time.clone(), clients);
+        let database = SimDatabase::new(monitor.clone(), time.clone(), clients);
         let nodes = settings.nodes;
         let shared = Shared {
             settings,
@@ -190,10 +190,10 @@ impl SimCluster {
             slots: Mutex::default(),
             identities: Mutex::default(),
             database,
-            watch,
+            monitor,
         };
         let cluster = SimCluster { shared: Arc::new(shared) };
-        cluster.shared.watch.attend(&cluster);
+        cluster.shared.monitor.attend(&cluster);
         for _ in 0..nodes {
             cluster.add_slot();
         }
@@ -273,7 +273,7 @@ impl SimCluster {
         let starting = async move {
             let result = cluster.bring_up(parts).await;
             if let Err(error) = &result {
-                cluster.shared.watch.note(&format!("node {} did not start: {error:#}", index + 1));
+                cluster.shared.monitor.note(&format!("node {} did not start: {error:#}", index + 1));
                 cluster.die(index, Some(life), Death::Kill);
                 let says_so = format!("{error:#}").contains("the log is corrupt");
                 let mut slots = cluster.shared.slots.lock();
@@ -294,9 +294,9 @@ impl SimCluster {
         };
         if let Some(id) = former {
             // It serves before it has started to the end.
-            self.shared.watch.begins_anew(id);
+            self.shared.monitor.begins_anew(id);
             if is_clock_wrong {
-                self.shared.watch.clock_went_wrong(id);
+                self.shared.monitor.clock_went_wrong(id);
             }
         }
         let started = node::start(&parts).await?;
@@ -309,7 +309,7 @@ impl SimCluster {
             slots[index].node = Some(node.clone());
         }
         if let Ok(now) = node.hlc().now() {
-            self.shared.watch.started(NodeId(node.node_id()), now);
+            self.shared.monitor.started(NodeId(node.node_id()), now);
         }
         self.apply_links();
         self.end_when_it_must(&parts, &node);
@@ -321,7 +321,7 @@ impl SimCluster {
             self.shared.database.node_is_up(index, life, sql, parts.tasks.clone());
         }
         drop(slots);
-        self.shared.watch.note(&format!("node {} is up, life {life}", index + 1));
+        self.shared.monitor.note(&format!("node {} is up, life {life}", index + 1));
         Ok(())
     }
 
@@ -346,10 +346,10 @@ impl SimCluster {
         if owner != own {
             let other = owner.0 + 1;
             let words = format!("node {number} was given ID {node_id}, which is that of node {other}");
-            self.shared.watch.report("node_ids_unique", &words);
+            self.shared.monitor.report("node_ids_unique", &words);
         } else if former.is_some_and(|former| former.0 != node_id) {
             let words = format!("node {number} has come back as {node_id}, and was {former:?}");
-            self.shared.watch.report("node_ids_unique", &words);
+            self.shared.monitor.report("node_ids_unique", &words);
         }
     }
 
@@ -364,13 +364,13 @@ impl SimCluster {
                 why = node.failed() => why,
                 fault = node.fenced() => {
                     cluster.shared.slots.lock()[index].fenced_life = life;
-                    cluster.shared.watch.note(&format!("node {}: its clock is fenced: {fault}", index + 1));
+                    cluster.shared.monitor.note(&format!("node {}: its clock is fenced: {fault}", index + 1));
                     // It takes a process a while to end, in which it serves nothing.
                     tokio::time::sleep(FENCED_FOR).await;
                     "its clock is fenced".to_owned()
                 }
             };
-            cluster.shared.watch.note(&format!("node {}: {why}, the process ends", index + 1));
+            cluster.shared.monitor.note(&format!("node {}: {why}, the process ends", index + 1));
             cluster.die(index, Some(life), Death::Kill);
         });
     }
@@ -405,7 +405,7 @@ impl SimCluster {
             slot.node.take()
         };
         if let Some(node) = node {
-            // What a library started by itself passes no gate: it is asked to stop.
+            // What openraft started by itself passes no gate: it is asked to stop.
             self.shared.tasks.spawn("halt", async move {
                 let _ = tokio::time::timeout(HALT_BOUND, node.halt()).await;
             });
@@ -424,7 +424,7 @@ impl SimCluster {
         slot.log = SimDir::new(random.fork(&format!("log disk {index} after {}", slot.lost)));
         slot.engine = Arc::new(MemoryEngine::new());
         (slot.standing, slot.is_rotten) = (Standing::Down, false);
-        self.shared.watch.note(&format!("node {} is lost with its disks", index + 1));
+        self.shared.monitor.note(&format!("node {} is lost with its disks", index + 1));
     }
 
     /// Makes the links be as they should.
@@ -489,9 +489,9 @@ impl SimCluster {
         i64::try_from(self.shared.settings.clock_error.as_nanos()).unwrap_or(i64::MAX)
     }
 
-    /// The watch over the run.
-    pub fn watch(&self) -> &Watch {
-        &self.shared.watch
+    /// The monitor over the run.
+    pub fn monitor(&self) -> &Monitor {
+        &self.shared.monitor
     }
 
     /// How many messages have arrived.

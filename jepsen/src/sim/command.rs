@@ -8,9 +8,9 @@ use anyhow::{Result, bail};
 use clap::Args;
 use pgwire_server::cli::parse_duration;
 
-use super::fleet::{self, Finished, FleetOptions};
+use super::monitor::Timeline;
+use super::parallel_runner::{self, Finished, RunnerOptions};
 use super::run::{Outcome, RunOptions, founding_of, plan_of, run_seed, settings_of};
-use super::watch::Timeline;
 use crate::workload;
 
 /// `jepsen sim`.
@@ -144,7 +144,7 @@ pub fn failure_words(finished: &Finished) -> String {
     for (_, witness) in finished.broken() {
         text.push_str(&format!("\n  {witness}"));
     }
-    let command = fleet::arguments(options).join(" ");
+    let command = parallel_runner::arguments(options).join(" ");
     text.push_str(&format!("\n  replay: cargo run -p jepsen -- {command} --timeline -"));
     text
 }
@@ -190,18 +190,18 @@ fn fresh(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
 async fn run_many(arguments: &SimArguments) -> Result<()> {
     let runs = if arguments.kept { kept(arguments)? } else { fresh(arguments)? };
     let count = runs.len() as u64;
-    let options = FleetOptions {
+    let options = RunnerOptions {
         binary: std::env::current_exe()?,
         jobs: arguments.jobs,
         bound: arguments.bound,
         mutant: None,
         stop_at_failure: false,
     };
-    let summary = fleet::run(runs, &options, |finished, summary| {
+    let summary = parallel_runner::run(runs, &options, |finished, summary| {
         if !finished.broken().is_empty() {
             println!("{}", failure_words(finished));
         }
-        fleet::show_progress(summary, Some(count));
+        parallel_runner::show_progress(summary, Some(count));
     });
     let summary = summary.await?;
     println!("{summary}");

@@ -189,7 +189,7 @@ impl Sample {
     }
 
     /// The applied positions of all replicas of each range are to be alike; else which are not.
-    pub fn unsettled(&self) -> Option<String> {
+    pub fn lagging_replica(&self) -> Option<String> {
         let mut applied = BTreeMap::new();
         let states = self.nodes.iter().flat_map(|node| node.ranges.iter().map(move |state| (node.index + 1, state)));
         states.into_iter().find_map(|(node, state)| {

@@ -10,7 +10,7 @@ use clap::Args;
 use clock::Random;
 use clock::mutation::Mutant;
 
-use super::fleet::{self, FleetOptions};
+use super::parallel_runner::{self, RunnerOptions};
 use super::run::RunOptions;
 use crate::workload;
 
@@ -133,7 +133,7 @@ async fn hunt(bound: &Bound, seed: u64, jobs: usize) -> Result<Hunt> {
     });
     let name = bound.mutant.name();
     let binary = std::env::current_exe()?;
-    let fleet = FleetOptions {
+    let runner = RunnerOptions {
         binary: binary.clone(),
         jobs,
         bound: None,
@@ -142,7 +142,7 @@ async fn hunt(bound: &Bound, seed: u64, jobs: usize) -> Result<Hunt> {
     };
     let mut caught = None;
     let mut seeds = 0;
-    fleet::run(runs.collect::<Vec<_>>(), &fleet, |finished, summary| {
+    parallel_runner::run(runs.collect::<Vec<_>>(), &runner, |finished, summary| {
         if let (None, Some(broken)) = (&caught, finished.broken().into_iter().next()) {
             caught = Some((broken, finished.options.clone()));
             seeds = summary.runs;
@@ -152,9 +152,9 @@ async fn hunt(bound: &Bound, seed: u64, jobs: usize) -> Result<Hunt> {
     let Some((broken, options)) = caught else {
         return Ok(Hunt { end: End::Missed, seeds: bound.seeds as u64, took: begin.elapsed() });
     };
-    let words = fleet::arguments(&options).join(" ");
+    let words = parallel_runner::arguments(&options).join(" ");
     // What caught the mutant must be silent without it.
-    let end = match fleet::run_one(binary, options, None).await?.broken().into_iter().next() {
+    let end = match parallel_runner::run_one(binary, options, None).await?.broken().into_iter().next() {
         Some(anyway) => End::Anyway(title(anyway), format!("jepsen {words}")),
         None => End::Caught(title(broken), format!("{}={name} jepsen {words}", clock::mutation::VARIABLE)),
     };

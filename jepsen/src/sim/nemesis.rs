@@ -28,7 +28,7 @@ pub async fn carry_out(cluster: &SimCluster, plan: &[Planned], duration: Duratio
     let faults = plan.iter().map(|planned| async move {
         tokio::time::sleep_until(begin + planned.at).await;
         let name = format!("{:?}", planned.fault);
-        cluster.watch().note(&format!("fault {}: {name} begins", planned.number));
+        cluster.monitor().note(&format!("fault {}: {name} begins", planned.number));
         recorder.fault_begins(&name, "");
         begin_fault(cluster, planned);
         match planned.fault {
@@ -45,7 +45,7 @@ pub async fn carry_out(cluster: &SimCluster, plan: &[Planned], duration: Duratio
             Fault::ZoneStorm(choice) => storms::zones(cluster, choice, planned.hold).await,
             _ => tokio::time::sleep(planned.hold).await,
         }
-        cluster.watch().note(&format!("fault {}: {name} ends", planned.number));
+        cluster.monitor().note(&format!("fault {}: {name} ends", planned.number));
         end_fault(cluster, planned);
         recorder.fault_ends(&name, "");
     });
@@ -56,7 +56,7 @@ pub async fn carry_out(cluster: &SimCluster, plan: &[Planned], duration: Duratio
 
 /// Everything is as it should be: links, clocks within their bound, disks, processes.
 pub fn heal(cluster: &SimCluster) {
-    cluster.watch().note("all is healed");
+    cluster.monitor().note("all is healed");
     cluster.change_links(|links| links.heal());
     for index in 0..cluster.len() {
         let relied_on = cluster.standing(index) != Standing::Up || has_voters(cluster, index);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   founding, beside faults in some runs ─▶ set up ─▶ safety phase: workload beside faults ─▶ heal ─▶ liveness phase
-//!       └───────────────── the watch looks on; the first violation ends the run ─────────────────────────────┘
+//!       └───────────────── the monitor looks on; the first violation ends the run ───────────────────────────┘
 //! ```
 
 mod drawn;
@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::audit;
 use super::cluster::SimCluster;
+use super::monitor::{Monitor, Timeline, Violation};
 use super::nemesis;
 use super::plan::Planned;
-use super::watch::{Timeline, Violation, Watch};
 use crate::checker::Verdict;
 use crate::history::Recorder;
 use crate::workload::{self, Load, Workload};
@@ -93,15 +93,15 @@ pub fn run_seed(options: &RunOptions, timeline: Option<Timeline>) -> std::io::Re
         .start_paused(true)
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&options.seed.to_be_bytes()))
         .build()?;
-    let watch = Watch::new(timeline);
+    let monitor = Monitor::new(timeline);
     let begin = Instant::now();
-    let ran = audit::audited(&watch, &options.log, || {
-        let ran = runtime.block_on(run(options, watch.clone()));
+    let ran = audit::audited(&monitor, &options.log, || {
+        let ran = runtime.block_on(run(options, monitor.clone()));
         // What is left running belongs to no run any more.
         runtime.shutdown_background();
         ran
     });
-    let trace = watch.trace();
+    let trace = monitor.trace();
     let counts = ran.verdict.map(|verdict| verdict.counts).unwrap_or_default();
     let broken = |violation: Violation| (violation.invariant.clone(), violation.to_string());
     Ok(Outcome {
@@ -114,7 +114,7 @@ pub fn run_seed(options: &RunOptions, timeline: Option<Timeline>) -> std::io::Re
         simulated_s: ran.simulated.as_secs_f64(),
         real_s: begin.elapsed().as_secs_f64(),
         longest_gap_s: counts.longest_gap.as_secs_f64(),
-        broken: watch.violations().into_iter().map(broken).collect(),
+        broken: monitor.violations().into_iter().map(broken).collect(),
     })
 }
 
@@ -126,8 +126,8 @@ struct Ran {
     simulated: Duration,
 }
 
-async fn run(options: &RunOptions, watch: Watch) -> Ran {
-    let cluster = SimCluster::new(options.seed, settings_of(options), watch.clone());
+async fn run(options: &RunOptions, monitor: Monitor) -> Ran {
+    let cluster = SimCluster::new(options.seed, settings_of(options), monitor.clone());
     let (plan, founding) = (plan_of(options, cluster.len()), founding_of(options, cluster.len()));
     let faults = plan.len() + founding.as_ref().map_or(0, |founding| founding.faults.len());
     let mut verdict = None;
@@ -137,31 +137,31 @@ async fn run(options: &RunOptions, watch: Watch) -> Ran {
             None => founding::in_order(&cluster).await,
         };
         match (founded, workload::named(&options.workload)) {
-            (Err(problem), _) => watch.report("start", &problem),
-            (Ok(()), None) => watch.report("start", &format!("there is no workload {}", options.workload)),
+            (Err(problem), _) => monitor.report("start", &problem),
+            (Ok(()), None) => monitor.report("start", &format!("there is no workload {}", options.workload)),
             (Ok(()), Some(workload)) => verdict = safety_and_liveness(options, &*workload, &cluster, &plan).await,
         }
     };
     tokio::select! {
         biased;
-        () = watch.broken() => {}
+        () = monitor.broken() => {}
         () = whole => {}
     }
     if let Some(verdict) = &verdict {
-        tell(&watch, &options.workload, verdict);
+        tell(&monitor, &options.workload, verdict);
     }
-    watch.note(&format!("delivered {} in {:?}", cluster.delivered(), cluster.elapsed()));
+    monitor.note(&format!("delivered {} in {:?}", cluster.delivered(), cluster.elapsed()));
     Ran { verdict, messages: cluster.delivered(), faults, simulated: cluster.elapsed() }
 }
 
 /// What the workload found broken, or could not tell.
-fn tell(watch: &Watch, workload: &str, verdict: &Verdict) {
+fn tell(monitor: &Monitor, workload: &str, verdict: &Verdict) {
     for anomaly in &verdict.anomalies {
-        watch.report(&format!("{workload}: {}", anomaly.name), &anomaly.explanation);
+        monitor.report(&format!("{workload}: {}", anomaly.name), &anomaly.explanation);
     }
     if verdict.anomalies.is_empty() {
         for why in &verdict.unknown {
-            watch.report(&format!("{workload}: unknown"), why);
+            monitor.report(&format!("{workload}: unknown"), why);
         }
     }
 }
@@ -179,7 +179,7 @@ async fn safety_and_liveness(
         nemesis::carry_out(cluster, plan, options.duration, &recorder).await;
         Ok(())
     };
-    let failed = |problem: anyhow::Error| cluster.watch().report("liveness", &format!("{problem:#}"));
+    let failed = |problem: anyhow::Error| cluster.monitor().report("liveness", &format!("{problem:#}"));
     let (_, verdict) = workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
     liveness::liveness(cluster, database).await;
     if verdict.counts.ok > 0 {

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use sql::{ExecuteOptions, Outcome, Session, SessionParams, SqlError, SqlNode, TransactionStatus, types};
 use tokio::sync::oneshot;
 
-use super::watch::Watch;
+use super::monitor::Monitor;
 use crate::client::{Client, Database, Failure, Rows};
 
 /// An operation without an answer within this virtual time counts as unknown.
@@ -29,7 +29,7 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(5);
 #[derive(Clone)]
 pub(super) struct SimDatabase {
     nodes: Arc<Mutex<Vec<Option<Life>>>>,
-    watch: Watch,
+    monitor: Monitor,
     pacer: Option<Pacer>,
     clients: Clients,
 }
@@ -86,9 +86,9 @@ impl Pacer {
 }
 
 impl SimDatabase {
-    pub fn new(watch: Watch, time: SimulatedTime, clients: Clients) -> SimDatabase {
+    pub fn new(monitor: Monitor, time: SimulatedTime, clients: Clients) -> SimDatabase {
         let pacer = |rate: u64| Pacer { time, interval_ns: 1_000_000_000 / rate.max(1), next_ns: Arc::default() };
-        SimDatabase { nodes: Arc::default(), watch, pacer: clients.rate.map(pacer), clients }
+        SimDatabase { nodes: Arc::default(), monitor, pacer: clients.rate.map(pacer), clients }
     }
 
     pub fn add_node(&self) {
@@ -183,7 +183,7 @@ impl Client for SimClient {
         if !self.is_alive() {
             self.session = None;
         }
-        self.database.watch.answered(self.node, || format!("{sql} => {result:?}"));
+        self.database.monitor.answered(self.node, || format!("{sql} => {result:?}"));
         result
     }
 }

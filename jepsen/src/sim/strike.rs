@@ -71,7 +71,7 @@ impl SimCluster {
                 gate.ended().await;
                 // Whatever else ended it has put it down before.
                 if cluster.life(index).0 == life && cluster.standing(index) != Standing::Down {
-                    cluster.watch().note(&format!("node {} dies after {} polls", index + 1, strike.after));
+                    cluster.monitor().note(&format!("node {} dies after {} polls", index + 1, strike.after));
                     cluster.landed(index, life, death);
                 }
             });
@@ -99,7 +99,7 @@ impl SimCluster {
     /// A call of the engine is hit.
     fn hit(&self, index: usize, life: u64, blow: Blow, call: EngineCall) -> CallFate {
         let what = if call.is_sync { "sync" } else { "write" };
-        self.watch().note(&format!("node {}: a {what} of its engine is hit: {blow:?}", index + 1));
+        self.monitor().note(&format!("node {}: a {what} of its engine is hit: {blow:?}", index + 1));
         match blow {
             Blow::Fails { error, survives } => {
                 self.use_up_strike(index);

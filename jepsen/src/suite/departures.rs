@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, ClusterConfig, Signal};
 
 const NODES: usize = 6;
 /// How long the cluster may take for what a command began.
-const SETTLED_WITHIN: Duration = Duration::from_secs(30);
+const DONE_WITHIN: Duration = Duration::from_secs(30);
 
 /// Five nodes that are asked and written through the first of them, and one more, so that there is room when two have gone.
 pub(super) async fn check() -> Result<String> {
@@ -25,7 +25,7 @@ async fn leave_one_by_one(cluster: &mut Cluster) -> Result<String> {
     client.batch_execute("CREATE TABLE counted (id int PRIMARY KEY, n int NOT NULL)").await?;
     client.batch_execute("INSERT INTO counted SELECT g, 0 FROM generate_series(0, 99) g").await?;
     client.batch_execute("ALTER TABLE counted SPLIT AT VALUES (20), (40), (60), (80)").await?;
-    cluster.wait_until_replicated(SETTLED_WITHIN).await?;
+    cluster.wait_until_replicated(DONE_WITHIN).await?;
     let stop = Arc::new(AtomicBool::new(false));
     let counting = tokio::spawn(count(cluster.connect(0).await?, Arc::clone(&stop)));
     let drained = drain(cluster, 2).await.context("drain")?;
@@ -104,7 +104,7 @@ async fn decommission(cluster: &mut Cluster, index: usize, is_alive: bool) -> Re
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    if tokio::time::timeout(SETTLED_WITHIN, ended).await.is_err() {
+    if tokio::time::timeout(DONE_WITHIN, ended).await.is_err() {
         bail!("the process of n{id} goes on");
     }
     Ok(took)

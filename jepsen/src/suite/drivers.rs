@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use crate::cluster::{Cluster, tied_command};
+use crate::cluster::{Cluster, child_command};
 
 /// The Python with the drivers: `MERIDIAN_DRIVERS` names its virtual environment.
 fn python() -> PathBuf {
@@ -27,7 +27,7 @@ pub(super) async fn check(cluster: &mut Cluster, script: &str) -> Result<String>
 pub(super) async fn run(script: &str, arguments: impl IntoIterator<Item = String>, bound: Duration) -> Result<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("drivers").join(script);
     let python = python();
-    let output = tied_command(&python).arg(path).args(arguments).output();
+    let output = child_command(&python).arg(path).args(arguments).output();
     let output = tokio::time::timeout(bound, output).await.context("it did not end")?;
     let output = output.with_context(|| format!("cannot run {}; .ci/tools installs the drivers", python.display()))?;
     if !output.status.success() {

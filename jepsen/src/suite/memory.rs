@@ -111,7 +111,7 @@ async fn feed(cluster: &Cluster, hungry: &Hungry) -> Result<(u64, Duration)> {
 }
 
 /// An answer or an error of the server is as good as the other; a broken connection is not.
-fn settled<T>(result: Result<T, tokio_postgres::Error>) -> Result<bool> {
+fn has_succeeded<T>(result: Result<T, tokio_postgres::Error>) -> Result<bool> {
     match result {
         Ok(_) => Ok(true),
         Err(error) if error.as_db_error().is_some() => Ok(false),
@@ -124,11 +124,11 @@ async fn read(client: &Client, sql: &str) -> Result<()> {
     use futures::{StreamExt, pin_mut};
     let rows = match client.simple_query_raw(sql).await {
         Ok(rows) => rows,
-        Err(error) => return settled(Err::<(), _>(error)).map(|_| ()),
+        Err(error) => return has_succeeded(Err::<(), _>(error)).map(|_| ()),
     };
     pin_mut!(rows);
     while let Some(row) = rows.next().await {
-        if !settled::<SimpleQueryMessage>(row)? {
+        if !has_succeeded::<SimpleQueryMessage>(row)? {
             break;
         }
     }
@@ -197,7 +197,7 @@ const HUNGRY: &[Hungry] = &[
                     .await?;
                 futures::pin_mut!(sink);
                 while let Some(data) = futures::StreamExt::next(&mut sink).await {
-                    if !settled(data)? {
+                    if !has_succeeded(data)? {
                         break;
                     }
                 }
@@ -229,7 +229,7 @@ const HUNGRY: &[Hungry] = &[
                 for _ in 0..20 {
                     match client.prepare(&format!("SELECT '{}'", "x".repeat(20_000_000))).await {
                         Ok(statement) => kept.push(statement),
-                        Err(error) => return settled(Err::<(), _>(error)).map(|_| ()),
+                        Err(error) => return has_succeeded(Err::<(), _>(error)).map(|_| ()),
                     }
                 }
                 Ok(())
@@ -247,7 +247,7 @@ const HUNGRY: &[Hungry] = &[
                 for _ in 0..20 {
                     match transaction.bind(&statement, &[&parameter]).await {
                         Ok(portal) => kept.push(portal),
-                        Err(error) => return settled(Err::<(), _>(error)).map(|_| ()),
+                        Err(error) => return has_succeeded(Err::<(), _>(error)).map(|_| ()),
                     }
                 }
                 Ok(())
@@ -260,7 +260,7 @@ const HUNGRY: &[Hungry] = &[
             Box::pin(async move {
                 for number in 0..30 {
                     let set = format!("SET my.v{number} = '{}'", "x".repeat(20_000_000));
-                    settled(client.simple_query(&set).await)?;
+                    has_succeeded(client.simple_query(&set).await)?;
                 }
                 Ok(())
             })

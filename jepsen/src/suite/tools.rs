@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cluster::{Cluster, tied_command};
+use crate::cluster::{Cluster, child_command};
 
 /// Runs psql with a script on standard input's place; returns what it prints.
 async fn psql(port: u16, script: &str) -> Result<Output> {
-    let output = tied_command("psql")
+    let output = child_command("psql")
         .args(["-h", "127.0.0.1", "-U", "postgres", "-d", "postgres", "-X", "-v", "ON_ERROR_STOP=1", "-p"])
         .arg(port.to_string())
         .args(script.lines().flat_map(|line| ["-c", line]))

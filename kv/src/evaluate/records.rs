@@ -330,7 +330,7 @@ impl OldRecord {
 
     /// What must be done before the record may go: intents are resolved; a transaction that nobody has ended is pushed, which
     /// gives it an end to be remembered first.
-    pub fn settling(&self) -> Vec<Request> {
+    pub fn resolving_requests(&self) -> Vec<Request> {
         let OldRecord { anchor, id, record, .. } = self;
         if !self.has_ended() {
             let txn = TxnMeta { id: *id, anchor: anchor.clone(), ..TxnMeta::default() };

@@ -412,7 +412,7 @@ impl Admin for Shared {
             hibernating: held.iter().filter(|(_, held)| held.log.is_hibernating()).count(),
             leases: self.leases(),
             requests: held.iter().map(|(_, held)| held.replica.served().requests()).sum::<f64>().round() as u64,
-            actions: self.keeper.actions(),
+            actions: self.maintenance.actions(),
             underreplicated: held.iter().filter(|(_, held)| is_short(held)).count(),
             failure: self.store.failure(),
             clock_fault: self.hlc.fault().map(|fault| fault.to_string()),

@@ -108,7 +108,7 @@ impl Shared {
         if let Err(error) = super::heartbeat::say(self).await {
             tracing::info!(%error, "the others do not hear that this node drains");
         }
-        self.leave_to_others().await;
+        self.shed_leases().await;
         Drained { leases: self.leases() as u64 }
     }
 

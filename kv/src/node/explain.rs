@@ -8,7 +8,7 @@ use prost::Message;
 use raft_groups::{Class, NodeId};
 
 use super::message::{Explain, Explained, Explanation, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
-use super::{Shared, tend};
+use super::{Shared, replicate_queue};
 use crate::api::KvError;
 use crate::directory;
 
@@ -62,9 +62,9 @@ impl Shared {
 
     /// What this node decided about a range.
     pub(super) fn explain(&self, range_id: u64) -> Explained {
-        let past = self.keeper.past(range_id).into_iter().map(|past| (Some(past.at), past.decision));
+        let past = self.maintenance.past(range_id).into_iter().map(|past| (Some(past.at), past.decision));
         let cluster = self.registry.view();
-        let decide = |held| tend::decision_about(self, &held, &cluster, &self.openings(&cluster));
+        let decide = |held| replicate_queue::decision_about(self, &held, &cluster, &self.openings(&cluster));
         let now = self.store.held(range_id).and_then(decide).map(|decision| (None, decision));
         let explanation = |(at, decision): (Option<Timestamp>, crate::placement::Decision)| Explanation {
             at,

@@ -146,7 +146,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         shared.end_if_decommissioned();
         if shared.draining.load(Ordering::SeqCst) {
             // Leases may come back, with leadership.
-            shared.leave_to_others().await;
+            shared.shed_leases().await;
         }
         shared.keep_hints().await;
         tokio::time::sleep(interval).await;
@@ -159,7 +159,7 @@ pub(super) async fn watch_disk(shared: Arc<Shared>) {
     loop {
         let disk = shared.store.disk().clone();
         match shared.tasks.blocking(move || disk.look()).await {
-            Ok(true) => shared.leave_to_others().await,
+            Ok(true) => shared.shed_leases().await,
             Ok(false) => {}
             Err(error) => tracing::warn!(%error, "the disk's free space is not known"),
         }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use raft_groups::{GroupStatus, PeerProgress};
 
 use super::message::{AwaitReplicas, Hibernate, NodeRequestKind};
-use super::{Shared, tend};
+use super::{Shared, gc_queue, replicate_queue};
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::directory::{self, FIRST_RANGE_ID};
 use crate::placement::Action;
@@ -64,7 +64,7 @@ impl Shared {
         let has_all = |replica| status.peers.get(replica).is_some_and(|peer| peer.matched == status.last_log);
         let is_level = status.voters.keys().chain(status.learners.keys()).all(has_all);
         let index = status.last_log.filter(|_| is_level && !held.replica.descriptor().has_learners())?;
-        (self.keeper.still_since(range_id, index, now).plus(STILL_FOR) <= now).then_some(index)
+        (self.maintenance.still_since(range_id, index, now).plus(STILL_FOR) <= now).then_some(index)
     }
 
     /// Stops the group of a range led here, and then those of its followers: a heartbeat would wake them again.
@@ -144,14 +144,14 @@ impl Shared {
             if asking < ASKING_MAX {
                 asking += usize::from(self.look_after_membership(held, rarely));
             }
-            let Some(decision) = tend::decision_about(self, held, &cluster, &openings) else { continue };
+            let Some(decision) = replicate_queue::decision_about(self, held, &cluster, &openings) else { continue };
             if decision.action != Action::Nothing || self.is_merge_due(&held.replica) {
                 held.log.wake();
                 woken += 1;
-            } else if walked < WALKED_MAX && tend::is_collection_due(self, held) {
+            } else if walked < WALKED_MAX && gc_queue::is_due(self, held) {
                 walked += 1;
                 // The walk needs no group. What it finds wakes the range.
-                self.spawn_for(held, |shared, held| async move { tend::collect_garbage(&shared, &held).await });
+                self.spawn_for(held, |shared, held| async move { gc_queue::process(&shared, &held).await });
             }
         }
         some.get(SWEPT_MAX - 1).map_or(0, |(last, _)| last + 1)
@@ -185,7 +185,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         tokio::time::sleep(Duration::from_millis(shared.settings.placement_interval_ms)).await;
         from = shared.sweep(from);
         if from == 0 {
-            shared.keeper.keep_only(|range_id| shared.store.held(range_id).is_some());
+            shared.maintenance.keep_only(|range_id| shared.store.held(range_id).is_some());
         }
     }
 }

@@ -32,13 +32,13 @@ impl Shared {
         });
         let served = replica.served();
         if after_ms == 0 || !may_merge || !self.is_cold(served.requests(), served.busy_ms) {
-            self.keeper.forget_cold(range.range_id);
+            self.maintenance.forget_cold(range.range_id);
             return false;
         }
         // Neighbours that froze at the same time would be in each other's way.
         let jitter_ms = (range.range_id + range.generation).wrapping_mul(0x9e37_79b9_7f4a_7c15) % after_ms.div_ceil(2);
         let now = self.wall_now();
-        self.keeper.cold_since(range.range_id, now).plus(Duration::from_millis(after_ms + jitter_ms)) <= now
+        self.maintenance.cold_since(range.range_id, now).plus(Duration::from_millis(after_ms + jitter_ms)) <= now
     }
 
     fn is_cold(&self, requests: f64, busy_ms: f64) -> bool {
@@ -51,7 +51,7 @@ impl Shared {
             return None;
         }
         let own = replica.descriptor();
-        self.keeper.forget_cold(own.range_id);
+        self.maintenance.forget_cold(own.range_id);
         let entries =
             directory::lookup(&*self.router, keys::meta(&own.start), self.settings.liveness_interval_ms).await;
         let entry = entries.ok()?.into_iter().next()?;

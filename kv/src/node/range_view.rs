@@ -32,7 +32,7 @@ pub(super) fn view_of(
     let matched_by = |id: &ReplicaId| status.peers.get(id).and_then(|peer| peer.matched);
     let matched = status.learners.keys().map(|id| (id.0, matched_by(id))).collect();
     let (newest, patience) = (status.last_log.unwrap_or(0), shared.settings.learner_patience(bytes));
-    let (standings, avoided) = shared.keeper.with_learners(|learners| {
+    let (standings, avoided) = shared.maintenance.with_learners(|learners| {
         learners.excuse(range_id, shared.store.take_snapshot_delay(range_id), now);
         (learners.look(range_id, &matched, newest, now, patience), learners.avoided(range_id))
     });

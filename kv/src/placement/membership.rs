@@ -33,7 +33,7 @@ pub(super) fn finish(look: &Look<'_>) -> Option<Decision> {
     }
     if learners.iter().any(is_counted) || !range.raft_voters.is_superset(voters) {
         // Whoever left has left, even if its node is back by now: it would have to come in again as any other.
-        return Some(Decision::new(Action::Settle, "the descriptor lags behind Raft's membership"));
+        return Some(Decision::new(Action::SyncDescriptor, "the descriptor lags behind Raft's membership"));
     }
     None
 }

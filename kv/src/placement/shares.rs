@@ -1,7 +1,7 @@
 //! How many copies and leases one leader may send where, so that leaders who decide at the same time do not send too many together.
 //!
 //! ```text
-//!   period           |------ settle ------|---- moves ----|------ settle ------|---- moves ----|
+//!   period           |------- quiet ------|---- moves ----|------- quiet ------|---- moves ----|
 //!   each leader            what nodes say of themselves is     at most its share of what each
 //!                          read anew after the last moves      node lacks: the shares add up to it
 //! ```

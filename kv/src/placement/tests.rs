@@ -104,7 +104,7 @@ fn up_replication_goes_step_by_step() {
     view.is_joint = true;
     assert_eq!(action(&view, &nodes), Action::ChangeVoters { voters: vec![1, 2, 3] });
     view.is_joint = false;
-    assert_eq!(action(&view, &nodes), Action::Settle);
+    assert_eq!(action(&view, &nodes), Action::SyncDescriptor);
     assert_eq!(action(&range(&[1, 2, 3], &[]), &nodes), Action::Nothing);
 }
 
@@ -207,7 +207,7 @@ fn one_stuck_learner_keeps_nothing_else_from_being_done() {
     assert_eq!(action(&view, &nodes), Action::ChangeVoters { voters: vec![1, 2, 5] });
     view.raft_voters = BTreeSet::from([1, 2, 5]);
     view.raft_learners = BTreeSet::from([4]);
-    assert_eq!(action(&view, &nodes), Action::Settle);
+    assert_eq!(action(&view, &nodes), Action::SyncDescriptor);
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn a_dead_nodes_copy_is_replaced_in_one_joint_change() {
     assert_eq!(action(&view, &nodes), Action::ChangeVoters { voters: vec![1, 2, 4] });
     view.raft_voters = BTreeSet::from([1, 2, 4]);
     view.raft_learners.clear();
-    assert_eq!(action(&view, &nodes), Action::Settle);
+    assert_eq!(action(&view, &nodes), Action::SyncDescriptor);
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn an_even_number_of_voters_is_not_aimed_at() {
     // What Raft has begun to count is carried through.
     view.raft_voters.insert(2);
     view.raft_learners.clear();
-    assert_eq!(action(&view, &nodes), Action::Settle);
+    assert_eq!(action(&view, &nodes), Action::SyncDescriptor);
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn a_voter_that_was_replaced_does_not_stay_because_its_node_is_back() {
     let mut view = range(&[1, 2, 3], &[4, 5]);
     view.raft_voters = BTreeSet::from([1, 4, 5]);
     view.raft_learners.clear();
-    assert_eq!(action(&view, &live(&[1, 2, 3, 4, 5])), Action::Settle);
+    assert_eq!(action(&view, &live(&[1, 2, 3, 4, 5])), Action::SyncDescriptor);
 }
 
 #[test]
@@ -376,7 +376,7 @@ fn copies_leave_a_node_that_is_being_decommissioned() {
 }
 
 #[test]
-fn a_large_range_is_split_once_its_copies_are_settled() {
+fn a_large_range_is_split_once_its_copies_are_in_place() {
     let nodes = live(&[1, 2, 3]);
     let mut view = range(&[1, 2, 3], &[]);
     view.bytes = 101;
@@ -392,7 +392,7 @@ fn voters_above_the_target_leave_dead_ones_first() {
     let mut view = range(&[1, 2, 3, 4], &[]);
     assert_eq!(action(&view, &nodes), Action::ChangeVoters { voters: vec![1, 3, 4] });
     view.raft_voters = BTreeSet::from([1, 3, 4]);
-    assert_eq!(action(&view, &nodes), Action::Settle);
+    assert_eq!(action(&view, &nodes), Action::SyncDescriptor);
 }
 
 /// Carries an action out at once, if Raft would.
@@ -415,7 +415,7 @@ fn simulate(view: &mut RangeView, action: Action) {
             view.raft_learners.retain(|id| !replicas.contains(id));
             view.descriptor.replicas.retain(|replica| !replicas.contains(&replica.replica_id));
         }
-        Action::Settle => settle(view),
+        Action::SyncDescriptor => sync_descriptor(view),
         // The others change no copies.
         _ => {}
     }
@@ -428,7 +428,7 @@ fn add(view: &mut RangeView, node_id: u64, replaces: u64) {
     view.descriptor.replicas.push(ReplicaDescriptor { replica_id, node_id, role, replaces });
 }
 
-fn settle(view: &mut RangeView) {
+fn sync_descriptor(view: &mut RangeView) {
     let (voters, learners) = (&view.raft_voters, &view.raft_learners);
     let is_member = |id: &u64| voters.contains(id) || learners.contains(id);
     view.descriptor.replicas.retain(|replica| is_member(&replica.replica_id));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::propose::Fate;
+use super::propose::ProposalOutcome;
 use super::touched::Watch;
 use super::{Replica, invalid};
 use crate::api::*;
@@ -66,9 +66,9 @@ impl Replica {
         let trigger = Some(Trigger::Split(Split { left, right, right_stats }));
         let command = Command { trigger, ..Command::default() };
         match self.propose(command, held, latches, Vec::new()).await? {
-            Fate::Applied => Ok(right_range_id),
-            Fate::Rejected => Err(self.not_leaseholder(0)),
-            Fate::Unknown => Err(self.ambiguous("the split was proposed, and its fate is not known")),
+            ProposalOutcome::Applied => Ok(right_range_id),
+            ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
+            ProposalOutcome::Unknown => Err(self.ambiguous("the split was proposed, and its fate is not known")),
         }
     }
 
@@ -163,9 +163,11 @@ impl Replica {
         let trigger = Some(Trigger::Descriptor(DescriptorChange { expected_generation, descriptor: next }));
         let command = Command { trigger, ..Command::default() };
         match self.propose(command, held, latches, Vec::new()).await? {
-            Fate::Applied => Ok(()),
-            Fate::Rejected => Err(self.not_leaseholder(0)),
-            Fate::Unknown => Err(self.ambiguous("the descriptor change was proposed, and its fate is not known")),
+            ProposalOutcome::Applied => Ok(()),
+            ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
+            ProposalOutcome::Unknown => {
+                Err(self.ambiguous("the descriptor change was proposed, and its fate is not known"))
+            }
         }
     }
 

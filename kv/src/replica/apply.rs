@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   entries ─▶ judged against the applied lease and generation ─▶ effects ⧺ applied record ⧺ statistics ─▶ engine, one batch
-//!                                                                    └ then: lease, proposals settled, events
+//!                                                                    └ then: lease, proposals finished, events
 //! ```
 //!
 //! Several entries share an engine batch; a split ends one, so that the right side begins with what the left had then, and so does a
@@ -23,7 +23,7 @@ use raft_groups::{
     StateMachine, StateMachineError, initial_state,
 };
 
-use super::propose::Fate;
+use super::propose::ProposalOutcome;
 use super::state::RangeState;
 use super::{RangeView, Replica, merge};
 use crate::api::FrozenRange;
@@ -41,7 +41,7 @@ const BEHIND_PAUSE: Duration = Duration::from_millis(20);
 
 /// What applying a command means for this process, once the engine has the effects.
 enum After {
-    Settle(u64, Fate),
+    FinishProposal(u64, ProposalOutcome),
     Lease(u64, LeaseChange),
     Split(Box<Split>),
     Merge(Box<RangeDescriptor>),
@@ -159,7 +159,7 @@ impl Replica {
                 }
                 Err(refusal) => {
                     tracing::debug!(range = self.range_id, %refusal, "a lease change was rejected");
-                    staged.after.push(After::Settle(proposal, Fate::Rejected));
+                    staged.after.push(After::FinishProposal(proposal, ProposalOutcome::Rejected));
                 }
             }
             return Ok(false);
@@ -167,7 +167,7 @@ impl Replica {
         let stale = !fits(&staged.state.descriptor, command.trigger.as_ref());
         let other_lease = command.lease_sequence != staged.state.lease.sequence;
         if stale || (other_lease && !mutation::is(Mutant::LeaseSequenceIgnored)) {
-            staged.after.push(After::Settle(proposal, Fate::Rejected));
+            staged.after.push(After::FinishProposal(proposal, ProposalOutcome::Rejected));
             return Ok(false);
         }
         self.audit_application(command.lease_sequence, staged.state.lease.sequence);
@@ -198,7 +198,7 @@ impl Replica {
             Some(Trigger::Condemn(condemn)) => self.stage_condemn(staged, condemn),
             Some(Trigger::Lease(_)) | None => {}
         }
-        staged.after.push(After::Settle(proposal, Fate::Applied));
+        staged.after.push(After::FinishProposal(proposal, ProposalOutcome::Applied));
         Ok(ends_batch)
     }
 
@@ -307,7 +307,7 @@ impl Replica {
 
     fn after(&self, after: After) {
         match after {
-            After::Settle(proposal, fate) => self.settle(proposal, fate),
+            After::FinishProposal(proposal, outcome) => self.finish_proposal(proposal, outcome),
             After::Lease(proposal, change) => self.after_lease(proposal, &change),
             After::Split(split) => {
                 let leaseholder = self.lease.lock().held().is_some();
@@ -343,7 +343,7 @@ impl Replica {
         let held = state.held().is_some();
         drop(state);
         // Before those of earlier sequences are rejected, of which this change was one.
-        self.settle(proposal, Fate::Applied);
+        self.finish_proposal(proposal, ProposalOutcome::Applied);
         if moved {
             if held && !mutation::is(Mutant::ReadsForgottenWithLease) {
                 // Everything served by former holders lies below the start.

@@ -18,7 +18,7 @@ use prost::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::propose::Fate;
+use super::propose::ProposalOutcome;
 use super::{RangeState, Replica};
 use crate::api::KvError;
 use crate::command::{Check, Command, Condemn, Trigger};
@@ -140,9 +140,9 @@ impl Replica {
         let held = self.lease_to_write(self.clock_now()?).await?;
         let command = Command { trigger: Some(trigger), ..Command::default() };
         match self.propose(command, held, latches, Vec::new()).await? {
-            Fate::Applied => Ok(()),
-            Fate::Rejected => Err(self.not_leaseholder(0)),
-            Fate::Unknown => Err(self.ambiguous("a check was proposed, and its fate is not known")),
+            ProposalOutcome::Applied => Ok(()),
+            ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
+            ProposalOutcome::Unknown => Err(self.ambiguous("a check was proposed, and its fate is not known")),
         }
     }
 

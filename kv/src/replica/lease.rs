@@ -19,7 +19,7 @@ use clock::mutation::{self, Mutant};
 use prost::Message;
 use raft_groups::ProposeError;
 
-use super::propose::{Fate, Pending};
+use super::propose::{Pending, ProposalOutcome};
 use super::{Proposer, Replica};
 use crate::api::{KvError, error_detail};
 use crate::command::{Command, Trigger};
@@ -342,15 +342,16 @@ impl Replica {
         let replica = self.handle();
         self.tasks.spawn("lease change", async move {
             let change = LeaseChange { expected_sequence, proposer: replica.replica_id, lease };
-            let fate = replica.propose_lease_change(change, term).await;
-            tracing::debug!(range = replica.range_id, ?fate, sequence = lease.sequence, "lease change proposed");
-            if fate == Fate::Rejected && replica.lease().sequence == expected_sequence {
+            let outcome = replica.propose_lease_change(change, term).await;
+            tracing::debug!(range = replica.range_id, ?outcome, sequence = lease.sequence, "lease change proposed");
+            if outcome == ProposalOutcome::Rejected && replica.lease().sequence == expected_sequence {
                 // Refused at the door: a new leader takes nothing before a quorum has answered it.
                 tokio::time::sleep(REFUSED_PAUSE).await;
             }
             let mut state = replica.lease.lock();
             state.changing = false;
-            if let (Fate::Rejected, Some(restore), true) = (fate, restore, state.applied.sequence == expected_sequence)
+            if let (ProposalOutcome::Rejected, Some(restore), true) =
+                (outcome, restore, state.applied.sequence == expected_sequence)
             {
                 state.limit = restore;
             }
@@ -400,8 +401,8 @@ impl Replica {
             let change = LeaseChange { expected_sequence: held.sequence, proposer: self.replica_id, lease };
             (change, held.term)
         };
-        let fate = self.propose_lease_change(change, term).await;
-        if fate != Fate::Applied {
+        let outcome = self.propose_lease_change(change, term).await;
+        if outcome != ProposalOutcome::Applied {
             // The sequence is dead for this process. As its holder it takes a new one, should it still lead.
             let mut state = self.lease.lock();
             if state.applied.sequence == change.expected_sequence {
@@ -418,20 +419,22 @@ impl Replica {
         Ok(())
     }
 
-    async fn propose_lease_change(&self, change: LeaseChange, term: u64) -> Fate {
+    async fn propose_lease_change(&self, change: LeaseChange, term: u64) -> ProposalOutcome {
         let proposal = self.random.next_u64();
         let trigger = Some(Trigger::Lease(change));
         let command = Command { proposal, lease_sequence: change.expected_sequence, trigger, ..Command::default() };
-        let Some(proposer) = self.proposer.get().cloned() else { return Fate::Rejected };
-        let fate = self.register(proposal, Pending::of_lease_change(change.expected_sequence));
+        let Some(proposer) = self.proposer.get().cloned() else { return ProposalOutcome::Rejected };
+        let outcome = self.register(proposal, Pending::of_lease_change(change.expected_sequence));
         match proposer.propose(command.encode_to_vec().into(), term).await {
             Ok(()) | Err(ProposeError::Unknown) => {}
-            Err(ProposeError::NotLeader { .. } | ProposeError::ShuttingDown) => self.settle(proposal, Fate::Rejected),
+            Err(ProposeError::NotLeader { .. } | ProposeError::ShuttingDown) => {
+                self.finish_proposal(proposal, ProposalOutcome::Rejected)
+            }
         }
         // Unknown: decided by the log, at the latest by the next change that applies.
-        match tokio::time::timeout(self.lease_duration(), fate).await {
-            Ok(Ok(fate)) => fate,
-            Ok(Err(_)) | Err(_) => Fate::Unknown,
+        match tokio::time::timeout(self.lease_duration(), outcome).await {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(_)) | Err(_) => ProposalOutcome::Unknown,
         }
     }
 }

@@ -4,11 +4,11 @@
 //!   propose ─▶ registered under its ID with its latches ─▶ log ─▶ applied here   ─▶ answered, latches leave
 //!                                       │                    └▶ rejected by sequence ─▶ the same, may be tried again
 //!                                       └ certainly not appended ─▶ the same
-//!                                       └ fate unknown ─▶ kept until a newer lease sequence applies
+//!                                       └ outcome unknown ─▶ kept until a newer lease sequence applies
 //! ```
 //!
 //! Who waits may give up (its client is gone, its time is up): the registered command keeps the latches.
-//! Invariants: `propose_once`, `latches_until_fate`.
+//! Invariants: `propose_once`, `latches_until_outcome`.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ const COMMAND_LIMIT_BYTES: usize = 48 << 20;
 
 /// What became of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum ProposalOutcome {
     /// It applied.
     Applied,
     /// It did not, and never will.
@@ -38,13 +38,13 @@ pub(super) enum Fate {
     Unknown,
 }
 
-/// A command whose fate is open.
+/// A command whose outcome is open.
 #[derive(Debug)]
 pub(super) struct Pending {
     lease_sequence: u64,
     latches: Option<LatchGuard>,
     lock_updates: Vec<LockUpdate>,
-    done: Option<oneshot::Sender<Fate>>,
+    done: Option<oneshot::Sender<ProposalOutcome>>,
 }
 
 impl Pending {
@@ -53,7 +53,7 @@ impl Pending {
     }
 }
 
-/// The commands of this replica whose fate is open, by proposal ID.
+/// The commands of this replica whose outcome is open, by proposal ID.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
     open: BTreeMap<u64, Pending>,
@@ -70,8 +70,8 @@ impl Replica {
         held: HeldLease,
         latches: LatchGuard,
         lock_updates: Vec<LockUpdate>,
-    ) -> Result<Fate, KvError> {
-        let Some(proposer) = self.proposer.get().cloned() else { return Ok(Fate::Rejected) };
+    ) -> Result<ProposalOutcome, KvError> {
+        let Some(proposer) = self.proposer.get().cloned() else { return Ok(ProposalOutcome::Rejected) };
         command.proposal = self.random.next_u64();
         command.lease_sequence = held.sequence;
         let bytes = command.encode_to_vec();
@@ -81,7 +81,7 @@ impl Replica {
         let proposal = command.proposal;
         drop(command);
         let pending = Pending { lease_sequence: held.sequence, latches: Some(latches), lock_updates, done: None };
-        let mut fate = self.register(proposal, pending);
+        let mut outcome = self.register(proposal, pending);
         let replica = self.handle();
         // A task of its own, so that a client that goes away does not take the proposal with it half-way.
         self.tasks.spawn("propose", async move {
@@ -91,37 +91,37 @@ impl Replica {
                     tracing::debug!(range = replica.range_id, proposal, "the fate of a proposal is unknown");
                 }
                 Err(ProposeError::NotLeader { .. } | ProposeError::ShuttingDown) => {
-                    replica.settle(proposal, Fate::Rejected);
+                    replica.finish_proposal(proposal, ProposalOutcome::Rejected);
                 }
             }
         });
         if mutation::is(Mutant::SilenceIsRejection) {
-            if let Ok(told) = tokio::time::timeout(MUTANT_PATIENCE, &mut fate).await {
-                return Ok(told.unwrap_or(Fate::Unknown));
+            if let Ok(told) = tokio::time::timeout(MUTANT_PATIENCE, &mut outcome).await {
+                return Ok(told.unwrap_or(ProposalOutcome::Unknown));
             }
-            self.settle(proposal, Fate::Rejected);
+            self.finish_proposal(proposal, ProposalOutcome::Rejected);
         }
-        Ok(fate.await.unwrap_or(Fate::Unknown))
+        Ok(outcome.await.unwrap_or(ProposalOutcome::Unknown))
     }
 
-    /// Enters a command whose fate is open. REQUIRES: it was not handed to the log yet.
-    pub(super) fn register(&self, proposal: u64, mut pending: Pending) -> oneshot::Receiver<Fate> {
-        let (done, fate) = oneshot::channel();
+    /// Enters a command whose outcome is open. REQUIRES: it was not handed to the log yet.
+    pub(super) fn register(&self, proposal: u64, mut pending: Pending) -> oneshot::Receiver<ProposalOutcome> {
+        let (done, outcome) = oneshot::channel();
         pending.done = Some(done);
         let former = self.proposals.lock().open.insert(proposal, pending);
         assert!(former.is_none(), "propose_once: proposal {proposal:x} is on its way already");
-        fate
+        outcome
     }
 
-    /// Whether this process proposed it, and its fate is open.
+    /// Whether this process proposed it, and its outcome is open.
     pub(super) fn is_open(&self, proposal: u64) -> bool {
         self.proposals.lock().open.contains_key(&proposal)
     }
 
-    /// The fate of a command is known: its locks change hands, its latches leave, and who waits is told.
-    pub(super) fn settle(&self, proposal: u64, fate: Fate) {
+    /// The outcome of a command is known: its locks change hands, its latches leave, and who waits is told.
+    pub(super) fn finish_proposal(&self, proposal: u64, outcome: ProposalOutcome) {
         let Some(pending) = self.proposals.lock().open.remove(&proposal) else { return };
-        self.finish(pending, fate);
+        self.finish(pending, outcome);
     }
 
     /// No command evaluated under a sequence below this can apply any more.
@@ -136,7 +136,7 @@ impl Replica {
             gone.into_values().collect()
         };
         for pending in rejected {
-            self.finish(pending, Fate::Rejected);
+            self.finish(pending, ProposalOutcome::Rejected);
         }
     }
 
@@ -146,23 +146,23 @@ impl Replica {
     pub(super) fn lose_sight_of_proposals(&self) {
         let open = std::mem::take(&mut self.proposals.lock().open);
         for pending in open.into_values() {
-            self.finish(pending, Fate::Unknown);
+            self.finish(pending, ProposalOutcome::Unknown);
         }
     }
 
-    fn finish(&self, pending: Pending, fate: Fate) {
+    fn finish(&self, pending: Pending, outcome: ProposalOutcome) {
         assert!(
-            fate != Fate::Unknown || self.lease.lock().held().is_none(),
-            "latches_until_fate: latches of a command that may yet apply were to be left"
+            outcome != ProposalOutcome::Unknown || self.lease.lock().held().is_none(),
+            "latches_until_outcome: latches of a command that may yet apply were to be left"
         );
-        if fate == Fate::Applied {
+        if outcome == ProposalOutcome::Applied {
             for update in &pending.lock_updates {
                 self.update_locks(update);
             }
         }
         drop(pending.latches);
         if let Some(done) = pending.done {
-            let _ = done.send(fate);
+            let _ = done.send(outcome);
         }
     }
 

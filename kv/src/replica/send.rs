@@ -15,7 +15,7 @@ use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 
 use super::lease::HeldLease;
-use super::propose::Fate;
+use super::propose::ProposalOutcome;
 use super::{Replica, invalid, merge};
 use crate::api::*;
 use crate::concurrency::lock_table::LockRequest;
@@ -26,7 +26,7 @@ use crate::keys;
 /// How far a batch has come: what to say when its time is up.
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// It waits for the lease, or for latches of commands whose fate is open.
+    /// It waits for the lease, or for latches of commands whose outcome is open.
     Begun,
     /// It waits for a lock.
     Locked(error_detail::Conflict),
@@ -320,26 +320,28 @@ impl Replica {
             evaluated.locks.iter().for_each(|key| self.locks.acquire(key, txn, now));
         }
         let Evaluated { response, command, lock_updates, rest, .. } = evaluated;
-        let fate = match command {
+        let outcome = match command {
             None => {
                 lock_updates.iter().for_each(|update| self.update_locks(update));
                 drop(guard);
-                Fate::Applied
+                ProposalOutcome::Applied
             }
             Some(command) => {
                 *phase.lock() = Phase::Proposed;
                 self.propose(command, held, guard, lock_updates).await?
             }
         };
-        match (fate, rest) {
-            (Fate::Applied, None) => Ok(Round::Answer(response)),
-            (Fate::Applied, Some(rest)) => Ok(Round::Rest(rest)),
+        match (outcome, rest) {
+            (ProposalOutcome::Applied, None) => Ok(Round::Answer(response)),
+            (ProposalOutcome::Applied, Some(rest)) => Ok(Round::Rest(rest)),
             // It certainly did not apply: the request is evaluated anew, wherever the lease is now.
-            (Fate::Rejected, _) => {
+            (ProposalOutcome::Rejected, _) => {
                 tokio::time::sleep(REJECTED_PAUSE).await;
                 Ok(Round::Again)
             }
-            (Fate::Unknown, _) => Err(self.ambiguous("the replica was closed while the command was on its way")),
+            (ProposalOutcome::Unknown, _) => {
+                Err(self.ambiguous("the replica was closed while the command was on its way"))
+            }
         }
     }
 

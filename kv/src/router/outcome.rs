@@ -11,8 +11,8 @@
 
 use clock::Timestamp;
 
-use super::trip::Trip;
-use super::{Router, pieces};
+use super::request_state::RequestState;
+use super::{Router, batch_splitter};
 use crate::api::{
     BatchHeader, BatchRequest, BatchResponse, Done, EndTxn, Ended, KvError, NotBegun, QueryTxn, Request, RequestKind,
     Response, ResponseKind, TxnMeta, TxnStatus, error_detail,
@@ -31,18 +31,18 @@ pub(super) async fn find(
     router: &Router,
     batch: &BatchRequest,
     error: KvError,
-    trip: &Trip,
+    state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
     if matches!(error, KvError::Ambiguous(_)) {
         return Err(error);
     }
     if commit_of(batch).is_some()
         && let Some(txn) = &batch.header.txn
-        && let Some((status, timestamp)) = read_record(router, txn, trip).await
+        && let Some((status, timestamp)) = read_record(router, txn, state).await
     {
         match status {
             TxnStatus::Committed => {
-                trip.set_perhaps_applied(false);
+                state.set_perhaps_applied(false);
                 return committed_before(batch, timestamp, Vec::new()).ok_or_else(|| {
                     let detail = error_detail::Conflict { key: txn.anchor.clone(), actual: timestamp, other: None };
                     KvError::AlreadyCommitted(detail)
@@ -50,7 +50,7 @@ pub(super) async fn find(
             }
             // It stays that way: whatever is still under way finds it, and is refused.
             TxnStatus::Aborted => {
-                trip.set_perhaps_applied(false);
+                state.set_perhaps_applied(false);
                 return Err(error);
             }
             TxnStatus::Pending | TxnStatus::Staging => {}
@@ -59,11 +59,11 @@ pub(super) async fn find(
     Err(KvError::ambiguous(format!("it was sent before, and its answer was lost; sent again, it failed: {error}")))
 }
 
-async fn read_record(router: &Router, txn: &TxnMeta, trip: &Trip) -> Option<(TxnStatus, Timestamp)> {
+async fn read_record(router: &Router, txn: &TxnMeta, state: &RequestState) -> Option<(TxnStatus, Timestamp)> {
     let query = QueryTxn { id: txn.id, anchor: txn.anchor.clone(), ..QueryTxn::default() };
-    let header = BatchHeader { timeout_ms: trip.remaining_ms(), ..BatchHeader::default() };
+    let header = BatchHeader { timeout_ms: state.remaining_ms(), ..BatchHeader::default() };
     let batch = BatchRequest { header, requests: vec![RequestKind::QueryTxn(query).into()] };
-    let answer = pieces::route_again(router, batch, trip).await.ok()?;
+    let answer = batch_splitter::route_again(router, batch, state).await.ok()?;
     match answer.responses.into_iter().next()?.kind? {
         ResponseKind::Record(record) if record.exists => Some((record.status(), record.txn.write_timestamp)),
         _ => None,

@@ -38,7 +38,7 @@ mod tests;
 pub(super) struct Claims {
     state: Mutex<State>,
     /// Rung when a replica has come into being, or has not after all, and when a snapshot is in place.
-    settled: Notify,
+    changed: Notify,
 }
 
 /// The place of a replica that comes into being by a message. It is given up when this is dropped before [`Claims::started`].
@@ -56,7 +56,7 @@ impl Drop for Starting<'_> {
             state.ranges.remove(&self.range_id);
         }
         drop(state);
-        self.claims.settled.notify_waiters();
+        self.claims.changed.notify_waiters();
     }
 }
 
@@ -226,14 +226,14 @@ impl Claims {
         {
             claim.stage = Stage::Live;
         }
-        self.settled.notify_waiters();
+        self.changed.notify_waiters();
     }
 
     /// Whether a split that is about to apply may write the state of its right side, which nothing else of that range does
     /// until [`Claims::split`]. Waits while a replica of the right side comes into being by a message: a split that went on would leave
     /// the data over, on every node that a message had reached first, and so lose copies.
     pub async fn begin_birth(&self, range_id: u64, replica_id: u64) -> bool {
-        clock::wait_for(&self.settled, || self.try_birth(range_id, replica_id)).await
+        clock::wait_for(&self.changed, || self.try_birth(range_id, replica_id)).await
     }
 
     /// What [`Claims::begin_birth`] says, unless it must wait.
@@ -292,7 +292,7 @@ impl Claims {
     /// A merge is about to apply: the right range's span is the left one's from now on. Waits while a snapshot of the right one is
     /// being put into place.
     pub async fn merge(&self, left_range_id: u64, right: &RangeDescriptor) {
-        clock::wait_for(&self.settled, || self.state.lock().subsume(left_range_id, right)).await;
+        clock::wait_for(&self.changed, || self.state.lock().subsume(left_range_id, right)).await;
     }
 
     /// Claims the span of a snapshot for a replica. `has_data`: whether the replica has any so far.
@@ -356,7 +356,7 @@ impl Claims {
         if let Some(claim) = self.state.lock().ranges.get_mut(&descriptor.range_id) {
             claim.spans = vec![KeySpan::of(descriptor)];
         }
-        self.settled.notify_waiters();
+        self.changed.notify_waiters();
     }
 
     /// The snapshot was given up before it was switched to.

@@ -8,7 +8,7 @@ use clock::mutation::{self, Mutant};
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
 use super::Store;
-use super::chores::Chore;
+use super::cleanup::Cleanup;
 use super::data::EngineSpan;
 use super::lifecycle::Work;
 use super::local::{Condemned, Leftover, Tombstone};
@@ -42,7 +42,7 @@ impl ReplicaEvents for Store {
         if self.claims.split(&split.left, &right, self.own_replica_id(&right)) {
             self.ask(Work::StartRight { range_id: right.range_id, campaign: leaseholder });
         } else {
-            self.begin_chore(Chore::Leftover { range_id: right.range_id });
+            self.begin_cleanup(Cleanup::Leftover { range_id: right.range_id });
         }
         self.changed.notify_one();
     }
@@ -234,7 +234,7 @@ impl InstallHost for Install {
     fn abandoned(&self, range_id: u64, staged: Option<EngineSpan>) {
         self.store.claims.abandon(range_id, self.install_id);
         if let Some(staged) = staged {
-            self.store.begin_chore(Chore::Staged { staged });
+            self.store.begin_cleanup(Cleanup::Staged { staged });
         }
     }
 }

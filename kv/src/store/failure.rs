@@ -3,7 +3,7 @@
 //! ```text
 //!   engine: a write or a sync fails ─┐
 //!   a replica's group ends ──────────┼▶ Failure ─▶ leases dropped, not ready any more ─▶ the process ends
-//!   a chore, or the worker, fails ───┘
+//!   a cleanup, or the worker, fails ─┘
 //! ```
 //!
 //! An engine that has failed once is not written to again, whatever it would say: what its failed write left is not known, and

@@ -124,7 +124,7 @@ impl Store {
 
     fn is_at(&self, replica: &Replica, index: u64) -> bool {
         replica.applied_position().is_some_and(|applied| applied.index == index)
-            && self.parts.host.last_index(GroupId(replica.range_id())) <= Some(index)
+            && self.parts.multi_raft.last_index(GroupId(replica.range_id())) <= Some(index)
     }
 }
 

@@ -9,8 +9,8 @@ use parking_lot::RwLock;
 use raft_groups::{Group, GroupEnd, GroupId, ReplicaId, initial_state};
 use tokio::sync::{Notify, mpsc};
 
-use super::chores::Chore;
 use super::claims::Claims;
+use super::cleanup::Cleanup;
 use super::data::Steps;
 use super::failure::{Failure, WatchedEngine};
 use super::hibernation::Newborn;
@@ -71,7 +71,7 @@ impl Store {
         parts.engine = Arc::new(WatchedEngine { engine: parts.engine, failure: failure.clone() });
         let (work, worker) = mpsc::unbounded_channel();
         let store = Arc::new_cyclic(|this: &Weak<Store>| Store {
-            chores: parts.tasks.scope(),
+            cleanups: parts.tasks.scope(),
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
             settings: Arc::new(parts.settings.clone()),
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),
@@ -99,14 +99,14 @@ impl Store {
             snapshot::complete_marked(&store.steps(), *range_id).await?;
         }
         store.listen();
-        let (mut present, mut chores) = (Vec::new(), Vec::new());
+        let (mut present, mut cleanups) = (Vec::new(), Vec::new());
         for range_id in range_ids {
-            if store.take_back(range_id, &mut chores)? {
+            if store.take_back(range_id, &mut cleanups)? {
                 present.push(range_id);
             }
         }
         store.claims.check_apart().map_err(|words| EngineError::Corrupt(format!("range_tiling: {words}")))?;
-        chores.into_iter().for_each(|chore| store.begin_chore(chore));
+        cleanups.into_iter().for_each(|cleanup| store.begin_cleanup(cleanup));
         for range_id in present {
             store.start_replica(range_id).await?;
         }
@@ -118,13 +118,13 @@ impl Store {
     /// Hears of messages for replicas that do not run here, and of groups that ended by themselves.
     fn listen(&self) {
         let this = self.this.clone();
-        self.parts.host.on_absent_group(Arc::new(move |group, replica, _from| {
+        self.parts.multi_raft.on_absent_group(Arc::new(move |group, replica, _from| {
             let Some(store) = this.upgrade() else { return false };
             store.ask(Work::Wanted { range_id: group.0, replica_id: replica.0 });
             store.holds(group.0, replica.0)
         }));
         let this = self.this.clone();
-        self.parts.host.on_end(Arc::new(move |group, replica, end| {
+        self.parts.multi_raft.on_end(Arc::new(move |group, replica, end| {
             let Some(store) = this.upgrade() else { return };
             match end {
                 GroupEnd::Refused(words) => {
@@ -139,16 +139,16 @@ impl Store {
     }
 
     /// Claims what is here of a range, and notes what is still to be cleared of it. Returns whether it has a replica.
-    fn take_back(&self, range_id: u64, chores: &mut Vec<Chore>) -> Result<bool, StoreError> {
+    fn take_back(&self, range_id: u64, cleanups: &mut Vec<Cleanup>) -> Result<bool, StoreError> {
         let reader = self.parts.engine.snapshot();
         if let Some(Leftover { descriptor }) = Leftover::load(&*reader, range_id)? {
             self.claims.resume_leftover(&descriptor);
-            chores.push(Chore::Leftover { range_id });
+            cleanups.push(Cleanup::Leftover { range_id });
         }
         let uncleared = Tombstone::load(&*reader, range_id)?.and_then(|tombstone| tombstone.uncleared);
         if let Some(descriptor) = uncleared {
             self.claims.resume_removal(&descriptor);
-            chores.push(Chore::Removal { range_id });
+            cleanups.push(Cleanup::Removal { range_id });
             return Ok(false);
         }
         let Some((record, _)) = RangeState::load(&*reader, range_id)? else { return Ok(false) };
@@ -219,7 +219,8 @@ impl Store {
     /// Starts the group of a replica. REQUIRES: as [`Store::start_replica`].
     async fn start_group(&self, Held { replica, log }: &Held) -> Result<Group, StoreError> {
         let (range_id, replica_id) = (replica.range_id(), replica.replica_id());
-        let group = self.parts.host.start_group(GroupId(range_id), ReplicaId(replica_id), replica.clone()).await?;
+        let group =
+            self.parts.multi_raft.start_group(GroupId(range_id), ReplicaId(replica_id), replica.clone()).await?;
         log.set(LogState::Running(group.clone()));
         self.awake.write().insert(range_id);
         Ok(group)
@@ -228,7 +229,7 @@ impl Store {
     /// Stops the group of a range, if it runs. REQUIRES: `lifecycle` is held.
     pub(super) async fn stop_group(&self, range_id: u64) {
         self.awake.write().remove(&range_id);
-        let _ = self.parts.host.stop_group(GroupId(range_id)).await;
+        let _ = self.parts.multi_raft.stop_group(GroupId(range_id)).await;
     }
 
     /// Stops a replica, but keeps what it holds. REQUIRES: `lifecycle` is held.
@@ -353,7 +354,7 @@ impl Store {
         batch.delete(keys::range_local(range_id, RangeLocal::Replica));
         batch.delete(keys::range_local(range_id, RangeLocal::Hibernated));
         self.writer.write(batch).await?;
-        self.begin_chore(Chore::Removal { range_id });
+        self.begin_cleanup(Cleanup::Removal { range_id });
         Ok(())
     }
 

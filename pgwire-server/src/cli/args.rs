@@ -28,7 +28,7 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// What to log: as told, or what suits the command. Below our own lines, a library's complaint about a peer that is not
+    /// What to log: as told, or what suits the command. Below our own lines, openraft's complaint about a peer that is not
     /// there yet says nothing to an operator: liveness reports peers.
     pub fn log_directives(&self) -> &str {
         match (&self.log, &self.command) {

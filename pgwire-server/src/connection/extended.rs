@@ -136,7 +136,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let end_of_implicit = self.framed.peek_kind() == Some(b'S');
         if matches!(portal.progress, Progress::Bound) {
             if !self.portals.is_empty() && portal.prepared.may_change_rows() {
-                Box::pin(self.settle_portals(cancel)).await?;
+                Box::pin(self.materialize_portals(cancel)).await?;
             }
             let params = std::mem::take(&mut portal.params);
             let options = self.options(end_of_implicit, cancel);
@@ -164,12 +164,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// Has portals that were left half-way compute the rest of their rows, before a statement changes what they read.
-    pub(super) async fn settle_portals(&mut self, cancel: &sql::CancelToken) -> Result<(), Failure> {
+    pub(super) async fn materialize_portals(&mut self, cancel: &sql::CancelToken) -> Result<(), Failure> {
         for portal in self.portals.values_mut() {
             let Progress::Running(running) = &mut portal.progress else { continue };
             tokio::select! {
                 biased;
-                settled = running.rows.settle(self.session.memory()) => settled?,
+                materialized = running.rows.settle(self.session.memory()) => materialized?,
                 () = cancel.cancelled() => return Err(canceled().into()),
                 () = self.framed.closed() => return Err(canceled().into()),
             }

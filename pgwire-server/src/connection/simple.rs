@@ -47,7 +47,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return Err(SqlError::new("42P02", format!("there is no parameter ${}", index + 1)).into());
         }
         if !self.portals.is_empty() && prepared.may_change_rows() {
-            Box::pin(self.settle_portals(cancel)).await?;
+            Box::pin(self.materialize_portals(cancel)).await?;
         }
         let work = self.session.execute(&prepared, Vec::new(), options);
         let outcome = watched(&mut self.framed, cancel, work).await?;
@@ -104,7 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.begun = tokio::time::Instant::now();
         let token = sql::CancelToken::new();
         self.shared.cancels.set(self.key, Some(token.clone()));
-        if self.guest.must_leave() {
+        if self.shutdown_listener.is_announced() {
             token.cancel();
         }
         token

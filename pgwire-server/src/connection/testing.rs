@@ -7,7 +7,7 @@ use clock::{Random, Tasks};
 use sql::SqlSettings;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use super::{Farewell, Shared, serve};
+use super::{Shared, Shutdown, serve};
 use crate::cancel::CancelRegistry;
 use crate::metrics::Metrics;
 
@@ -25,7 +25,7 @@ pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
         cancels: CancelRegistry::new(1, Random::from_seed(7)),
         tasks: Tasks::deterministic(tokio::runtime::Handle::current()),
         metrics: Metrics::new(),
-        farewell: Farewell::default(),
+        shutdown: Shutdown::default(),
     })
 }
 

@@ -22,13 +22,13 @@ pub(super) fn serve(listener: TcpListener, shared: Arc<Shared>) -> JoinHandle<()
     let tasks = shared.tasks.clone();
     tasks.spawn("sql port", async move {
         let mut connections = FuturesUnordered::new();
-        let mut open = Some((listener, shared.farewell.welcome()));
+        let mut open = Some((listener, shared.shutdown.listen()));
         loop {
             let arrival = async {
                 match &mut open {
-                    Some((listener, guest)) => tokio::select! {
+                    Some((listener, shutdown_listener)) => tokio::select! {
                         biased;
-                        () = guest.told() => None,
+                        () = shutdown_listener.announced() => None,
                         accepted = listener.accept() => Some(accepted),
                     },
                     None => std::future::pending().await,

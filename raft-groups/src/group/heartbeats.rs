@@ -1,7 +1,7 @@
 //! The heartbeats of all groups between two nodes, in one message.
 //!
 //! ```text
-//!   the host's tick ─▶ every group led here ─▶ its heartbeats, queued by node ─▶ one message ─▶ each group there answers ─▶ one message
+//!   the node's tick ─▶ every group led here ─▶ its heartbeats, queued by node ─▶ one message ─▶ each group there answers ─▶ one message
 //! ```
 //!
 //! Groups keep no time for heartbeats themselves: all are due at once, so none waits long for the others.

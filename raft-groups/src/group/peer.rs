@@ -25,11 +25,11 @@ use openraft::{EntryPayload, OptionalSend};
 use prost::Message;
 
 use super::heartbeats::Heartbeats;
-use super::machine::SnapshotHandle;
 use super::snapshot;
+use super::state_machine_adapter::SnapshotHandle;
 use super::types::{Entry, LeaderId, LogId, Types, Vote};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
-use crate::host::GroupConfig;
+use crate::multi_raft::GroupConfig;
 use crate::network::{Class, NetworkError, Transport};
 use crate::{GroupId, NodeId, ReplicaId};
 

@@ -9,7 +9,7 @@ use openraft::{EntryPayload, Membership};
 use tokio::sync::oneshot;
 
 use super::log_store::{decode_entry, encode_entry};
-use super::machine::meta_of;
+use super::state_machine_adapter::meta_of;
 use super::types::{Entry, VoteRecord, decode_vote, encode_vote, log_id};
 use crate::state_machine::AppliedState;
 use crate::wal::{GroupLog, WalError};

@@ -3,7 +3,7 @@
 use openraft::storage::Snapshot;
 
 use super::Group;
-use super::machine::SnapshotHandle;
+use super::state_machine_adapter::SnapshotHandle;
 use super::wire::{RaftCall, RaftOutcome, SnapshotAnswer, SnapshotStep};
 use crate::{NodeId, ReplicaId};
 

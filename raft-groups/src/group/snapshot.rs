@@ -25,8 +25,8 @@ use prost::Message;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::machine::{SnapshotHandle, state_of};
 use super::peer::{PeerClient, time_for_bytes};
+use super::state_machine_adapter::{SnapshotHandle, state_of};
 use super::types::{LeaderId, SnapshotMeta, Types, Vote};
 use super::wire::{SnapshotAnswer, SnapshotChunk, SnapshotHead, SnapshotRequest, SnapshotStep, SnapshotTail};
 use crate::network::{Class, MESSAGE_BYTES_MAX, NetworkError};

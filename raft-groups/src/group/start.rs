@@ -13,12 +13,12 @@ use super::durability::Durability;
 use super::end::EndCause;
 use super::heartbeats::Heartbeats;
 use super::log_store::LogStore;
-use super::machine::Machine;
 use super::peer::{PeerContext, PeerFactory};
 use super::runtime::GroupRuntime;
 use super::snapshot::{Receiver, sender_patience};
+use super::state_machine_adapter::StateMachineAdapter;
 use super::{Group, GroupError, Inner, Raft};
-use crate::host::GroupConfig;
+use crate::multi_raft::GroupConfig;
 use crate::network::Transport;
 use crate::state_machine::StateMachine;
 use crate::wal::GroupLog;
@@ -45,7 +45,7 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
     let config = Config {
         cluster_name: "meridian".to_owned(),
         heartbeat_interval: config.heartbeat_ms,
-        // The host says when, for all groups at once.
+        // `MultiRaft` says when, for all groups at once.
         enable_heartbeat: false,
         heartbeat_min_interval: Some(config.heartbeat_ms / 2),
         election_timeout_min: config.election_ms_min,
@@ -77,14 +77,14 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
     let synced = log_store.synced();
     let applied = Arc::new(Applied::new(&config, log.size()));
     let cause = EndCause::default();
-    let machine = Machine::new(replica, state_machine.clone(), &log_store, applied.clone(), cause.clone());
+    let adapter = StateMachineAdapter::new(replica, state_machine.clone(), &log_store, applied.clone(), cause.clone());
     let seed = random.next_u64();
     let election_ms_max = config.election_ms_max;
     let network =
         PeerFactory(Arc::new(PeerContext { group, replica, transport, heartbeats, random, config: config.clone() }));
 
     // On the runtime of the tasks, under the group's seed: all of openraft's tasks descend from this one.
-    let starting = Raft::new(replica.0, raft_config, network, log_store, machine);
+    let starting = Raft::new(replica.0, raft_config, network, log_store, adapter);
     let raft = match tasks.spawn("raft group", GroupRuntime::scope(seed, starting)).await {
         Ok(started) => started.map_err(|fatal| GroupError::Stopped(fatal.to_string()))?,
         Err(error) => return Err(GroupError::Stopped(error.to_string())),

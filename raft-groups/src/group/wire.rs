@@ -357,6 +357,6 @@ impl SnapshotHead {
     }
 
     pub fn meta(&self) -> Result<SnapshotMeta, std::io::Error> {
-        super::machine::meta_of(&self.applied_state())
+        super::state_machine_adapter::meta_of(&self.applied_state())
     }
 }

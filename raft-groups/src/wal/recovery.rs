@@ -1,7 +1,7 @@
 //! Finding the log again after a restart.
 //!
 //! ```text
-//!   files ─▶ scan each: where do its good batches end? ─▶ chain them back from the newest ─▶ settle its end ─▶ replay
+//!   files ─▶ scan each: where do its good batches end? ─▶ chain them back from the newest ─▶ sync its end ─▶ replay
 //! ```
 //!
 //! A batch is written only after all before it was synced. So what follows the last good batch of the newest
@@ -56,7 +56,7 @@ pub(super) fn recover(dir: &dyn Dir, segment_bytes: u64) -> Result<Recovered, Wa
     let next_sequence = files.iter().map(|found| found.scan.highest_sequence).max().unwrap_or(0) + 1;
     let chain = take_chain(&mut files)?;
     if let Some(newest) = chain.back() {
-        settle_last_batch(newest).map_err(|error| WalError::io("rewrite the end of", &newest.name, error))?;
+        rewrite_last_batch(newest).map_err(|error| WalError::io("rewrite the end of", &newest.name, error))?;
     }
     let spares = keep_spares(dir, files, segment_bytes)?;
     dir.sync().map_err(|error| WalError::io("sync", "the log's directory", error))?;
@@ -75,7 +75,7 @@ pub(super) fn recover(dir: &dyn Dir, segment_bytes: u64) -> Result<Recovered, Wa
 
 /// Makes the last batch durable: all before it was synced, but it may not have been, and a sync that failed in
 /// the former run may have left it in memory, marked as if it were on the disk. So it is written again.
-fn settle_last_batch(newest: &Found) -> std::io::Result<()> {
+fn rewrite_last_batch(newest: &Found) -> std::io::Result<()> {
     let Scan { last_write, end, .. } = newest.scan;
     let mut bytes = vec![0; usize::try_from(end - last_write).map_err(std::io::Error::other)?];
     newest.file.read_at(last_write, &mut bytes)?;

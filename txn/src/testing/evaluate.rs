@@ -149,11 +149,11 @@ impl Ranges {
         let (id, at) = (intent.txn.id, intent.txn.write_timestamp);
         match self.records.get(&id).cloned() {
             Some(Record { status: TxnStatus::Committed, at, ignored }) => {
-                self.settle(key, TxnStatus::Committed, at, &ignored);
+                self.resolve_intent(key, TxnStatus::Committed, at, &ignored);
                 Ok(())
             }
             Some(Record { status: TxnStatus::Aborted, .. }) => {
-                self.settle(key, TxnStatus::Aborted, at, &[]);
+                self.resolve_intent(key, TxnStatus::Aborted, at, &[]);
                 Ok(())
             }
             _ if at <= up_to => Err(KvError::LockUnavailable(conflict(key, at, Some(id)))),
@@ -304,11 +304,11 @@ impl Ranges {
         let (start, end) = (resolve.span.start.clone(), end_of(&resolve.span));
         let keys: Vec<Bytes> = self.intents.range(start..end).map(|(key, _)| key.clone()).collect();
         for key in keys.iter().filter(|key| self.intents[*key].txn.id == resolve.txn).cloned().collect::<Vec<_>>() {
-            self.settle(&key, resolve.status(), resolve.timestamp, &resolve.ignored);
+            self.resolve_intent(&key, resolve.status(), resolve.timestamp, &resolve.ignored);
         }
     }
 
-    fn settle(&mut self, key: &Bytes, status: TxnStatus, at: Timestamp, ignored: &[SequenceSpan]) {
+    fn resolve_intent(&mut self, key: &Bytes, status: TxnStatus, at: Timestamp, ignored: &[SequenceSpan]) {
         let Some(intent) = self.intents.remove(key) else { return };
         if status == TxnStatus::Pending {
             if intent.newest(u32::MAX, ignored).is_some() {

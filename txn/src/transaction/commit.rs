@@ -11,7 +11,7 @@
 //! answered is slept. Parallel commit has its place in [`Transaction::two_phases`]: the record would be written STAGING beside
 //! the intents.
 
-mod settle;
+mod ambiguous_commit;
 
 use clock::mutation::{self, Mutant};
 use clock::{HlcError, Timestamp};
@@ -164,7 +164,7 @@ impl Transaction {
             let deadline = self.deadline().await?;
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
-                state.settle_anchor();
+                state.choose_anchor();
                 let mut requests = state.buffer.to_requests();
                 state.granted.mark(&mut requests);
                 let end = EndTxn {
@@ -236,14 +236,14 @@ impl Transaction {
             Err(KvError::Ambiguous(detail)) if mutation::is(Mutant::LostAnswerIsFailure) => KvError::TxnAborted(detail),
             Err(KvError::Ambiguous(detail)) => {
                 tracing::debug!(reason = detail.message, "the answer to a commit was lost");
-                return Box::pin(self.settle(sent, detail.message)).await.map(Some);
+                return Box::pin(self.resolve_ambiguous(sent, detail.message)).await.map(Some);
             }
             Err(refused) => refused,
         };
-        let is_unread = settle::is_unread(&refused);
+        let is_unread = ambiguous_commit::is_unread(&refused);
         match Box::pin(self.recover(refused, moves, attempts)).await {
             Ok(()) => Ok(None),
-            Err(error) if is_unread => Box::pin(self.settle_refused(&sent, error)).await.map(Some),
+            Err(error) if is_unread => Box::pin(self.confirm_refusal(&sent, error)).await.map(Some),
             Err(error) => Err(error),
         }
     }

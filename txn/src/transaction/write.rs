@@ -71,7 +71,7 @@ impl Transaction {
         let (batches, through, all_written) = {
             let mut state = self.state.lock();
             let state = &mut *state;
-            state.settle_anchor();
+            state.choose_anchor();
             let cap_bytes = self.core.settings.intent_span_bytes;
             state.buffer.keys().for_each(|key| state.intents.insert(point(key.clone()), cap_bytes));
             self.keep_alive(state);
@@ -110,7 +110,7 @@ impl Transaction {
 impl super::State {
     /// Anchors the record at a key that is written, while it can still be chosen: where nothing but unreplicated locks point to
     /// the former anchor, a push there finds nothing, and costs at most the lock.
-    pub(super) fn settle_anchor(&mut self) {
+    pub(super) fn choose_anchor(&mut self) {
         if self.has_record || !self.intents.is_empty() || self.buffer.contains(&self.meta.anchor) {
             return;
         }

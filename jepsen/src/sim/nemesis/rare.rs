@@ -74,7 +74,7 @@ async fn break_clock(
     tokio::time::sleep_until(end).await;
     let (life_now, is_fenced) = cluster.life(node);
     if is_alone && life == life_now && !is_fenced {
-        cluster.watch().report("clock_fencing", &format!("node {} goes on with a wrong clock", node + 1));
+        cluster.monitor().report("clock_fencing", &format!("node {} goes on with a wrong clock", node + 1));
     }
     // Had something else kept it from finding out, nothing of that life may go on all the same.
     cluster.crash(node, Death::Kill);
@@ -109,7 +109,7 @@ async fn rot(cluster: &SimCluster, node: usize, choice: u64, pause: Duration) {
 
 fn flip(cluster: &SimCluster, node: usize, file: &str, offset: u64, mask: u8) {
     if cluster.log_disk(node).corrupt(file, offset, mask).is_ok() {
-        cluster.watch().note(&format!("a bit flips at byte {offset} of {file} of node {}", node + 1));
+        cluster.monitor().note(&format!("a bit flips at byte {offset} of {file} of node {}", node + 1));
         cluster.note_rot(node);
         cluster.crash(node, Death::Kill);
     }

@@ -43,7 +43,7 @@ pub(super) async fn hold(cluster: &SimCluster, planned: &Planned) {
             super::restart(cluster, node);
             if fill_once_chosen(cluster, node, end).await {
                 tokio::time::sleep_until(end).await;
-                cluster.watch().note(&format!("the disk of node {} has room again", node + 1));
+                cluster.monitor().note(&format!("the disk of node {} has room again", node + 1));
                 cluster.set_full_for_good(node, false);
             }
         }
@@ -82,7 +82,7 @@ async fn decide(cluster: &SimCluster, id: u64, membership: Membership, end: Opti
     while end.is_none_or(|end| tokio::time::Instant::now() < end) {
         for node in (0..cluster.len()).filter_map(|index| cluster.node(index)) {
             if node.admin().set_membership(id, membership).await.is_ok() {
-                cluster.watch().note(&format!("node with ID {id} is {}", membership.word()));
+                cluster.monitor().note(&format!("node with ID {id} is {}", membership.word()));
                 return;
             }
         }
@@ -98,7 +98,7 @@ async fn fill_once_chosen(cluster: &SimCluster, node: usize, end: tokio::time::I
     };
     let is_full = until(cluster, end, is_chosen).await;
     if is_full {
-        cluster.watch().note(&format!("the disk of node {} is full, whatever is healed", node + 1));
+        cluster.monitor().note(&format!("the disk of node {} is full, whatever is healed", node + 1));
         cluster.set_full_for_good(node, true);
     }
     is_full

@@ -53,7 +53,7 @@ pub(super) async fn liveness(cluster: &SimCluster, database: &dyn Database) {
     let report = |name: &str, result: Result<(), String>| match result {
         Ok(()) => true,
         Err(problem) => {
-            cluster.watch().report(name, &problem);
+            cluster.monitor().report(name, &problem);
             false
         }
     };
@@ -64,7 +64,7 @@ pub(super) async fn liveness(cluster: &SimCluster, database: &dyn Database) {
         return;
     }
     if report("replica_checks", all_are_alike(cluster).await) && report("boundedness", shrinks(cluster).await) {
-        cluster.watch().look_back(cluster);
+        cluster.monitor().look_back(cluster);
     }
 }
 
@@ -113,7 +113,7 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
         Ok(Err(failure)) => return Err(format!("a node refuses once all is healed: {failure}")),
         Ok(Ok(())) => {}
     }
-    while let Some(lagging) = Sample::take(cluster).unsettled() {
+    while let Some(lagging) = Sample::take(cluster).lagging_replica() {
         if tokio::time::Instant::now() > end {
             return Err(in_time(&format!("replicas do not catch up ({lagging})")));
         }

@@ -322,10 +322,10 @@ impl Cluster {
         for id in self.running() {
             for (range, held) in self.node(id).store().all() {
                 let descriptor = held.replica.descriptor();
-                let settled = descriptor.replicas.len() == voters
+                let is_replicated = descriptor.replicas.len() == voters
                     && descriptor.replicas.iter().all(|replica| replica.role == 0)
                     && (held.log.is_hibernating() || held.log.status().voters.len() == voters);
-                *ranges.entry(range).or_insert(0) += usize::from(settled);
+                *ranges.entry(range).or_insert(0) += usize::from(is_replicated);
             }
         }
         !ranges.is_empty() && ranges.values().all(|count| *count == voters)

@@ -54,13 +54,13 @@ fn copies_move_to_nodes_that_join() {
             cluster.running().into_iter().map(|id| cluster.node(id).store().all().len()).collect()
         };
         tokio::time::sleep(Duration::from_secs(100)).await;
-        let settled = copies(&cluster);
-        let (least, most) = (settled.iter().min().expect("five nodes"), settled.iter().max().expect("five nodes"));
-        assert!(most - least <= 2, "{settled:?}: {}", cluster.describe());
+        let at_rest = copies(&cluster);
+        let (least, most) = (at_rest.iter().min().expect("five nodes"), at_rest.iter().max().expect("five nodes"));
+        assert!(most - least <= 2, "{at_rest:?}: {}", cluster.describe());
         let leads = |id: u64| cluster.node(id).store().all().iter().any(|(_, held)| held.replica.lease().node == id);
         assert!(cluster.running().into_iter().filter(|id| leads(*id)).count() >= 2, "{}", cluster.describe());
         tokio::time::sleep(Duration::from_secs(50)).await;
-        assert_eq!(copies(&cluster), settled, "and there they stay");
+        assert_eq!(copies(&cluster), at_rest, "and there they stay");
         for key in ["a", "b", "c", "d", "e", "f", "g", "h"] {
             assert_eq!(cluster.get(5, key).await.expect("read").as_deref(), Some(key));
         }

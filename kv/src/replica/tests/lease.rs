@@ -256,7 +256,7 @@ async fn nobody_is_pushed_ahead_of_the_clock() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn latches_until_fate() {
+async fn latches_until_outcome() {
     let Pair { log, replicas: [one, two] } = pair();
     one.send(put("x")).await.expect("the leader serves");
     log.held_back.store(1, Ordering::SeqCst);

@@ -8,7 +8,7 @@ use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 use raft_groups::disk::SimDir;
 use raft_groups::wal::{Wal, WalOptions};
 use raft_groups::{
-    GroupConfig, GroupHost, LogPosition, NodeId, SimNetwork, SnapshotSink, StateMachineError, Transport, initial_state,
+    GroupConfig, LogPosition, MultiRaft, NodeId, SimNetwork, SnapshotSink, StateMachineError, Transport, initial_state,
 };
 
 use crate::Settings;
@@ -42,13 +42,13 @@ pub async fn open(engine: Arc<dyn Engine>) -> Arc<Store> {
     let settings = Settings { disk_floor_bytes: 0, snapshot_batch_bytes: 4 << 10, ..Settings::default() };
     let wal = Wal::open(disk.clone(), WalOptions::small(), tasks.clone()).expect("a new log opens");
     let groups = GroupConfig::default();
-    let host = GroupHost::new(NodeId(1), wal, transport.clone(), tasks.clone(), random.fork("raft"), groups);
+    let multi_raft = MultiRaft::new(NodeId(1), wal, transport.clone(), tasks.clone(), random.fork("raft"), groups);
     let registry = Arc::new(Registry::new(hlc.clone(), settings.clone()));
     let router = Arc::new(Router::new(transport, registry, hlc.clone(), settings.clone()));
     let parts = StoreParts {
         node_id: 1,
         engine,
-        host: host.expect("the settings are sound"),
+        multi_raft: multi_raft.expect("the settings are sound"),
         router,
         hlc,
         tasks,

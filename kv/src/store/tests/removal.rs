@@ -38,7 +38,7 @@ async fn receive_at_last(store: &Arc<Store>, from: &dyn Engine) {
     panic!("nothing stands in its way for ever");
 }
 
-async fn settled(store: &Store) {
+async fn cleaned_up(store: &Store) {
     while store.engine().snapshot().get(&crate::keys::range_local(2, crate::keys::RangeLocal::Removed)).is_ok_and(
         |tombstone| {
             use prost::Message;
@@ -67,7 +67,7 @@ fn a_removal_spares_the_range_split_off_that_is_installed_meanwhile() {
         if at_once.is_err() {
             receive_at_last(&store, &leader).await;
         }
-        settled(&store).await;
+        cleaned_up(&store).await;
         assert_eq!(count(&*engine, 0..MIDDLE), 0, "what was range 2's is cleared");
         assert_eq!(count(&*engine, MIDDLE..ROWS) as u64, ROWS - MIDDLE, "what is range 5's stays");
     });
@@ -94,7 +94,7 @@ fn a_removal_spares_the_range_split_off_before_it_stopped() {
         let kind = EntryKind::Command(prost::Message::encode_to_vec(&command).into());
         replica.apply(vec![CommittedEntry { position, kind }]).await.expect("memory takes it");
         removal.await.expect("it is removed");
-        settled(&store).await;
+        cleaned_up(&store).await;
         assert_eq!(count(&*engine, 0..MIDDLE), 0, "what was range 2's is cleared");
         assert_eq!(count(&*engine, MIDDLE..ROWS) as u64, ROWS - MIDDLE, "what is range 5's stays");
     });
@@ -110,7 +110,7 @@ fn a_removal_goes_on_after_a_crash() {
             engine.sync().expect("memory syncs");
             let store = open(Arc::new(Unsynced(engine.clone()))).await;
             store.work(destroy()).await.expect("it is removed");
-            settled(&store).await;
+            cleaned_up(&store).await;
             if surviving > engine.unsynced_batches() {
                 return true;
             }
@@ -119,7 +119,7 @@ fn a_removal_goes_on_after_a_crash() {
             store.work(Work::Wanted { range_id: 5, replica_id: 1 }).await.expect("it starts");
             store.work(destroy()).await.expect("it is removed, if it was not");
             receive_at_last(&store, &peer(&descriptor(5, MIDDLE, None, 4), MIDDLE..ROWS)).await;
-            settled(&store).await;
+            cleaned_up(&store).await;
             assert_eq!(count(&*engine, 0..MIDDLE), 0, "after {surviving} batches");
             assert_eq!(count(&*engine, MIDDLE..ROWS) as u64, ROWS - MIDDLE, "after {surviving} batches");
             false

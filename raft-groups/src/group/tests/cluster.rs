@@ -1,4 +1,4 @@
-//! A cluster of hosts on a simulated network and simulated disks, from one seed.
+//! A cluster of nodes on a simulated network and simulated disks, from one seed.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -11,7 +11,7 @@ use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 use super::machine::Machine;
 use crate::disk::SimDir;
 use crate::{
-    AppliedState, Group, GroupConfig, GroupHost, GroupId, NodeId, ProposeError, ReplicaId, SimNetwork, Wal, WalOptions,
+    AppliedState, Group, GroupConfig, GroupId, MultiRaft, NodeId, ProposeError, ReplicaId, SimNetwork, Wal, WalOptions,
     initial_state,
 };
 
@@ -31,7 +31,7 @@ pub const GROUP: GroupId = GroupId(7);
 pub struct Node {
     pub disk: SimDir,
     pub machines: BTreeMap<GroupId, (ReplicaId, Machine)>,
-    pub host: Option<Arc<GroupHost>>,
+    pub multi_raft: Option<Arc<MultiRaft>>,
 }
 
 pub struct Cluster {
@@ -57,7 +57,7 @@ impl Cluster {
         let mut cluster = Cluster { network, random, tasks, config, nodes: BTreeMap::new(), time, lives: 0 };
         for id in 1..=nodes {
             let disk = SimDir::new(cluster.random.fork(&format!("disk {id}")));
-            let node = Node { disk, machines: BTreeMap::new(), host: None };
+            let node = Node { disk, machines: BTreeMap::new(), multi_raft: None };
             cluster.nodes.insert(NodeId(id), node);
             cluster.start_host(NodeId(id));
         }
@@ -73,8 +73,8 @@ impl Cluster {
         let wal = Wal::open(Arc::new(node.disk.clone()), WalOptions::small(), self.tasks.clone());
         let wal = wal.expect("what was synced can be read");
         let random = self.random.fork(&format!("host {id} life {}", self.lives));
-        let host = GroupHost::new(id, wal, transport, self.tasks.clone(), random, self.config.clone());
-        node.host = Some(host.expect("the settings are sound"));
+        let multi_raft = MultiRaft::new(id, wal, transport, self.tasks.clone(), random, self.config.clone());
+        node.multi_raft = Some(multi_raft.expect("the settings are sound"));
     }
 
     /// Creates a group whose first replicas are on the given nodes, with the nodes' numbers.
@@ -88,20 +88,20 @@ impl Cluster {
     pub async fn start_replica(&mut self, group: GroupId, node: NodeId, replica: ReplicaId, state: AppliedState) {
         let machine = Machine::new(state);
         self.node(node).machines.insert(group, (replica, machine.clone()));
-        let host = self.host(node);
-        host.start_group(group, replica, Arc::new(machine)).await.expect("the group starts");
+        let multi_raft = self.multi_raft(node);
+        multi_raft.start_group(group, replica, Arc::new(machine)).await.expect("the group starts");
     }
 
     pub fn node(&mut self, id: NodeId) -> &mut Node {
         self.nodes.get_mut(&id).expect("the node is one of the cluster's")
     }
 
-    pub fn host(&self, id: NodeId) -> Arc<GroupHost> {
-        self.nodes[&id].host.clone().expect("the node runs")
+    pub fn multi_raft(&self, id: NodeId) -> Arc<MultiRaft> {
+        self.nodes[&id].multi_raft.clone().expect("the node runs")
     }
 
     pub fn group(&self, id: u64, group: GroupId) -> Group {
-        self.host(NodeId(id)).group(group).expect("the group runs there")
+        self.multi_raft(NodeId(id)).group(group).expect("the group runs there")
     }
 
     pub fn machine(&self, id: u64, group: GroupId) -> Machine {
@@ -116,22 +116,23 @@ impl Cluster {
         for (_, machine) in node.machines.values_mut() {
             *machine = machine.after_crash(power_loss);
         }
-        let host = node.host.take().expect("the node runs");
-        host.shutdown().await;
+        let multi_raft = node.multi_raft.take().expect("the node runs");
+        multi_raft.shutdown().await;
     }
 
     pub async fn restart(&mut self, id: u64) {
         self.start_host(NodeId(id));
-        let host = self.host(NodeId(id));
+        let multi_raft = self.multi_raft(NodeId(id));
         for (group, (replica, machine)) in self.node(NodeId(id)).machines.clone() {
-            host.start_group(group, replica, Arc::new(machine)).await.expect("the group starts again");
+            multi_raft.start_group(group, replica, Arc::new(machine)).await.expect("the group starts again");
         }
     }
 
     /// Waits for a running node to lead in the newest term, and names it.
     pub async fn leader(&self, group: GroupId) -> u64 {
         loop {
-            let running = self.nodes.iter().filter_map(|(id, node)| Some((id, node.host.as_ref()?.group(group)?)));
+            let running =
+                self.nodes.iter().filter_map(|(id, node)| Some((id, node.multi_raft.as_ref()?.group(group)?)));
             let newest = running
                 .map(|(id, group)| (group.status(), *id))
                 .filter(|(status, _)| status.is_leader)
@@ -179,7 +180,8 @@ impl Cluster {
     pub fn describe(&self, group: GroupId) -> Vec<String> {
         let describe = |(id, node): (&NodeId, &Node)| {
             let commands = node.machines.get(&group).map(|(_, machine)| machine.commands().len());
-            let status = node.host.as_ref().and_then(|host| host.group(group)).map(|group| group.status());
+            let status =
+                node.multi_raft.as_ref().and_then(|multi_raft| multi_raft.group(group)).map(|group| group.status());
             format!("{id}: {commands:?} commands, {status:?}")
         };
         self.nodes.iter().map(describe).collect()

@@ -12,11 +12,11 @@ use crate::{AppliedState, GroupConfig, GroupEnd, NodeId, ReplicaId};
 
 type Told = Arc<Mutex<Vec<(ReplicaId, GroupEnd)>>>;
 
-/// Has a node's host tell of groups that end.
+/// Has a node tell of groups that end.
 fn listen(cluster: &Cluster, node: u64) -> Told {
     let told = Told::default();
     let kept = told.clone();
-    cluster.host(NodeId(node)).on_end(Arc::new(move |group, replica, end| {
+    cluster.multi_raft(NodeId(node)).on_end(Arc::new(move |group, replica, end| {
         assert_eq!(group, GROUP);
         kept.lock().push((replica, end));
     }));
@@ -52,13 +52,13 @@ fn a_group_whose_snapshot_was_refused_is_started_again_and_catches_up() {
             let end = until_told(&told).await;
             assert!(matches!(&end, GroupEnd::Refused(words) if words.contains("not now")), "{end:?}");
             assert!(cluster.group(2, GROUP).leader_term().is_none());
-            let host = cluster.host(NodeId(2));
-            host.stop_group(GROUP).await.expect("it has its place still");
+            let multi_raft = cluster.multi_raft(NodeId(2));
+            multi_raft.stop_group(GROUP).await.expect("it has its place still");
             let machine = Arc::new(cluster.machine(2, GROUP));
-            host.start_group(GROUP, ReplicaId(2), machine).await.expect("it starts again");
+            multi_raft.start_group(GROUP, ReplicaId(2), machine).await.expect("it starts again");
         }
         cluster.converge(GROUP, &[1, 2], 100).await;
-        cluster.host(NodeId(2)).stop_group(GROUP).await.expect("it runs");
+        cluster.multi_raft(NodeId(2)).stop_group(GROUP).await.expect("it runs");
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert!(told.lock().is_empty(), "a group that is stopped does not end by itself");
     });

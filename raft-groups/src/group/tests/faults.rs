@@ -93,13 +93,15 @@ fn replicas_a_continent_apart_elect_a_leader_that_serves() {
 async fn load(cluster: &Cluster, proposers: u64, each: u64, acknowledged: Arc<Mutex<BTreeSet<String>>>) {
     let mut running = Vec::new();
     for proposer in 0..proposers {
-        let hosts: Vec<_> = cluster.nodes.values().filter_map(|node| node.host.clone()).collect();
+        let multi_rafts: Vec<_> = cluster.nodes.values().filter_map(|node| node.multi_raft.clone()).collect();
         let acknowledged = acknowledged.clone();
         running.push(cluster.tasks.spawn("proposer", async move {
             for number in 0..each {
                 let command = format!("{proposer}.{number}");
-                let leading =
-                    hosts.iter().filter_map(|host| host.group(GROUP)).find(|group| group.leader_term().is_some());
+                let leading = multi_rafts
+                    .iter()
+                    .filter_map(|multi_raft| multi_raft.group(GROUP))
+                    .find(|group| group.leader_term().is_some());
                 let Some(group) = leading else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;

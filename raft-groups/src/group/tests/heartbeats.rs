@@ -20,11 +20,14 @@ fn heartbeats_between_two_nodes_are_one_message_whatever_one_group_does() {
         assert!(messages <= 10 * 4, "{messages} in ten ticks; each has a request and an answer either way");
 
         let follower = 3 - cluster.leader(GroupId(1)).await;
-        cluster.host(NodeId(follower)).stop_group(GroupId(1)).await.expect("it ran");
+        cluster.multi_raft(NodeId(follower)).stop_group(GroupId(1)).await.expect("it ran");
         tokio::time::sleep(Duration::from_secs(5)).await;
         for group in groups {
             let hears = |node| {
-                cluster.host(NodeId(node)).group(group).is_some_and(|it| it.heard_quorum_within(Duration::from_secs(1)))
+                cluster
+                    .multi_raft(NodeId(node))
+                    .group(group)
+                    .is_some_and(|it| it.heard_quorum_within(Duration::from_secs(1)))
             };
             assert_eq!(hears(1) || hears(2), group != GroupId(1), "{group}");
         }

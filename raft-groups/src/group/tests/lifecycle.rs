@@ -127,11 +127,11 @@ fn a_removed_group_starts_from_nothing() {
         let mut cluster = Cluster::new(7, 1);
         cluster.create_group(GROUP, &[1]).await;
         cluster.propose(GROUP, "old").await;
-        let host = cluster.host(NodeId(1));
-        let again = host.start_group(GROUP, ReplicaId(1), std::sync::Arc::new(cluster.machine(1, GROUP))).await;
+        let multi_raft = cluster.multi_raft(NodeId(1));
+        let again = multi_raft.start_group(GROUP, ReplicaId(1), std::sync::Arc::new(cluster.machine(1, GROUP))).await;
         assert!(matches!(again, Err(GroupError::AlreadyRuns(GROUP))));
-        host.remove_group(GROUP).await.expect("the log works");
-        assert!(host.group(GROUP).is_none());
+        multi_raft.remove_group(GROUP).await.expect("the log works");
+        assert!(multi_raft.group(GROUP).is_none());
         cluster.create_group(GROUP, &[1]).await;
         cluster.propose(GROUP, "new").await;
         assert_eq!(texts(&cluster.converge(GROUP, &[1], 1).await), ["new"]);

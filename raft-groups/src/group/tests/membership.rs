@@ -66,7 +66,7 @@ fn a_replica_comes_back_under_a_new_id() {
             leader.add_learner(replica, NodeId(to)).await.expect("the leader may");
             let voters = [ReplicaId(1), ReplicaId(2), replica];
             leader.change_voters(&voters).await.expect("the leader may");
-            cluster.host(NodeId(from)).remove_group(GROUP).await.expect("the log works");
+            cluster.multi_raft(NodeId(from)).remove_group(GROUP).await.expect("the log works");
             cluster.node(NodeId(from)).machines.remove(&GROUP);
             cluster.propose(GROUP, &format!("round {round}")).await;
             expected += 1;
@@ -91,7 +91,7 @@ fn a_successor_is_announced_where_its_predecessor_still_runs() {
         cluster.start_replica(GROUP, NodeId(2), ReplicaId(4), AppliedState::default()).await;
         let wanted = Arc::new(Mutex::new(BTreeSet::new()));
         let heard = wanted.clone();
-        cluster.host(NodeId(2)).on_absent_group(Arc::new(move |group, replica, from| {
+        cluster.multi_raft(NodeId(2)).on_absent_group(Arc::new(move |group, replica, from| {
             heard.lock().insert((group, replica, from));
             false
         }));

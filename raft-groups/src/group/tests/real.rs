@@ -10,12 +10,12 @@ use super::cluster::GROUP;
 use super::machine::Machine;
 use crate::disk::OsDir;
 use crate::{
-    AppliedState, Group, GroupConfig, GroupHost, GrpcConfig, GrpcTransport, NodeId, ProposeError, ReplicaId, Transport,
+    AppliedState, Group, GroupConfig, GrpcConfig, GrpcTransport, MultiRaft, NodeId, ProposeError, ReplicaId, Transport,
     Wal, WalOptions, initial_state,
 };
 
 struct RealNode {
-    host: Arc<GroupHost>,
+    multi_raft: Arc<MultiRaft>,
     transport: GrpcTransport,
     machine: Machine,
     group: Group,
@@ -32,9 +32,11 @@ async fn start(id: u64, dir: &std::path::Path, machine: Machine, listen: &str) -
     let wal = Wal::open(Arc::new(disk), WalOptions::small(), tasks.clone()).expect("a log");
     let random = Random::from_seed(id);
     let network: Arc<dyn Transport> = Arc::new(transport.clone());
-    let host = GroupHost::new(NodeId(id), wal, network, tasks, random, GroupConfig::default()).expect("sound settings");
-    let group = host.start_group(GROUP, ReplicaId(id), Arc::new(machine.clone())).await.expect("the group starts");
-    RealNode { host, transport, machine, group, address: address.to_string() }
+    let multi_raft =
+        MultiRaft::new(NodeId(id), wal, network, tasks, random, GroupConfig::default()).expect("sound settings");
+    let group =
+        multi_raft.start_group(GROUP, ReplicaId(id), Arc::new(machine.clone())).await.expect("the group starts");
+    RealNode { multi_raft, transport, machine, group, address: address.to_string() }
 }
 
 fn introduce(nodes: &[RealNode]) {
@@ -85,7 +87,7 @@ async fn groups_replicate_over_tonic_and_survive_a_restart() {
     converge(&nodes, 50).await;
 
     let stopped = nodes.remove(2);
-    stopped.host.shutdown().await;
+    stopped.multi_raft.shutdown().await;
     stopped.transport.close();
     let (machine, address) = (stopped.machine.after_crash(true), stopped.address.clone());
     drop(stopped);

@@ -82,7 +82,7 @@ impl Machine {
     }
 
     /// Lets the writer run, and tells what was answered since.
-    fn settle(&mut self) -> String {
+    fn run_writer(&mut self) -> String {
         self.runtime.block_on(async {
             for _ in 0..20 {
                 tokio::task::yield_now().await;
@@ -224,11 +224,11 @@ impl Runner for Machine {
             }
             "files" => Ok(self.dir.list()?.iter().map(|name| format!("{name}\n")).collect()),
             "append" => self.append(&mut args),
-            "settle" => Ok(self.settle()),
+            "run_writer" => Ok(self.run_writer()),
             "sleep" => {
                 let time = Duration::from_millis(number(&mut args, "ms", 300)?);
                 self.runtime.block_on(async { tokio::time::sleep(time).await });
-                Ok(self.settle())
+                Ok(self.run_writer())
             }
             "state" => self.state(),
             "read" => self.read(&mut args),

@@ -1,4 +1,4 @@
-//! Who waits for whom: the edges that deadlocks are found by.
+//! The wait-for graph: who waits for whom, by which deadlocks are found.
 //!
 //! ```text
 //!   T1 waits for T2 at range A      noted at T1's anchor: T1 ─▶ T2
@@ -28,11 +28,11 @@ struct Noted {
 
 /// The waits noted at one range, of transactions anchored there.
 #[derive(Debug, Default)]
-pub struct Waits {
+pub struct WaitForGraph {
     edges: Mutex<BTreeMap<TxnId, BTreeMap<u64, Noted>>>,
 }
 
-impl Waits {
+impl WaitForGraph {
     /// Notes that a wait of the transaction goes on, until told otherwise or the time is up; or that it is over.
     pub fn note(&self, txn: TxnId, edge: &WaitEdge, now: Timestamp, until: Timestamp) {
         let mut edges = self.edges.lock();

@@ -6,7 +6,7 @@
 //!   snapshot given up ─▶ its staging ───────────────────┘                      └▶ nothing
 //! ```
 //!
-//! A chore that is interrupted is done again from the start: by the store's next life. Until it is through, its span stays
+//! A cleanup that is interrupted is done again from the start: by the store's next life. Until it is through, its span stays
 //! claimed.
 
 use raft_groups::GroupId;
@@ -18,7 +18,7 @@ use crate::engine::WriteBatch;
 
 /// Something to be cleared.
 #[derive(Debug)]
-pub(super) enum Chore {
+pub(super) enum Cleanup {
     /// What a removed replica left, as its tombstone says.
     Removal { range_id: u64 },
     /// The right side of a split.
@@ -29,22 +29,22 @@ pub(super) enum Chore {
 
 impl Store {
     /// Does it in a task of its own. REQUIRES: its span is claimed.
-    pub(super) fn begin_chore(&self, chore: Chore) {
-        // A store that is gone has no chores: its next life finds them.
+    pub(super) fn begin_cleanup(&self, cleanup: Cleanup) {
+        // A store that is gone has no cleanups: its next life finds them.
         let Some(store) = self.this.upgrade() else { return };
-        self.chores.spawn("clear", async move {
-            let what = format!("{chore:?}");
-            if let Err(error) = store.do_chore(chore).await {
+        self.cleanups.spawn("clear", async move {
+            let what = format!("{cleanup:?}");
+            if let Err(error) = store.clean_up(cleanup).await {
                 store.failure.tell_error(&what, &error);
             }
         });
     }
 
-    async fn do_chore(&self, chore: Chore) -> Result<(), StoreError> {
-        match chore {
-            Chore::Removal { range_id } => self.complete_removal(range_id).await,
-            Chore::Leftover { range_id } => self.clear_leftover(range_id).await,
-            Chore::Staged { staged } => Ok(self.steps().clear_all(&[staged]).await?),
+    async fn clean_up(&self, cleanup: Cleanup) -> Result<(), StoreError> {
+        match cleanup {
+            Cleanup::Removal { range_id } => self.complete_removal(range_id).await,
+            Cleanup::Leftover { range_id } => self.clear_leftover(range_id).await,
+            Cleanup::Staged { staged } => Ok(self.steps().clear_all(&[staged]).await?),
         }
     }
 
@@ -57,7 +57,7 @@ impl Store {
             spans.push(data::id_span(range_id));
             steps.clear(&spans).await?;
             steps.sync().await?;
-            self.parts.host.remove_group(GroupId(range_id)).await?;
+            self.parts.multi_raft.remove_group(GroupId(range_id)).await?;
             let mut batch = WriteBatch::new();
             Tombstone { next_replica_id, uncleared: None }.save(range_id, &mut batch);
             steps.run(move |engine| engine.write(batch)).await?;

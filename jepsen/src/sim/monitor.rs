@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   network ─ every message ──┐
-//!   clients ─ every answer ───┼─▶ Watch ─▶ trace hash · timeline · invariants ─▶ the first violation ends the run
+//!   clients ─ every answer ───┼─▶ Monitor ─▶ trace hash · timeline · invariants ─▶ the first violation ends the run
 //!   nodes ─ audit events ─────┤
 //!   stores ─ looked at, now and then
 //! ```
 //!
-//! The watch changes nothing: a run with and without a timeline is the same run.
+//! The monitor changes nothing: a run with and without a timeline is the same run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,9 +45,9 @@ impl std::fmt::Display for Violation {
 /// Takes the lines of a timeline.
 pub type Timeline = Box<dyn FnMut(&str) + Send>;
 
-/// See the module. Clones are the same watch.
+/// See the module. Clones are the same monitor.
 #[derive(Clone)]
-pub struct Watch(Arc<Inner>);
+pub struct Monitor(Arc<Inner>);
 
 struct Inner {
     trace: Trace,
@@ -62,9 +62,9 @@ struct State {
     invariants: Vec<Box<dyn Invariant>>,
 }
 
-impl Watch {
-    /// A watch over one run.
-    pub fn new(timeline: Option<Timeline>) -> Watch {
+impl Monitor {
+    /// A monitor over one run.
+    pub fn new(timeline: Option<Timeline>) -> Monitor {
         let state = State { time: None, violations: Vec::new(), invariants: Vec::new() };
         let inner = Inner {
             trace: Trace::default(),
@@ -72,7 +72,7 @@ impl Watch {
             state: Mutex::new(state),
             timeline: timeline.map(Mutex::new),
         };
-        Watch(Arc::new(inner))
+        Monitor(Arc::new(inner))
     }
 
     /// The trace so far.
@@ -178,20 +178,20 @@ impl Watch {
             let retention = Duration::from_millis(settings.kv.record_retention_ms);
             state.invariants = invariants::all(settings.clock_error, retention);
         }
-        let watch = self.clone();
-        network.observe(Arc::new(move |passage| watch.passage(passage)));
+        let monitor = self.clone();
+        network.observe(Arc::new(move |passage| monitor.passage(passage)));
     }
 
     /// Looks at the stores of the cluster from now on.
     pub(super) fn attend(&self, cluster: &SimCluster) {
-        let (watch, looked_at) = (self.clone(), cluster.clone());
+        let (monitor, looked_at) = (self.clone(), cluster.clone());
         let looking = async move {
             loop {
                 tokio::time::sleep(SAMPLE_INTERVAL).await;
-                watch.look_at(&looked_at);
+                monitor.look_at(&looked_at);
             }
         };
-        cluster.spawn("watch", looking);
+        cluster.spawn("monitor", looking);
     }
 
     /// Looks at the stores now.

@@ -14,49 +14,49 @@ use sql::SqlError;
 use tokio::sync::watch;
 
 /// How long clients have to hear it.
-const FAREWELL_TIMEOUT: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Tells clients that the node stops.
 #[derive(Debug)]
-pub struct Farewell(watch::Sender<bool>);
+pub struct Shutdown(watch::Sender<bool>);
 
 /// A client that is to be told. Dropped when its connection is closed.
 #[derive(Debug)]
-pub struct Guest(watch::Receiver<bool>);
+pub struct ShutdownListener(watch::Receiver<bool>);
 
-impl Default for Farewell {
+impl Default for Shutdown {
     fn default() -> Self {
-        Farewell(watch::Sender::new(false))
+        Shutdown(watch::Sender::new(false))
     }
 }
 
-impl Farewell {
+impl Shutdown {
     /// A client has come.
-    pub fn welcome(&self) -> Guest {
-        Guest(self.0.subscribe())
+    pub fn listen(&self) -> ShutdownListener {
+        ShutdownListener(self.0.subscribe())
     }
 
     /// Tells everybody.
-    pub fn say(&self) {
+    pub fn announce(&self) {
         self.0.send_replace(true);
     }
 
     /// Returns once all have left; those who do not hear it are not waited for.
     pub async fn all_left(&self) {
-        if tokio::time::timeout(FAREWELL_TIMEOUT, self.0.closed()).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.0.closed()).await.is_err() {
             tracing::info!(clients = self.0.receiver_count(), "some clients have not left in time");
         }
     }
 }
 
-impl Guest {
+impl ShutdownListener {
     /// Whether the node stops.
-    pub fn must_leave(&self) -> bool {
+    pub fn is_announced(&self) -> bool {
         *self.0.borrow()
     }
 
     /// Returns once the node stops. Cancel safe.
-    pub async fn told(&mut self) {
+    pub async fn announced(&mut self) {
         // Without the node there is nobody left to stay for either.
         let _ = self.0.wait_for(|stopping| *stopping).await;
     }

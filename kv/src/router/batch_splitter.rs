@@ -17,7 +17,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 
-use super::trip::Trip;
+use super::request_state::RequestState;
 use super::{Router, spans};
 use crate::api::{
     BatchRequest, BatchResponse, KvError, LockStrength, NotBegun, Request, RequestKind, Response, ResponseKind, Rows,
@@ -36,7 +36,7 @@ pub(super) async fn send(
     router: &Router,
     batch: &BatchRequest,
     spans: &[Span],
-    trip: &Trip,
+    state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
     let mut batch = batch.clone();
     let reads = !batch.requests.iter().all(spans::is_write);
@@ -44,9 +44,9 @@ pub(super) async fn send(
         batch.header.read_timestamp = router.hlc.now().map_err(|error| KvError::invalid(error.to_string()))?;
     }
     if batch.header.max_rows == 0 && batch.header.max_bytes == 0 {
-        send_unlimited(router, &batch, spans, trip).await
+        send_unlimited(router, &batch, spans, state).await
     } else {
-        send_limited(router, &batch, trip).await
+        send_limited(router, &batch, state).await
     }
 }
 
@@ -61,7 +61,7 @@ async fn send_unlimited(
     router: &Router,
     batch: &BatchRequest,
     spans: &[Span],
-    trip: &Trip,
+    state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
     let mut shares: BTreeMap<bytes::Bytes, Share> = BTreeMap::new();
     let mut ranges: BTreeMap<bytes::Bytes, Arc<RangeDescriptor>> = BTreeMap::new();
@@ -70,7 +70,7 @@ async fn send_unlimited(
         loop {
             let descriptor = match ranges.range(..=position.clone()).next_back() {
                 Some((_, known)) if known.contains(&position) => known.clone(),
-                _ => apart_from(&ranges, &position, &router.range_of(&position, trip).await?.descriptor),
+                _ => apart_from(&ranges, &position, &router.range_of(&position, state).await?.descriptor),
             };
             ranges.insert(descriptor.start.clone(), descriptor.clone());
             let share = shares.entry(descriptor.start.clone()).or_insert_with(|| Share {
@@ -89,11 +89,11 @@ async fn send_unlimited(
     may_be_split(batch, &shares)?;
     let (mut whole, shares) = (Merge::new(batch), shares.into_values().collect::<Vec<_>>());
     for some in shares.chunks(RANGES_AT_ONCE) {
-        let calls = some.iter().map(|share| route_again(router, share.batch.clone(), trip));
+        let calls = some.iter().map(|share| route_again(router, share.batch.clone(), state));
         for (share, answer) in some.iter().zip(futures::future::join_all(calls).await) {
             whole.add(&share.origins, answer?)?;
         }
-        trip.renew();
+        state.renew();
     }
     whole.finish()
 }
@@ -119,9 +119,9 @@ fn apart_from(
 pub(super) fn route_again<'r>(
     router: &'r Router,
     batch: BatchRequest,
-    trip: &'r Trip,
+    state: &'r RequestState,
 ) -> BoxFuture<'r, Result<BatchResponse, KvError>> {
-    Box::pin(async move { router.route(&batch, trip).await })
+    Box::pin(async move { router.route(&batch, state).await })
 }
 
 /// A batch is atomic only within a range: refuses those for which that matters.
@@ -254,7 +254,7 @@ impl Budget {
     }
 }
 
-async fn send_limited(router: &Router, batch: &BatchRequest, trip: &Trip) -> Result<BatchResponse, KvError> {
+async fn send_limited(router: &Router, batch: &BatchRequest, state: &RequestState) -> Result<BatchResponse, KvError> {
     if batch.requests.iter().any(|r| matches!(r.kind, Some(RequestKind::EndTxn(_)))) {
         return Err(KvError::not_one_phase("a batch with limits and a commit lies in several ranges"));
     }
@@ -265,9 +265,9 @@ async fn send_limited(router: &Router, batch: &BatchRequest, trip: &Trip) -> Res
         let kind = if is_read && budget.is_used_up() {
             ResponseKind::NotBegun(NotBegun {})
         } else if let Some(scan) = spans::scan_of(request) {
-            ResponseKind::Rows(scan_limited(router, batch, scan, &mut budget, &mut whole, trip).await?)
+            ResponseKind::Rows(scan_limited(router, batch, scan, &mut budget, &mut whole, state).await?)
         } else {
-            take(route_again(router, budget.batch(batch, request.clone()), trip).await?, &mut whole, trip)?
+            take(route_again(router, budget.batch(batch, request.clone()), state).await?, &mut whole, state)?
         };
         if !matches!(kind, ResponseKind::Rows(_)) {
             budget.spend(&kind);
@@ -284,21 +284,21 @@ async fn scan_limited(
     scan: &Scan,
     budget: &mut Budget,
     whole: &mut BatchResponse,
-    trip: &Trip,
+    state: &RequestState,
 ) -> Result<Rows, KvError> {
     let (mut left, mut rows) = (scan.clone(), Vec::new());
     let (mut passed, mut at_once) = (0, 1);
     'ranges: while left.start < left.end && !budget.is_used_up() {
-        let pieces = next_pieces(router, &left, at_once, trip).await?;
+        let pieces = next_pieces(router, &left, at_once, state).await?;
         let part = budget.part(pieces.len() as u64);
         let ask = |(at, piece): (usize, &Scan)| {
             let batch = part.batch(batch, RequestKind::Scan(piece.clone()).into());
-            if at == 0 { route_again(router, batch, trip) } else { read_ahead(router, batch, trip) }
+            if at == 0 { route_again(router, batch, state) } else { read_ahead(router, batch, state) }
         };
         let mut answers: FuturesOrdered<_> = pieces.iter().enumerate().map(ask).collect();
         for (at, piece) in pieces.iter().enumerate() {
             let answer = match answers.next().await {
-                Some(Ok(answer)) => take(answer, whole, trip)?,
+                Some(Ok(answer)) => take(answer, whole, state)?,
                 Some(Err(error)) if at == 0 => return Err(error),
                 _ => break,
             };
@@ -333,10 +333,10 @@ async fn scan_limited(
 }
 
 /// The first pieces of a scan, a range each: one, and up to so many of the ranges that are known without a lookup.
-async fn next_pieces(router: &Router, scan: &Scan, most: u64, trip: &Trip) -> Result<Vec<Scan>, KvError> {
+async fn next_pieces(router: &Router, scan: &Scan, most: u64, state: &RequestState) -> Result<Vec<Scan>, KvError> {
     let first = match scan.reverse {
-        true => router.range_before(&scan.end, trip).await?,
-        false => router.range_of(&scan.start, trip).await?,
+        true => router.range_before(&scan.end, state).await?,
+        false => router.range_of(&scan.start, state).await?,
     };
     let (mut left, mut next, mut pieces) = (scan.clone(), Some(first), Vec::new());
     while let Some(range) = next.filter(|_| left.start < left.end && (pieces.len() as u64) < most) {
@@ -362,16 +362,16 @@ fn pass(scan: &mut Scan, piece: &Scan) {
 fn read_ahead<'r>(
     router: &'r Router,
     mut batch: BatchRequest,
-    trip: &Trip,
+    state: &RequestState,
 ) -> BoxFuture<'r, Result<BatchResponse, KvError>> {
     batch.header.lock_timeout_ms = 1;
-    batch.header.timeout_ms = trip.remaining_ms().div_ceil(2);
+    batch.header.timeout_ms = state.remaining_ms().div_ceil(2);
     router.send(batch)
 }
 
 /// The answer to one request by itself.
-fn take(answer: BatchResponse, whole: &mut BatchResponse, trip: &Trip) -> Result<ResponseKind, KvError> {
-    trip.renew();
+fn take(answer: BatchResponse, whole: &mut BatchResponse, state: &RequestState) -> Result<ResponseKind, KvError> {
+    state.renew();
     note(whole, &answer);
     let response: Option<Response> = answer.responses.into_iter().next();
     response.and_then(|response| response.kind).ok_or_else(|| KvError::invalid("a range gave no answer"))

@@ -44,7 +44,7 @@ pub(crate) enum SnapshotHandle {
 }
 
 /// A group's state machine behind openraft's interface. Fields drop in order: what says that it is in use goes last.
-pub(crate) struct Machine {
+pub(crate) struct StateMachineAdapter {
     replica: ReplicaId,
     state_machine: Arc<dyn StateMachine>,
     log: GroupLog,
@@ -65,7 +65,7 @@ pub(crate) struct SnapshotBuilder {
     is_first: bool,
 }
 
-impl Machine {
+impl StateMachineAdapter {
     pub fn new(
         replica: ReplicaId,
         state_machine: Arc<dyn StateMachine>,
@@ -74,7 +74,16 @@ impl Machine {
         cause: EndCause,
     ) -> Self {
         let (synced, durability) = (log.synced(), log.durability());
-        Machine { replica, state_machine, log: log.log(), synced, applied, durability, cause, has_built: false }
+        StateMachineAdapter {
+            replica,
+            state_machine,
+            log: log.log(),
+            synced,
+            applied,
+            durability,
+            cause,
+            has_built: false,
+        }
     }
 
     async fn apply_batch(&self, batch: Vec<CommittedEntry>) -> Result<(), io::Error> {
@@ -103,7 +112,7 @@ impl Machine {
     }
 }
 
-impl Machine {
+impl StateMachineAdapter {
     /// Tells how far entries are about to be applied, and how far the log itself has synced them.
     fn audit(&self, index: u64) {
         if tracing::enabled!(target: "audit", tracing::Level::TRACE) {
@@ -114,7 +123,7 @@ impl Machine {
     }
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for StateMachineAdapter {
     type SnapshotData = SnapshotHandle;
     type SnapshotBuilder = SnapshotBuilder;
 

@@ -1,4 +1,4 @@
-//! Upkeep of a range by its leaseholder: versions and transaction records that nobody needs any more.
+//! Garbage collection of a range by its leaseholder: versions and transaction records that nobody needs any more.
 //!
 //! ```text
 //!   due? ─▶ walk a snapshot, piece by piece, on a thread that may block, under no latch
@@ -24,7 +24,7 @@ use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 use raft_groups::LogPosition;
 
-use super::propose::Fate;
+use super::propose::ProposalOutcome;
 use super::{Replica, invalid};
 use crate::api::*;
 use crate::command::{Command, GcThreshold, Trigger};
@@ -90,7 +90,7 @@ impl Due {
 
 impl Replica {
     /// Whether there may be versions or records to remove, where versions are kept for `ttl`, and from `protected` on.
-    pub fn is_upkeep_due(&self, ttl: Duration, protected: Timestamp) -> bool {
+    pub fn is_gc_due(&self, ttl: Duration, protected: Timestamp) -> bool {
         let (now, due) = (self.clock_reading(), *self.upkeep.due.lock());
         (due.has_versions(now, ttl, protected) && self.has_much_garbage())
             || (due.records <= now && due.no_records_at != self.applied_position())
@@ -100,7 +100,7 @@ impl Replica {
     ///
     /// # Errors
     /// Any [`KvError`]; what is left is found by the next walk.
-    pub async fn keep_up(&self, ttl: Duration, protected: Timestamp) -> Result<(), KvError> {
+    pub async fn run_gc(&self, ttl: Duration, protected: Timestamp) -> Result<(), KvError> {
         let now = self.clock_reading();
         let due = *self.upkeep.due.lock();
         if due.has_versions(now, ttl, protected) && self.has_much_garbage() {
@@ -228,11 +228,11 @@ impl Replica {
         self.applied(self.propose(command, held, latches, Vec::new()).await?)
     }
 
-    pub(super) fn applied(&self, fate: Fate) -> Result<(), KvError> {
-        match fate {
-            Fate::Applied => Ok(()),
-            Fate::Rejected => Err(self.not_leaseholder(0)),
-            Fate::Unknown => Err(self.ambiguous("it was proposed, and its fate is not known")),
+    pub(super) fn applied(&self, outcome: ProposalOutcome) -> Result<(), KvError> {
+        match outcome {
+            ProposalOutcome::Applied => Ok(()),
+            ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
+            ProposalOutcome::Unknown => Err(self.ambiguous("it was proposed, and its fate is not known")),
         }
     }
 
@@ -251,8 +251,8 @@ impl Replica {
             let found = self.tasks.blocking(walk).await?;
             oldest = oldest.min(found.oldest_left);
             from = found.resume;
-            // One that cannot be settled now (a range does not answer) stays, and its like with it, until the next walk.
-            match self.settle_records(&found.records).await {
+            // One that cannot be resolved now (a range does not answer) stays, and its like with it, until the next walk.
+            match self.resolve_records(&found.records).await {
                 Ok(()) => self.in_time(self.remove_records(&found.records)).await?,
                 Err(error) => {
                     tracing::debug!(range = self.range_id, %error, "transaction records stay for now");
@@ -264,9 +264,9 @@ impl Replica {
     }
 
     /// Resolves what ended transactions have left, and ends those whose coordinator has been silent for so long.
-    async fn settle_records(&self, records: &[OldRecord]) -> Result<(), KvError> {
+    async fn resolve_records(&self, records: &[OldRecord]) -> Result<(), KvError> {
         let is_left = |record: &&OldRecord| !(record.has_ended() && mutation::is(Mutant::RecordBeforeIntents));
-        let requests: Vec<Request> = records.iter().filter(is_left).flat_map(OldRecord::settling).collect();
+        let requests: Vec<Request> = records.iter().filter(is_left).flat_map(OldRecord::resolving_requests).collect();
         // A span may be too much for one command: it stands alone, so that the range can cut it into pieces.
         let alone = |request: &Request| matches!(&request.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty());
         let (spans, points): (Vec<Request>, Vec<Request>) = requests.into_iter().partition(alone);

@@ -1,4 +1,4 @@
-//! Which nodes did not answer lately, so that not every request has to find out by itself.
+//! A circuit breaker for each node: which nodes did not answer lately, so that not every request has to find out by itself.
 //!
 //! ```text
 //!   unknown ─ did not answer ─▶ silent ─ once an interval: one request pings it first ─┬─ answers ─▶ unknown
@@ -28,12 +28,12 @@ pub(super) enum Approach {
 
 /// The nodes that did not answer, and when each was last tried.
 #[derive(Debug, Default)]
-pub(super) struct Silence {
+pub(super) struct CircuitBreaker {
     tried: Mutex<BTreeMap<u64, Instant>>,
 }
 
 #[allow(clippy::disallowed_methods, reason = "measures silence; virtual under simulation")]
-impl Silence {
+impl CircuitBreaker {
     /// How to approach a node. Of many who ask at a time, one is told to ping.
     pub fn approach(&self, node: u64) -> Approach {
         let now = Instant::now();
@@ -48,12 +48,12 @@ impl Silence {
     }
 
     /// A node did not answer.
-    pub fn note(&self, node: u64) {
+    pub fn trip(&self, node: u64) {
         self.tried.lock().insert(node, Instant::now());
     }
 
     /// A node answered, whatever it said.
-    pub fn end(&self, node: u64) {
+    pub fn reset(&self, node: u64) {
         self.tried.lock().remove(&node);
     }
 }
@@ -69,15 +69,15 @@ mod tests {
     }
 
     async fn one_pings() {
-        let silence = Silence::default();
-        assert_eq!(silence.approach(2), Approach::Send);
-        silence.note(2);
-        assert_eq!(silence.approach(2), Approach::Skip);
-        assert_eq!(silence.approach(3), Approach::Send);
+        let breaker = CircuitBreaker::default();
+        assert_eq!(breaker.approach(2), Approach::Send);
+        breaker.trip(2);
+        assert_eq!(breaker.approach(2), Approach::Skip);
+        assert_eq!(breaker.approach(3), Approach::Send);
         tokio::time::advance(RECHECK_INTERVAL).await;
-        assert_eq!(silence.approach(2), Approach::PingFirst);
-        assert_eq!(silence.approach(2), Approach::Skip);
-        silence.end(2);
-        assert_eq!(silence.approach(2), Approach::Send);
+        assert_eq!(breaker.approach(2), Approach::PingFirst);
+        assert_eq!(breaker.approach(2), Approach::Skip);
+        breaker.reset(2);
+        assert_eq!(breaker.approach(2), Approach::Send);
     }
 }

@@ -11,7 +11,7 @@ const SPLIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The sums of all four tables, read in one transaction.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Books {
+pub(super) struct Totals {
     accounts: i64,
     tellers: i64,
     branches: i64,
@@ -20,7 +20,7 @@ pub(super) struct Books {
     pub transactions: u64,
 }
 
-impl Books {
+impl Totals {
     /// Every transaction added the same amount to one row of each table, and wrote it down.
     pub fn check(&self) -> Result<()> {
         let sums = [self.accounts, self.tellers, self.branches, self.history];
@@ -29,8 +29,8 @@ impl Books {
     }
 }
 
-/// Reads the books through a node.
-pub(super) async fn read(cluster: &Cluster, node: usize) -> Result<Books> {
+/// Reads the totals through a node.
+pub(super) async fn read(cluster: &Cluster, node: usize) -> Result<Totals> {
     let mut client = cluster.connect(node).await?;
     let transaction = client.transaction().await?;
     let mut sums = [0i64; 4];
@@ -42,7 +42,7 @@ pub(super) async fn read(cluster: &Cluster, node: usize) -> Result<Books> {
     let rows: i64 = transaction.query_one("SELECT count(*) FROM pgbench_history", &[]).await?.get(0);
     transaction.commit().await?;
     let [accounts, tellers, branches, history] = sums;
-    Ok(Books { accounts, tellers, branches, history, transactions: u64::try_from(rows)? })
+    Ok(Totals { accounts, tellers, branches, history, transactions: u64::try_from(rows)? })
 }
 
 /// How many ranges hold the accounts.

@@ -25,7 +25,7 @@ use clock::mutation::{self, Mutant};
 use super::Replica;
 use crate::api::*;
 use crate::concurrency::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
-use crate::concurrency::waits::{self, Walk};
+use crate::concurrency::wait_for_graph::{self, Walk};
 
 /// The longest silence between two rounds, and so how long a deadlock may go unnoticed.
 const LONGEST_SILENCE: Duration = Duration::from_millis(250);
@@ -217,7 +217,7 @@ impl Replica {
         while let Some(next) = frontier.pop() {
             if next.id == waiter.id {
                 let Some((cycle, waits)) = walk.cycle(waiter.id) else { break };
-                return Ok((waits::victim(&cycle) == waiter.id).then_some(waits));
+                return Ok((wait_for_graph::victim(&cycle) == waiter.id).then_some(waits));
             }
             visited += 1;
             if visited > LONGEST_WALK || next.anchor.is_empty() {

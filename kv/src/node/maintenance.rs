@@ -1,7 +1,7 @@
-//! Looks after the ranges this node leads, and after replicas that may have been removed unheard.
+//! The maintenance loop: looks after the ranges this node leads, and after replicas that may have been removed unheard.
 //!
 //! ```text
-//!   event or tick ─▶ each range led here, not yet being tended: anything to do? ─▶ a task that tends it until not
+//!   event or tick ─▶ each range led here, not yet in process:   anything to do? ─▶ a task of the replicate queue
 //!                                                                nothing, and idle? ─▶ it hibernates
 //!                    each replica that does not lead, now and then ─▶ is it still a member?
 //!                    each replica ─▶ lets go of what was read long ago
@@ -16,7 +16,7 @@ use clock::Timestamp;
 use parking_lot::Mutex;
 
 use super::learners::Learners;
-use super::{Shared, tend};
+use super::{Shared, replicate_queue};
 use crate::directory;
 use crate::keys;
 use crate::placement::{Action, ClusterView, Decision, Openings, RangeView, Shares};
@@ -30,7 +30,7 @@ const ASK_RARELY: u32 = 12;
 /// enough.
 const PERIOD_NS: u64 = 5_000_000_000;
 
-/// How long the keeper rests after a look, for each range that it looked at.
+/// How long the loop rests after a look, for each range that it looked at.
 const REST_A_RANGE: Duration = Duration::from_micros(100);
 
 /// So many decisions are remembered of each range.
@@ -40,16 +40,16 @@ const PAST_MAX: usize = 16;
 /// is forgotten. A range remembers many thousands of keys, and a node has many ranges.
 const READS_KEPT_NS: u64 = 10_000_000_000;
 
-/// What the keeper remembers between rounds.
+/// What the loop remembers between rounds.
 #[derive(Default)]
-pub(super) struct Keeper {
+pub(super) struct Maintenance {
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
     /// Ranges that a task is at.
-    tended: BTreeSet<u64>,
+    in_process: BTreeSet<u64>,
     /// The generation of each range's descriptor that the directory was seen to have, and when.
     entered: BTreeMap<u64, (u64, Timestamp)>,
     /// When each range was last looked through for garbage.
@@ -77,7 +77,7 @@ pub(super) struct PastDecision {
     pub decision: Decision,
 }
 
-impl Keeper {
+impl Maintenance {
     /// Forgets ranges of which there is no replica here any more.
     pub(super) fn keep_only(&self, is_held: impl Fn(u64) -> bool) {
         let mut state = self.state.lock();
@@ -192,11 +192,11 @@ impl Shared {
     fn with_shares<T>(&self, cluster: &ClusterView, look: impl FnOnce(&mut Shares) -> T) -> Option<T> {
         let now_ns = self.wall_now().wall_ns;
         let period = now_ns / PERIOD_NS;
-        let settled_ns = 2_000_000 * self.settings.liveness_interval_ms;
-        if now_ns % PERIOD_NS < settled_ns.min(PERIOD_NS / 2) {
+        let quiet_ns = 2_000_000 * self.settings.liveness_interval_ms;
+        if now_ns % PERIOD_NS < quiet_ns.min(PERIOD_NS / 2) {
             return None;
         }
-        let mut state = self.keeper.state.lock();
+        let mut state = self.maintenance.state.lock();
         if state.shares.0 != period {
             state.shares = (period, Shares::of(cluster, self.identity.node_id, period));
         }
@@ -209,13 +209,13 @@ impl Shared {
         for (range_id, held) in self.store.awake() {
             self.age_replica(&held);
             if held.log.leader_term().is_none() {
-                self.keeper.with_learners(|learners| learners.forget(range_id));
+                self.maintenance.with_learners(|learners| learners.forget(range_id));
                 if held.replica.lease().expiration > self.wall_now() {
                     // What another replica serves is not known here.
-                    self.keeper.forget_cold(range_id);
+                    self.maintenance.forget_cold(range_id);
                 }
-            } else if tend::has_something_to_do(self, &held, &cluster, &openings) {
-                self.spawn_for(&held, |shared, held| async move { tend::tend(&shared, &held).await });
+            } else if replicate_queue::has_something_to_do(self, &held, &cluster, &openings) {
+                self.spawn_for(&held, |shared, held| async move { replicate_queue::process(&shared, &held).await });
             } else if let Some(index) = self.hibernation_due(&held) {
                 self.spawn_for(&held, |shared, held| async move { shared.hibernate(&held, index).await });
             }
@@ -236,11 +236,11 @@ impl Shared {
         F: Future<Output = ()> + Send + 'static,
     {
         let range_id = held.replica.range_id();
-        if self.keeper.state.lock().tended.insert(range_id) {
+        if self.maintenance.state.lock().in_process.insert(range_id) {
             let (shared, work) = (self.clone(), Box::pin(work(self.clone(), held.clone())));
-            self.tasks.spawn("tend", async move {
+            self.tasks.spawn("range maintenance", async move {
                 work.await;
-                shared.keeper.state.lock().tended.remove(&range_id);
+                shared.maintenance.state.lock().in_process.remove(&range_id);
             });
         }
     }
@@ -255,7 +255,7 @@ impl Shared {
         // A frozen one that was left behind is in the way of whoever has its keys now.
         let longest = if held.replica.descriptor().freeze.is_some() { patience } else { patience * ASK_RARELY };
         let is_due =
-            self.keeper.take_asking(held.replica.range_id(), self.wall_now(), patience, rest..=longest.max(rest));
+            self.maintenance.take_asking(held.replica.range_id(), self.wall_now(), patience, rest..=longest.max(rest));
         if is_due {
             let (shared, held) = (self.clone(), held.clone());
             self.tasks.spawn("membership", async move { shared.ask_membership(&held).await });

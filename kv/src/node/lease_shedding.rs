@@ -26,7 +26,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(2);
 
 impl Shared {
     /// Hands over every range led here that a node with room has a voter of.
-    pub(super) async fn leave_to_others(&self) {
+    pub(super) async fn shed_leases(&self) {
         let own = self.identity.node_id;
         let has_room = |node: &crate::placement::NodeView| {
             node.node_id != own && node.health == NodeHealth::Live && !node.disk_full && !node.is_leaving

@@ -1,4 +1,4 @@
-//! What a cluster stands on: where its nodes run, how they are reached, and who cuts the links between them.
+//! How a cluster is deployed: where its nodes run, how they are reached, and who cuts the links between them.
 //!
 //! | confinement | a node is | reached at | a link is cut by |
 //! |---|---|---|---|
@@ -28,22 +28,22 @@ pub enum Confinement {
 
 /// What a cluster stands on.
 #[derive(Debug)]
-pub(super) enum Ground {
+pub(super) enum Deployment {
     Loopback(Vec<Ports>),
     Namespaces(Namespaces),
     Containers(Box<Containers>, Vec<Ports>),
 }
 
-impl Ground {
-    pub async fn prepare(config: &ClusterConfig) -> Result<Ground> {
+impl Deployment {
+    pub async fn prepare(config: &ClusterConfig) -> Result<Deployment> {
         let loopback = || ports::assign(config.nodes, config.first_sql_port);
         Ok(match config.confinement {
-            Confinement::None => Ground::Loopback(loopback()?),
-            Confinement::Namespaces => Ground::Namespaces(Namespaces::create(config.nodes)?),
+            Confinement::None => Deployment::Loopback(loopback()?),
+            Confinement::Namespaces => Deployment::Namespaces(Namespaces::create(config.nodes)?),
             Confinement::Containers => {
                 let regions = config.regions.min(config.nodes).max(1);
                 let containers = Containers::create(&config.binary, config.nodes, regions).await?;
-                Ground::Containers(Box::new(containers), loopback()?)
+                Deployment::Containers(Box::new(containers), loopback()?)
             }
         })
     }
@@ -52,13 +52,13 @@ impl Ground {
     pub fn site(&self, index: usize) -> Site {
         let of = |place: Place, ports: Ports| Site { place, ports, listen: ports, address: (ports.host, ports.rpc) };
         match self {
-            Ground::Loopback(ports) => of(Place::Here, ports[index]),
-            Ground::Namespaces(namespaces) => {
+            Deployment::Loopback(ports) => of(Place::Here, ports[index]),
+            Deployment::Namespaces(namespaces) => {
                 let namespace = namespaces.node(index).clone();
                 let ports = ports::alone_on(namespace.address);
                 of(Place::Namespace(namespace), ports)
             }
-            Ground::Containers(containers, published) => {
+            Deployment::Containers(containers, published) => {
                 let listen = ports::alone_on(Ipv4Addr::UNSPECIFIED);
                 Site {
                     place: Place::Container(Box::new(containers.node(index, published[index]))),
@@ -72,24 +72,24 @@ impl Ground {
 
     /// Whether it cuts links, so that nodes need not.
     pub fn cuts_links(&self) -> bool {
-        !matches!(self, Ground::Loopback(_))
+        !matches!(self, Deployment::Loopback(_))
     }
 
     /// Cuts or heals one direction of a link. REQUIRES: it cuts links, and this one is not so already.
     pub async fn set_cut(&self, from: usize, to: usize, cut: bool) -> Result<()> {
         match self {
-            Ground::Loopback(_) => unreachable!("loopback cuts no links"),
-            Ground::Namespaces(namespaces) => namespaces.set_cut(from, to, cut),
-            Ground::Containers(containers, _) => containers.set_cut(from, to, cut).await,
+            Deployment::Loopback(_) => unreachable!("loopback cuts no links"),
+            Deployment::Namespaces(namespaces) => namespaces.set_cut(from, to, cut),
+            Deployment::Containers(containers, _) => containers.set_cut(from, to, cut).await,
         }
     }
 
     /// How links are cut here, in words.
     pub fn cutter(&self) -> &'static str {
         match self {
-            Ground::Loopback(_) => "the transport's fault hook",
-            Ground::Namespaces(_) => "iptables in network namespaces",
-            Ground::Containers(..) => "taking containers off networks",
+            Deployment::Loopback(_) => "the transport's fault hook",
+            Deployment::Namespaces(_) => "iptables in network namespaces",
+            Deployment::Containers(..) => "taking containers off networks",
         }
     }
 }

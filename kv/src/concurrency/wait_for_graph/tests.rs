@@ -35,7 +35,7 @@ fn a_walk_finds_the_cycle_through_its_start_only() {
 
 #[test]
 fn a_wait_that_is_over_is_forgotten() {
-    let waits = Waits::default();
+    let waits = WaitForGraph::default();
     let (now, later) = (Timestamp::new(1, 0), Timestamp::new(9, 0));
     let edge = WaitEdge { wait: 4, blockers: vec![txn(2, 0, 0)] };
     let id = TxnId::from_random(1);

@@ -1,7 +1,7 @@
 //! All the Raft groups of one node.
 //!
 //! ```text
-//!   peers ─▶ Transport ─▶ GroupHost ─┬▶ Group 1 ─┐
+//!   peers ─▶ Transport ─▶ MultiRaft ─┬▶ Group 1 ─┐
 //!                                    ├▶ Group 2 ─┼▶ one write-ahead log
 //!                                    └▶ Group 3 ─┘
 //! ```
@@ -88,7 +88,7 @@ pub type AbsentGroupCallback = Arc<dyn Fn(GroupId, ReplicaId, NodeId) -> bool + 
 pub type GroupEndCallback = Arc<dyn Fn(GroupId, ReplicaId, GroupEnd) + Send + Sync>;
 
 /// The Raft groups of one node, on its shared log.
-pub struct GroupHost {
+pub struct MultiRaft {
     node: NodeId,
     wal: Wal,
     transport: Arc<dyn Transport>,
@@ -102,7 +102,7 @@ pub struct GroupHost {
     started: Notify,
     on_absent: RwLock<Option<AbsentGroupCallback>>,
     on_end: RwLock<Option<GroupEndCallback>>,
-    this: Weak<GroupHost>,
+    this: Weak<MultiRaft>,
 }
 
 /// Where a group is in its life.
@@ -112,8 +112,8 @@ enum Slot {
     Stopping,
 }
 
-impl GroupHost {
-    /// A host without groups, which answers the transport's Raft and bulk requests from now on. `random`
+impl MultiRaft {
+    /// Begins without groups, and answers the transport's Raft and bulk requests from now on. `random`
     /// must differ from node to node, or elections are tied.
     ///
     /// # Errors
@@ -125,9 +125,9 @@ impl GroupHost {
         tasks: Tasks,
         random: Random,
         config: GroupConfig,
-    ) -> Result<Arc<GroupHost>, GroupError> {
+    ) -> Result<Arc<MultiRaft>, GroupError> {
         let raft_config = raft_config(&config)?;
-        let host = Arc::new_cyclic(|this: &Weak<GroupHost>| GroupHost {
+        let multi_raft = Arc::new_cyclic(|this: &Weak<MultiRaft>| MultiRaft {
             node,
             wal,
             transport: transport.clone(),
@@ -142,11 +142,13 @@ impl GroupHost {
             on_end: RwLock::default(),
             this: this.clone(),
         });
-        let handler = Arc::new(HostHandler { host: Arc::downgrade(&host) });
+        let handler = Arc::new(MultiRaftHandler { multi_raft: Arc::downgrade(&multi_raft) });
         transport.register(Class::Raft, handler.clone());
         transport.register(Class::Bulk, handler);
-        host.tasks.spawn("raft tick", tick(host.this.clone(), Duration::from_millis(host.config.heartbeat_ms)));
-        Ok(host)
+        multi_raft
+            .tasks
+            .spawn("raft tick", tick(multi_raft.this.clone(), Duration::from_millis(multi_raft.config.heartbeat_ms)));
+        Ok(multi_raft)
     }
 
     /// This node.
@@ -161,23 +163,23 @@ impl GroupHost {
     }
 
     /// Has `callback` told of groups that ended though nobody stopped them. Each then still has its place, until
-    /// [`GroupHost::stop_group`]. It must not block.
+    /// [`MultiRaft::stop_group`]. It must not block.
     pub fn on_end(&self, callback: GroupEndCallback) {
         *self.on_end.write() = Some(callback);
     }
 
     /// Watches over a running group: one that ends is missed at once.
     fn supervise(&self, group: Group) {
-        let host = self.this.clone();
+        let multi_raft = self.this.clone();
         self.tasks.spawn("group supervisor", async move {
             let end = group.ended().await;
-            let Some(host) = host.upgrade() else { return };
-            if !host.group(group.id()).is_some_and(|running| running.is_same(&group)) {
+            let Some(multi_raft) = multi_raft.upgrade() else { return };
+            if !multi_raft.group(group.id()).is_some_and(|running| running.is_same(&group)) {
                 // It was stopped.
                 return;
             }
             tracing::error!(group = %group.id(), replica = %group.replica_id(), ?end, "a group ended by itself");
-            let callback = host.on_end.read().clone();
+            let callback = multi_raft.on_end.read().clone();
             if let Some(callback) = callback {
                 callback(group.id(), group.replica_id(), end);
             }
@@ -355,33 +357,33 @@ impl GroupHost {
     }
 }
 
-/// Has all leaders send their heartbeats at the same time, for as long as there is a host.
-async fn tick(host: Weak<GroupHost>, interval: Duration) {
+/// Has all leaders send their heartbeats at the same time, for as long as the node runs groups.
+async fn tick(multi_raft: Weak<MultiRaft>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
-        let Some(host) = host.upgrade() else { return };
-        host.groups().into_iter().filter_map(|group| host.group(group)).for_each(|group| group.heartbeat());
+        let Some(multi_raft) = multi_raft.upgrade() else { return };
+        multi_raft.groups().into_iter().filter_map(|group| multi_raft.group(group)).for_each(|group| group.heartbeat());
     }
 }
 
-/// The host as the transport knows it; does not keep it alive.
-struct HostHandler {
-    host: Weak<GroupHost>,
+/// [`MultiRaft`] as the transport knows it; does not keep it alive.
+struct MultiRaftHandler {
+    multi_raft: Weak<MultiRaft>,
 }
 
 #[async_trait]
-impl Handler for HostHandler {
+impl Handler for MultiRaftHandler {
     async fn handle(&self, from: NodeId, class: Class, body: Bytes) -> Result<Bytes, String> {
-        let host = self.host.upgrade().ok_or("the node shuts down")?;
+        let multi_raft = self.multi_raft.upgrade().ok_or("the node shuts down")?;
         match class {
-            Class::Raft => host.serve_raft(from, body).await,
-            Class::Bulk => host.serve_bulk(from, body).await,
+            Class::Raft => multi_raft.serve_raft(from, body).await,
+            Class::Bulk => multi_raft.serve_bulk(from, body).await,
             Class::Kv => Err("not a request for groups".to_owned()),
         }
     }
 }
 
-impl std::fmt::Debug for GroupHost {
+impl std::fmt::Debug for MultiRaft {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("GroupHost").field("node", &self.node).finish_non_exhaustive()
     }

@@ -52,7 +52,7 @@ impl SimCluster {
         };
         // Whoever says so serves nothing from here on, and is exempt from nothing.
         if let Some(id) = id.filter(|_| fault.is_none()) {
-            self.shared.watch.clock_went_wrong(id);
+            self.shared.monitor.clock_went_wrong(id);
         }
         time.set_fault(fault);
         time.set_skew(offset_ns, 0, i64::MAX);

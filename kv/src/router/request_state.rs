@@ -12,15 +12,15 @@ use crate::descriptor::RangeDescriptor;
 use crate::liveness::Registry;
 
 /// One batch under way.
-pub(super) struct Trip {
+pub(super) struct RequestState {
     /// When it was sent, or last got on.
     started: Mutex<Instant>,
     timeout: Duration,
-    state: Mutex<State>,
+    learned: Mutex<Learned>,
 }
 
 #[derive(Default)]
-struct State {
+struct Learned {
     /// The range that was last tried.
     range: Option<Arc<RangeDescriptor>>,
     /// Nodes that did not answer, and what stood in the way.
@@ -31,11 +31,11 @@ struct State {
     perhaps_applied: bool,
 }
 
-impl Trip {
+impl RequestState {
     /// Starts the clock.
     #[allow(clippy::disallowed_methods, reason = "measures how long a client waits; virtual under simulation")]
     pub fn new(timeout: Duration) -> Self {
-        Trip { started: Mutex::new(Instant::now()), timeout, state: Mutex::default() }
+        RequestState { started: Mutex::new(Instant::now()), timeout, learned: Mutex::default() }
     }
 
     /// How long the batch may still take.
@@ -65,44 +65,44 @@ impl Trip {
 
     /// A range is about to be tried.
     pub fn enter(&self, descriptor: &Arc<RangeDescriptor>) {
-        self.state.lock().range = Some(descriptor.clone());
+        self.learned.lock().range = Some(descriptor.clone());
     }
 
     /// A node did not answer.
     pub fn silent(&self, node: u64, reason: String) {
-        self.state.lock().silent.insert(node, reason);
+        self.learned.lock().silent.insert(node, reason);
     }
 
     /// A node answered that it cannot.
     pub fn refused(&self, node: u64, words: String) {
-        let mut state = self.state.lock();
-        state.silent.remove(&node);
-        state.last_words = Some(words);
+        let mut learned = self.learned.lock();
+        learned.silent.remove(&node);
+        learned.last_words = Some(words);
     }
 
     /// Something that counts was sent, or its fate was learned.
     pub fn set_perhaps_applied(&self, perhaps: bool) {
-        self.state.lock().perhaps_applied = perhaps;
+        self.learned.lock().perhaps_applied = perhaps;
     }
 
     /// Whether something that counts may have taken effect.
     pub fn perhaps_applied(&self) -> bool {
-        self.state.lock().perhaps_applied
+        self.learned.lock().perhaps_applied
     }
 
     /// The time is over: what to tell the client.
     pub fn give_up(&self, registry: &Registry) -> KvError {
-        let state = self.state.lock();
-        let mut missing: Vec<u64> = state.silent.keys().copied().collect();
-        let range_id = state.range.as_ref().map_or(0, |range| range.range_id);
-        if let Some(range) = &state.range {
+        let learned = self.learned.lock();
+        let mut missing: Vec<u64> = learned.silent.keys().copied().collect();
+        let range_id = learned.range.as_ref().map_or(0, |range| range.range_id);
+        if let Some(range) = &learned.range {
             let absent = range.replicas.iter().map(|replica| replica.node_id).filter(|node| !registry.is_live(*node));
             missing.extend(absent);
         }
         missing.sort_unstable();
         missing.dedup();
         let waited = self.timeout.as_millis();
-        let why = match (&missing[..], &state.last_words) {
+        let why = match (&missing[..], &learned.last_words) {
             ([], None) => format!("no leaseholder answered within {waited} ms"),
             ([], Some(words)) => format!("no leaseholder answered within {waited} ms; last heard: {words}"),
             (nodes, _) => {
@@ -110,7 +110,7 @@ impl Trip {
                 format!("no quorum within {waited} ms: {} did not answer", names.join(", "))
             }
         };
-        if state.perhaps_applied {
+        if learned.perhaps_applied {
             return KvError::ambiguous(format!("range {range_id}: {why}"));
         }
         KvError::unavailable(range_id, why, missing)

@@ -29,7 +29,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Why it did not commit; [`Error::Ambiguous`] when that is not known within the bound.
-    pub(super) async fn settle(&self, sent: Sent, lost: String) -> Result<Committed, Error> {
+    pub(super) async fn resolve_ambiguous(&self, sent: Sent, lost: String) -> Result<Committed, Error> {
         let bound = self.core.settings.ambiguous_commit_bound;
         let asking = self.ask_until_known(sent.one_phase, sent.header, sent.requests);
         match tokio::time::timeout_at(sent.at + bound, asking).await {
@@ -72,7 +72,7 @@ impl Transaction {
     ///
     /// # Errors
     /// The refusal, once it is certain; [`Error::Ambiguous`] when it is not within the bound.
-    pub(super) async fn settle_refused(&self, sent: &Sent, refused: Error) -> Result<Committed, Error> {
+    pub(super) async fn confirm_refusal(&self, sent: &Sent, refused: Error) -> Result<Committed, Error> {
         let bound = self.core.settings.ambiguous_commit_bound;
         match tokio::time::timeout(bound, self.roll_back(sent.one_phase, &sent.header)).await {
             Ok(Proof::Committed(committed)) => Ok(committed),

@@ -1,4 +1,4 @@
-//! The end without a commit.
+//! The rollback: asked for, or because the transaction was dropped.
 
 use super::{Phase, State, Transaction};
 use crate::cleanup::{Ending, Leftovers};

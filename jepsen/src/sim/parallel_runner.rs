@@ -20,7 +20,7 @@ const HUNG_AFTER: Duration = Duration::from_secs(240);
 /// Real time after which it does in any case.
 const LOST_AFTER: Duration = Duration::from_secs(3_600);
 
-/// After how many runs it is said how far a fleet has come, where that is not said all the time.
+/// After how many runs it is said how many are done, where that is not said all the time.
 const RUNS_A_LINE: u64 = 250;
 
 /// How often it is looked how much time of a core a run has taken.
@@ -66,9 +66,9 @@ impl std::fmt::Display for Lost {
     }
 }
 
-/// How a fleet runs.
+/// How the runs are run.
 #[derive(Clone, Debug)]
-pub struct FleetOptions {
+pub struct RunnerOptions {
     /// The program whose `sim` command runs a seed.
     pub binary: PathBuf,
     /// Runs at a time.
@@ -81,7 +81,7 @@ pub struct FleetOptions {
     pub stop_at_failure: bool,
 }
 
-/// What a fleet came to.
+/// What all runs came to.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     /// Runs that ended.
@@ -150,7 +150,7 @@ impl Summary {
 /// When no process can be started.
 pub async fn run(
     runs: impl IntoIterator<Item = RunOptions>,
-    fleet: &FleetOptions,
+    runner: &RunnerOptions,
     mut tell: impl FnMut(&Finished, &Summary),
 ) -> Result<Summary> {
     let begin = Instant::now();
@@ -159,10 +159,10 @@ pub async fn run(
     let mut running = FuturesUnordered::new();
     loop {
         let is_over =
-            fleet.bound.is_some_and(|bound| begin.elapsed() > bound) || (fleet.stop_at_failure && summary.failed > 0);
-        while running.len() < fleet.jobs.max(1) && !is_over {
+            runner.bound.is_some_and(|bound| begin.elapsed() > bound) || (runner.stop_at_failure && summary.failed > 0);
+        while running.len() < runner.jobs.max(1) && !is_over {
             let Some(options) = runs.next() else { break };
-            running.push(run_one(fleet.binary.clone(), options, fleet.mutant.clone()));
+            running.push(run_one(runner.binary.clone(), options, runner.mutant.clone()));
         }
         let Some(finished) = running.next().await else { break };
         let finished = finished?;
@@ -241,7 +241,7 @@ pub fn arguments(options: &RunOptions) -> Vec<String> {
     arguments
 }
 
-/// Says how far a fleet has come, on a line that is written over; where nobody sits before a terminal, on a line now and then.
+/// Says how many runs are done, on a line that is written over; where nobody sits before a terminal, on a line now and then.
 pub fn show_progress(summary: &Summary, of: Option<u64>) {
     let of = of.map_or_else(String::new, |of| format!(" of {of}"));
     let said = format!(

@@ -1,9 +1,9 @@
-//! Carrying out, step by step, what a range led here needs: its directory entry, its placement, its garbage.
+//! The replicate queue: carries out, step by step, what [`placement`] decides about a range led here, and keeps its directory entry current.
 //!
 //! ```text
 //!   look ─▶ entry lags?      ─▶ repair
 //!        ─▶ placement::decide ─▶ one action ─▶ look again
-//!        ─▶ garbage due?      ─▶ collect
+//!        ─▶ garbage due?      ─▶ gc_queue
 //! ```
 //!
 //! Every action may fail half-way, since leadership may move: whoever leads then finds what is left to do.
@@ -15,10 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_groups::{Class, GroupStatus, NodeId, ReplicaId};
 
-use super::Shared;
 use super::learners::Learners;
 use super::message::{NodeRequest, NodeRequestKind, Removed};
 use super::range_view::view_of;
+use super::{Shared, gc_queue};
 use crate::api::{BatchHeader, BatchRequest, KvError, RequestKind, Sender, SplitRange, TransferLease};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::directory;
@@ -26,7 +26,7 @@ use crate::placement::{self, Action, ClusterView, Decision, NodeHealth, Openings
 use crate::replica::Proposer;
 use crate::store::Held;
 
-/// Steps that one task takes at most before the next look by the keeper.
+/// Steps that one task takes at most before the next look of the maintenance loop.
 const STEPS_MAX: u32 = 400;
 
 /// Bounds of the pause while something is under way.
@@ -39,7 +39,7 @@ const REMOVED_TIMEOUT: Duration = Duration::from_secs(1);
 fn needs_entry(shared: &Shared, held: &Held) -> bool {
     let descriptor = held.replica.descriptor();
     let lately = shared.wall_now().minus(Duration::from_millis(shared.settings.directory_interval_ms));
-    !shared.keeper.is_entered(descriptor.range_id, descriptor.generation, lately)
+    !shared.maintenance.is_entered(descriptor.range_id, descriptor.generation, lately)
 }
 
 /// Whether a task should be started for the range.
@@ -53,7 +53,7 @@ pub(super) fn has_something_to_do(
         return true;
     }
     let decision = decision_about(shared, held, cluster, openings);
-    decision.is_some_and(|decision| decision.action != Action::Nothing) || is_collection_due(shared, held)
+    decision.is_some_and(|decision| decision.action != Action::Nothing) || gc_queue::is_due(shared, held)
 }
 
 /// What is to be done next about a range, if it is looked after here and its zone is known.
@@ -67,21 +67,8 @@ pub(super) fn decision_about(
     Some(placement::decide(&view, cluster))
 }
 
-/// Whether it is time to collect garbage, and worth it; if so, it is taken for done.
-pub(super) fn is_collection_due(shared: &Shared, held: &Held) -> bool {
-    let interval = Duration::from_millis(shared.settings.gc_interval_ms);
-    gc_ttl(shared, held).is_some_and(|ttl| held.replica.is_upkeep_due(ttl, shared.protected_timestamp()))
-        && shared.keeper.take_collection(held.replica.range_id(), shared.wall_now(), interval)
-}
-
-/// How long the range keeps old versions; `None` unless it is known to lie in one zone.
-fn gc_ttl(shared: &Shared, held: &Held) -> Option<Duration> {
-    let (zones, descriptor) = (shared.zones.get()?, held.replica.descriptor());
-    zones.boundary_in(&descriptor).is_none().then(|| zones.at(&descriptor.start).gc_ttl)
-}
-
 /// Does what the range needs until there is nothing left, or this node no longer leads it.
-pub(super) async fn tend(shared: &Shared, held: &Held) {
+pub(super) async fn process(shared: &Shared, held: &Held) {
     let range_id = held.replica.range_id();
     let mut pause = PAUSE_MIN;
     let neighbour = shared.cold_neighbour(&held.replica).await;
@@ -101,8 +88,8 @@ pub(super) async fn tend(shared: &Shared, held: &Held) {
             Action::Nothing => break,
             Action::Wait => {
                 enter(shared, held).await;
-                if is_collection_due(shared, held) {
-                    collect_garbage(shared, held).await;
+                if gc_queue::is_due(shared, held) {
+                    gc_queue::process(shared, held).await;
                 }
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
@@ -115,7 +102,7 @@ pub(super) async fn tend(shared: &Shared, held: &Held) {
             action => {
                 tracing::info!(range_id, ?action, reason = decision.reason, "placement");
                 let action = action.clone();
-                shared.keeper.note(range_id, shared.wall_now(), decision);
+                shared.maintenance.note(range_id, shared.wall_now(), decision);
                 pause = PAUSE_MIN;
                 match act(shared, held, &status, view, action).await {
                     Ok(Next::Look) => {}
@@ -130,7 +117,7 @@ pub(super) async fn tend(shared: &Shared, held: &Held) {
     }
     // The directory can wait while replicas are on the move; it only lags.
     enter(shared, held).await;
-    collect_garbage(shared, held).await;
+    gc_queue::process(shared, held).await;
     if needs_entry(shared, held) {
         // It changes faster than it is entered: the next entry stands for many changes.
         tokio::time::sleep(PAUSE_MAX).await;
@@ -144,7 +131,7 @@ async fn enter(shared: &Shared, held: &Held) {
     }
     let descriptor = &held.replica.descriptor();
     match directory::repair(&*shared.router, descriptor, shared.settings.request_timeout_ms).await {
-        Ok(()) => shared.keeper.enter(descriptor.range_id, descriptor.generation, shared.wall_now()),
+        Ok(()) => shared.maintenance.enter(descriptor.range_id, descriptor.generation, shared.wall_now()),
         Err(error) => tracing::debug!(range_id = descriptor.range_id, %error, "the directory was not repaired"),
     }
 }
@@ -204,9 +191,9 @@ async fn act(
             for id in replicas.iter().copied().map(ReplicaId).filter(|id| status.learners.contains_key(id)) {
                 group.remove_learner(id).await.map_err(words)?;
             }
-            settle(shared, held, descriptor, |id| replicas.contains(&id)).await?;
+            sync_descriptor(shared, held, descriptor, |id| replicas.contains(&id)).await?;
         }
-        Action::Settle => settle(shared, held, descriptor, |_| false).await?,
+        Action::SyncDescriptor => sync_descriptor(shared, held, descriptor, |_| false).await?,
         Action::TransferLease { node, .. } => {
             let transfer = TransferLease { key: descriptor.start, target_node: node };
             let sent = shared.send_one(RequestKind::TransferLease(transfer)).await;
@@ -236,7 +223,7 @@ fn avoid_stuck(shared: &Shared, view: &RangeView, replicas: &[u64]) {
         let avoid = |learners: &mut Learners| {
             learners.avoid(view.descriptor.range_id, replica.node_id, now, patience);
         };
-        shared.keeper.with_learners(avoid);
+        shared.maintenance.with_learners(avoid);
     }
 }
 
@@ -276,7 +263,7 @@ async fn hand_over(shared: &Shared, descriptor: &RangeDescriptor, may: impl Fn(u
 }
 
 /// Makes the descriptor say what Raft's membership is, less those in `dropped`, and tells those that are gone.
-async fn settle(
+async fn sync_descriptor(
     shared: &Shared,
     held: &Held,
     descriptor: RangeDescriptor,
@@ -337,14 +324,6 @@ async fn split_at(shared: &Shared, key: Bytes) -> Result<(), String> {
         .await
         .map(|_| ())
         .map_err(|error| error.to_string())
-}
-
-pub(super) async fn collect_garbage(shared: &Shared, held: &Held) {
-    if let Some(ttl) = gc_ttl(shared, held)
-        && let Err(error) = held.replica.keep_up(ttl, shared.protected_timestamp()).await
-    {
-        tracing::debug!(range_id = held.replica.range_id(), %error, "garbage was not collected");
-    }
 }
 
 impl Shared {

@@ -8,9 +8,9 @@ use prost::Message;
 use raft_groups::{Class, NetworkError, NodeId};
 
 use super::cache::CachedRange;
+use super::circuit_breaker::Approach;
 use super::outcome::{self, commit_of};
-use super::silence::Approach;
-use super::trip::{Backoff, Trip};
+use super::request_state::{Backoff, RequestState};
 use super::{GRACE, Routed, Router, spans};
 use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::descriptor::RangeDescriptor;
@@ -48,12 +48,12 @@ impl Router {
         &self,
         mut range: CachedRange,
         batch: &BatchRequest,
-        trip: &Trip,
+        state: &RequestState,
     ) -> Result<BatchResponse, Routed> {
         let mut batch = batch.clone();
         let mut backoff = Backoff::new();
         loop {
-            trip.enter(&range.descriptor);
+            state.enter(&range.descriptor);
             batch.header.range_id = range.descriptor.range_id;
             // The one that answered last goes first; the rest are put in order only when it does not.
             let mut hint = range.leaseholder;
@@ -62,8 +62,8 @@ impl Router {
             while let Some(node) =
                 hint.take().or_else(|| nodes.get_or_insert_with(|| self.order_of(&range).into_iter()).next())
             {
-                batch.header.timeout_ms = trip.remaining_ms();
-                match self.try_node(node, &range, &batch, trip).await {
+                batch.header.timeout_ms = state.remaining_ms();
+                match self.try_node(node, &range, &batch, state).await {
                     Verdict::Answer(response) => {
                         if range.leaseholder != Some(node) {
                             self.cache.lock().set_leaseholder(&range.descriptor, Some(node));
@@ -80,7 +80,7 @@ impl Router {
                 }
             }
             backoff.pause().await;
-            range = Box::pin(self.relearn(&range, trip)).await?;
+            range = Box::pin(self.relearn(&range, state)).await?;
         }
     }
 
@@ -98,14 +98,14 @@ impl Router {
     }
 
     /// After a round without an answer: is the range still what we think? `Replan` if its bounds changed.
-    async fn relearn(&self, range: &CachedRange, trip: &Trip) -> Result<CachedRange, Routed> {
+    async fn relearn(&self, range: &CachedRange, state: &RequestState) -> Result<CachedRange, Routed> {
         let key = range.descriptor.start.clone();
         if range.descriptor.range_id == directory::FIRST_RANGE_ID {
-            self.discover_first_range(trip).await;
+            self.discover_first_range(state).await;
         } else if let Ok(Ok(entries)) = tokio::time::timeout(
             // Its own range may be without a leaseholder, for the same reason; what is known may well do.
             RELEARN_TIMEOUT,
-            directory::lookup(self, keys::meta_scan_start(&key), trip.remaining_ms()),
+            directory::lookup(self, keys::meta_scan_start(&key), state.remaining_ms()),
         )
         .await
         {
@@ -119,18 +119,18 @@ impl Router {
         if same { Ok(CachedRange { leaseholder: None, ..current }) } else { Err(Routed::Replan) }
     }
 
-    async fn try_node(&self, node: u64, range: &CachedRange, batch: &BatchRequest, trip: &Trip) -> Verdict {
+    async fn try_node(&self, node: u64, range: &CachedRange, batch: &BatchRequest, state: &RequestState) -> Verdict {
         let counts = counts(batch);
-        let before = trip.perhaps_applied();
+        let before = state.perhaps_applied();
         if counts {
-            trip.set_perhaps_applied(true);
+            state.set_perhaps_applied(true);
         }
         let range_id = range.descriptor.range_id;
-        tracing::trace!(node, range_id, remaining_ms = trip.remaining_ms(), "a replica is asked");
+        tracing::trace!(node, range_id, remaining_ms = state.remaining_ms(), "a replica is asked");
         let result = if node == self.transport.node_id().0 {
             self.try_local(batch).await
         } else {
-            self.try_remote(node, batch, trip).await
+            self.try_remote(node, batch, state).await
         };
         match result {
             Ok(answer) => {
@@ -140,17 +140,17 @@ impl Router {
                 // The fate of this attempt is known. That of an earlier one is not, unless this one proves it.
                 let proves = answer.is_ok() || is_proof(answer.as_ref().err(), batch);
                 if counts {
-                    trip.set_perhaps_applied(before && !proves);
+                    state.set_perhaps_applied(before && !proves);
                 }
-                self.judge(answer, node, range, batch, trip)
+                self.judge(answer, node, range, batch, state)
             }
             Err(error) => {
                 tracing::debug!(node, range_id, %error, "a replica did not answer");
                 let reached = error.may_have_been_handled();
                 if counts {
-                    trip.set_perhaps_applied(before || reached);
+                    state.set_perhaps_applied(before || reached);
                 }
-                trip.silent(node, error.to_string());
+                state.silent(node, error.to_string());
                 self.cache.lock().set_leaseholder(&range.descriptor, None);
                 if reached && !batch.requests.iter().all(|request| spans::may_repeat(&batch.header, request)) {
                     return Verdict::Failed(KvError::ambiguous(error.to_string()));
@@ -176,9 +176,9 @@ impl Router {
         &self,
         node: u64,
         batch: &BatchRequest,
-        trip: &Trip,
+        state: &RequestState,
     ) -> Result<Result<BatchResponse, KvError>, NetworkError> {
-        let back = match self.silence.approach(node) {
+        let back = match self.breaker.approach(node) {
             Approach::Send => true,
             Approach::PingFirst => self.ping(node).await,
             Approach::Skip => false,
@@ -189,7 +189,7 @@ impl Router {
             return Err(NetworkError::Unreachable { node, reason });
         }
         let body = NodeRequest::encode_kind(NodeRequestKind::Batch(batch.clone()));
-        let mut call = pin!(self.transport.call(node, Class::Kv, body, trip.remaining() + GRACE));
+        let mut call = pin!(self.transport.call(node, Class::Kv, body, state.remaining() + GRACE));
         let mut misses = 0;
         let answer = loop {
             if misses == 0 {
@@ -213,7 +213,7 @@ impl Router {
         let answer = answer.inspect_err(|error| {
             use NetworkError::{Lost, Timeout, Unreachable};
             if matches!(error, Lost { .. } | Timeout { .. } | Unreachable { .. }) {
-                self.silence.note(node.0);
+                self.breaker.trip(node.0);
             }
         })?;
         match NodeAnswer::decode(answer).map(|answer| answer.kind) {
@@ -231,9 +231,9 @@ impl Router {
         let ping = NodeRequest::encode_kind(NodeRequestKind::Ping(Ping {}));
         let answers = self.transport.call(NodeId(node), Class::Kv, ping, PING_TIMEOUT).await.is_ok();
         if answers {
-            self.silence.end(node)
+            self.breaker.reset(node)
         } else {
-            self.silence.note(node)
+            self.breaker.trip(node)
         }
         answers
     }
@@ -245,7 +245,7 @@ impl Router {
         node: u64,
         range: &CachedRange,
         batch: &BatchRequest,
-        trip: &Trip,
+        state: &RequestState,
     ) -> Verdict {
         let error = match answer {
             Ok(response) => return Verdict::Answer(response),
@@ -253,33 +253,33 @@ impl Router {
         };
         match error {
             KvError::NotLeaseholder(detail) => {
-                trip.refused(node, format!("n{node} does not hold the lease"));
+                state.refused(node, format!("n{node} does not hold the lease"));
                 self.moved(&detail, range)
             }
             KvError::RangeMismatch(detail) => {
-                trip.refused(node, format!("n{node} has other bounds"));
+                state.refused(node, format!("n{node} has other bounds"));
                 self.cache.lock().forget(&range.descriptor);
                 detail.descriptors.iter().for_each(|descriptor| self.learn(descriptor));
                 Verdict::Replan
             }
             KvError::Unavailable(detail) => {
-                trip.refused(node, format!("n{node}: {}", detail.message));
-                detail.missing_nodes.iter().for_each(|missing| trip.silent(*missing, "no answer".to_owned()));
+                state.refused(node, format!("n{node}: {}", detail.message));
+                detail.missing_nodes.iter().for_each(|missing| state.silent(*missing, "no answer".to_owned()));
                 Verdict::Elsewhere(None)
             }
             KvError::Ambiguous(detail) => {
                 if counts(batch) {
-                    trip.set_perhaps_applied(true);
+                    state.set_perhaps_applied(true);
                 }
                 if !batch.requests.iter().all(|request| spans::may_repeat(&batch.header, request)) {
                     return Verdict::Failed(KvError::Ambiguous(detail));
                 }
-                trip.refused(node, format!("n{node}: {}", detail.message));
+                state.refused(node, format!("n{node}: {}", detail.message));
                 Verdict::Elsewhere(None)
             }
             KvError::AlreadyCommitted(detail) => {
                 // This is the fate of the transaction, whichever attempt brought it about.
-                trip.set_perhaps_applied(false);
+                state.set_perhaps_applied(false);
                 let ranges = vec![range.descriptor.range_id];
                 match outcome::committed_before(batch, detail.actual, ranges) {
                     Some(response) => Verdict::Answer(response),
@@ -303,11 +303,11 @@ impl Router {
     }
 
     /// Asks everyone known where the first range is.
-    pub(super) async fn discover_first_range(&self, trip: &Trip) {
+    pub(super) async fn discover_first_range(&self, state: &RequestState) {
         let own = self.transport.node_id().0;
         let nodes: Vec<u64> = self.registry.nodes().into_iter().filter(|node| *node != own).collect();
         let ask = NodeRequest::encode_kind(NodeRequestKind::Discover(Discover {}));
-        let timeout = trip.remaining().min(Duration::from_secs(1));
+        let timeout = state.remaining().min(Duration::from_secs(1));
         let calls = nodes.into_iter().map(|node| self.discover_from(node, ask.clone(), timeout));
         futures::future::join_all(calls).await;
         if let Some(first) = self.first_range() {

@@ -16,7 +16,7 @@ use tokio::process::Command;
 
 /// A command whose process ends with this one. REQUIRES: it is spawned from a thread that lives as long as the process should,
 /// since the kernel looks at the thread: the main thread, or a worker of the runtime.
-pub fn tied_command(program: impl AsRef<OsStr>) -> Command {
+pub fn child_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     // SAFETY: getpid(2) always succeeds and touches no memory of ours.
     let parent = unsafe { libc::getpid() };
