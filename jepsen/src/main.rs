@@ -88,7 +88,7 @@ fn main() -> Result<()> {
     if let Command::Sim(arguments) = arguments.command {
         return jepsen::sim::command::run(&arguments);
     }
-    pgwire_server::logging::start(pgwire_server::cli::LogFormat::Text, "warn,jepsen=info");
+    pgwire_server::logging::start(pgwire_server::logging::LogFormat::Text, "warn,jepsen=info");
     // Each client of a check with many is a file.
     pgwire_server::cli::raise_file_limit();
     tokio::runtime::Runtime::new()?.block_on(async {

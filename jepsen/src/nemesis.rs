@@ -29,7 +29,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clock::Random;
 
-use crate::cluster::{Cluster, Volume};
+use crate::cluster::Cluster;
 use crate::history::Recorder;
 use fault::Injury;
 
@@ -156,9 +156,4 @@ fn is_possible(cluster: &Cluster, plan: &Plan, kind: Fault) -> bool {
         Fault::Replace => cluster.len() > 3,
         _ => true,
     }
-}
-
-/// Why disks of limited size cannot be had here, if so.
-pub fn obstacle_to_volumes() -> Option<String> {
-    Volume::obstacle()
 }

@@ -16,11 +16,13 @@
 //! separately.
 
 mod error;
+mod mvcc_stats;
 mod requests;
 mod responses;
 mod txn_meta;
 
 pub use error::{KvError, RetryReason, WireError, error_detail};
+pub use mvcc_stats::MvccStats;
 pub use requests::*;
 pub use responses::*;
 pub use txn_meta::{LockStrength, SequenceSpan, TxnId, TxnMeta, TxnStatus};

@@ -10,7 +10,7 @@
 //!                                                           remembers it, its process leaves service and ends
 //! ```
 //!
-//! What is compared is what a snapshot would copy ([`crate::replica::extent`]): versions, intents and records, the applied position
+//! What is compared is what a snapshot would copy ([`crate::extent`]): versions, intents and records, the applied position
 //! and membership, lease, threshold and statistics; and the bounds as the replica itself has them. Nothing that is local to a replica
 //! is in it: its ID, tombstones, staging, and how much of its log it has purged.
 //!

@@ -2,8 +2,6 @@
 
 use bytes::Bytes;
 
-use crate::keys;
-
 /// A range's identity, bounds and replicas.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RangeDescriptor {
@@ -87,11 +85,6 @@ impl RangeDescriptor {
     /// Whether the key lies in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && (self.end.is_empty() || key < &self.end[..])
-    }
-
-    /// Whether it holds keys of the directory or the system, and so no rows.
-    pub fn is_system(&self) -> bool {
-        matches!(self.start.first(), Some(&(keys::META | keys::SYSTEM)))
     }
 
     /// Whether the two have a key in common.

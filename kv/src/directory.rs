@@ -121,7 +121,7 @@ pub async fn repair_all(sender: &dyn Sender, ranges: &[RangeDescriptor], timeout
     let by_id =
         ranges.iter().map(|range| enter(range, keys::range_entry(range.range_id), keys::range_entry(range.range_id)));
     // Entries by ID may lie in a range that is not found until it is entered by key.
-    let batches = match ranges.iter().any(RangeDescriptor::is_system) {
+    let batches = match ranges.iter().any(|range| keys::is_system(&range.start)) {
         true => vec![by_key.collect(), by_id.collect()],
         false => vec![by_key.chain(by_id).collect()],
     };

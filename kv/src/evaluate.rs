@@ -35,9 +35,9 @@ use crate::api::*;
 use crate::command::{Command, Trigger};
 use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
+use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::mvcc::{FoundIntent, MvccStats, ReadAt};
-use crate::replica::RangeView;
 use crate::settings::Settings;
 
 /// From how many requests on a batch is worth a look at whether it writes to where nothing is.
@@ -47,7 +47,9 @@ const SURVEYED_WRITES_MIN: usize = 16;
 pub(crate) struct Input<'a> {
     pub batch: &'a BatchRequest,
     pub reader: &'a dyn Reader,
-    pub view: &'a RangeView,
+    /// The bounds and the threshold that go with what the reader sees.
+    pub descriptor: &'a RangeDescriptor,
+    pub gc_threshold: Timestamp,
     pub cache: &'a TimestampCache,
     pub waits: &'a WaitForGraph,
     pub settings: &'a Settings,
@@ -256,7 +258,7 @@ impl<'a> Evaluation<'a> {
         self.survey()?;
         let mut responses = Vec::with_capacity(self.input.batch.requests.len());
         for request in &self.input.batch.requests {
-            let kind = request.kind.as_ref().ok_or_else(|| crate::replica::invalid("a request of an unknown kind"))?;
+            let kind = request.kind.as_ref().ok_or_else(|| KvError::invalid("a request of an unknown kind"))?;
             responses.push(self.request(kind)?.into());
         }
         Ok(responses)
@@ -305,7 +307,7 @@ impl<'a> Evaluation<'a> {
             }
             RequestKind::ClearSpan(clear) => self.clear_span(clear).map(|()| done()),
             RequestKind::QueryIntent(_) | RequestKind::RecoverTxn(_) => {
-                Err(Refusal::Error(crate::replica::invalid("parallel commit is not supported yet: send EndTxn last")))
+                Err(Refusal::Error(KvError::invalid("parallel commit is not supported yet: send EndTxn last")))
             }
             RequestKind::SplitRange(_)
             | RequestKind::UnsplitRange(_)
@@ -313,14 +315,14 @@ impl<'a> Evaluation<'a> {
             | RequestKind::TransferLease(_)
             | RequestKind::CollectGarbage(_) => {
                 let message = "a split, a merge, a lease transfer or a garbage collection is a batch of its own";
-                Err(Refusal::Error(crate::replica::invalid(message)))
+                Err(Refusal::Error(KvError::invalid(message)))
             }
         }
     }
 
     /// A read, a refresh, or a transaction that read, below the threshold may miss versions: refused, not answered wrong.
     fn check_threshold(&self) -> Result<(), Refusal> {
-        let threshold = self.input.view.gc_threshold;
+        let threshold = self.input.gc_threshold;
         let reads = |request: &Request| {
             matches!(request.kind, Some(RequestKind::Get(_) | RequestKind::Scan(_) | RequestKind::Refresh(_)))
         };
@@ -356,7 +358,7 @@ impl<'a> Evaluation<'a> {
             responses,
             write_timestamp,
             observed_timestamp: self.observed,
-            ranges: vec![self.input.view.descriptor.range_id],
+            ranges: vec![self.input.descriptor.range_id],
             read_timestamp: self.stand.read,
         };
         out.final_timestamp = self.stand.read.max(write_timestamp);

@@ -82,14 +82,6 @@ pub fn range_local(range_id: u64, what: RangeLocal) -> Bytes {
     key.into()
 }
 
-/// The abort-span entry of a transaction in a range.
-pub fn abort_span(range_id: u64, txn: TxnId) -> Bytes {
-    let mut key = range_id_prefix(range_id);
-    key.push(RangeLocal::AbortSpan as u8);
-    key.extend_from_slice(&txn.to_bytes());
-    key.into()
-}
-
 /// The range ID and the rest of a key made by [`range_id_prefix`] and its kin.
 pub fn decode_range_local(key: &[u8]) -> Option<(u64, &[u8])> {
     let rest = key.strip_prefix(&[LOCAL, b'i'])?;
@@ -196,11 +188,6 @@ pub fn node_membership(node_id: u64) -> Bytes {
     system(b'm', node_id)
 }
 
-/// The state of a job.
-pub fn job(job_id: u64) -> Bytes {
-    system(b'j', job_id)
-}
-
 /// A counter from which IDs are allocated.
 pub fn counter(name: &str) -> Bytes {
     [&[SYSTEM, b'c'], name.as_bytes()].concat().into()
@@ -255,6 +242,11 @@ pub fn addressing(key: &[u8]) -> Option<Cow<'_, [u8]>> {
         [LOCAL, ..] => None,
         _ => Some(Cow::Borrowed(key)),
     }
+}
+
+/// Whether the key is one of the directory or the system. A range that starts at such a key holds no rows.
+pub fn is_system(key: &[u8]) -> bool {
+    matches!(key.first(), Some(&(META | SYSTEM)))
 }
 
 /// The least key above `key`.

@@ -51,7 +51,9 @@ pub use refresh::{RefreshOutcome, refresh};
 pub use resolve::{Resolution, ResolveOutcome, find_intent, find_intents, resolve_key, resolve_span};
 pub use scan::{ScanLimits, ScanOutcome, scan};
 pub use split::find_split_key;
-pub use stats::{MvccStats, compute_stats};
+pub use stats::compute_stats;
+
+pub use crate::api::MvccStats;
 pub use value::{Intent, PastValue};
 pub use write::{WriteMode, WriteOutcome, write};
 

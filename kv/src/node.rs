@@ -27,7 +27,6 @@ mod learners;
 mod lease_shedding;
 mod maintenance;
 mod merge;
-pub mod message;
 mod protection;
 mod range_view;
 mod replicate_queue;

@@ -26,7 +26,6 @@ mod audit;
 mod check;
 mod clear;
 mod events;
-pub(crate) mod extent;
 mod gc;
 mod lease;
 mod load;
@@ -57,7 +56,7 @@ pub use local::{first_range_state, local_range};
 pub use proposer::{LocalProposer, Proposer};
 pub use state::{RangeState, ReplicaRecord};
 
-use crate::api::{BatchRequest, KvError, Sender, error_detail};
+use crate::api::{BatchRequest, KvError, Sender};
 use crate::concurrency::latches::Latches;
 use crate::concurrency::lock_table::LockTable;
 use crate::concurrency::timestamp_cache::TimestampCache;
@@ -328,11 +327,6 @@ impl Replica {
         !self.is_leaseholder() && self.latches.is_idle() && self.locks.is_empty()
     }
 
-    /// The lock table as text, one line a key.
-    pub fn describe_locks(&self) -> Vec<String> {
-        self.locks.describe()
-    }
-
     /// A consistent view of the data with the state that belongs to it: for checksums.
     ///
     /// # Errors
@@ -426,7 +420,7 @@ impl Replica {
     }
 
     fn clock_now(&self) -> Result<Timestamp, KvError> {
-        self.hlc.now().map_err(|error| invalid(format!("this node's clock does not answer: {error}")))
+        self.hlc.now().map_err(|error| KvError::invalid(format!("this node's clock does not answer: {error}")))
     }
 }
 
@@ -437,11 +431,6 @@ impl std::fmt::Debug for Replica {
             .field("replica", &self.replica_id)
             .finish_non_exhaustive()
     }
-}
-
-/// A request that makes no sense.
-pub(crate) fn invalid(message: impl Into<String>) -> KvError {
-    KvError::Invalid(error_detail::Ended { message: message.into(), other: None })
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::time::Duration;
 pub use cluster::{ClusterSettings, ClusterValues, InvalidSetting, SettingInfo, SettingRow};
 
 use crate::descriptor::RangeDescriptor;
+use crate::keys;
 
 /// A copy on its way that is slower than this gets nowhere.
 const COPIED_BYTES_A_SECOND_MIN: u64 = 2 << 20;
@@ -135,7 +136,7 @@ impl Settings {
 
     /// How many voters a range should have, where there are nodes enough, in a cluster of this replication factor.
     pub fn voters_of(&self, range: &RangeDescriptor, replication_factor: usize) -> usize {
-        match range.is_system() {
+        match keys::is_system(&range.start) {
             true => self.system_replication_target.max(replication_factor),
             false => replication_factor,
         }

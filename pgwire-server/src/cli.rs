@@ -24,7 +24,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-pub use args::{LogFormat, parse_duration};
+pub use args::parse_duration;
 pub use files::raise_file_limit;
 
 use args::{Arguments, Command, DebugCommand};

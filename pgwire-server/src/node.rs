@@ -24,7 +24,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{ClockFault, Random, Tasks, TimeSource};
 use kv::locality::Locality;
-use kv::node::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Pong};
+use kv::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Pong};
 use kv::node::{Begin, Node, NodeConfig, Waiting};
 use parking_lot::Mutex;
 use prost::Message;

@@ -25,7 +25,6 @@ mod serve;
 mod snapshot;
 mod start;
 mod state_machine_adapter;
-mod status;
 mod types;
 mod wire;
 
@@ -51,7 +50,6 @@ pub use describe::describe_message;
 pub use end::GroupEnd;
 pub(crate) use heartbeats::{Heartbeats, gather_answers};
 pub(crate) use start::{GroupParts, raft_config, start};
-pub use status::{GroupStatus, PeerProgress};
 pub(crate) use wire::{RaftAnswer, RaftCall, RaftRequest, SnapshotRequest};
 
 use self::durability::InUse;
@@ -61,6 +59,7 @@ use self::snapshot::Receiver;
 use self::state_machine_adapter::StateMachineAdapter;
 use self::types::{Answer, Command, Types};
 use crate::state_machine::StateMachine;
+use crate::status::GroupStatus;
 use crate::wal::{GroupLog, LogSize};
 use crate::{GroupId, LogPosition, NodeId, ReplicaId};
 

@@ -9,6 +9,7 @@
 //! The crate holds the seams of network and disk with their simulated twins, and everything that knows
 //! of openraft. It knows nothing of keys or transactions.
 
+mod config;
 pub mod disk;
 pub mod group;
 mod ids;
@@ -16,13 +17,13 @@ mod multi_raft;
 pub mod network;
 mod position;
 pub mod state_machine;
+mod status;
 pub mod wal;
 
-pub use group::{
-    Group, GroupEnd, GroupError, GroupStatus, PeerProgress, ProposeError, describe_message, initial_state,
-};
+pub use config::GroupConfig;
+pub use group::{Group, GroupEnd, GroupError, ProposeError, describe_message, initial_state};
 pub use ids::{GroupId, NodeId, ReplicaId};
-pub use multi_raft::{AbsentGroupCallback, GroupConfig, GroupEndCallback, MultiRaft};
+pub use multi_raft::{AbsentGroupCallback, GroupEndCallback, MultiRaft};
 pub use network::{
     Class, GrpcConfig, GrpcTransport, Handler, LinkFaults, NetworkError, Passage, SimNetwork, SimTransport, Stage,
     Transport,
@@ -31,4 +32,5 @@ pub use position::LogPosition;
 pub use state_machine::{
     AppliedState, CommittedEntry, EntryKind, SnapshotSink, SnapshotSource, StateMachine, StateMachineError,
 };
+pub use status::{GroupStatus, PeerProgress};
 pub use wal::{GroupLog, LogEntry, LogSize, LogState, Wal, WalError, WalOptions};

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::LogPosition;
-use crate::group::GroupStatus;
+use crate::status::GroupStatus;
 
 /// What the state machine holds of the log, kept beside the data it describes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use kv::api::{
     BatchResponse, EndTxn, KvError, ReleaseLocks, Request, RequestKind, ResolveIntents, Span, TxnMeta, TxnStatus,
 };
 
-use crate::database::Core;
+use crate::gateway::Gateway;
 
 /// What an ended transaction left behind.
 pub(crate) struct Leftovers {
@@ -40,21 +40,21 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const BATCH_REQUESTS: usize = 1_000;
 
 /// Cleans up beside the caller. Nothing is started when nothing was left.
-pub(crate) fn start(core: &Arc<Core>, leftovers: Leftovers, ending: Ending) {
+pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending) {
     let nothing_left = leftovers.intents.is_empty() && leftovers.locks.is_empty();
     if nothing_left && (matches!(ending, Ending::Committed(_)) || !leftovers.has_record) {
         return;
     }
-    let tasks = core.tasks.clone();
-    let core = core.clone();
-    tasks.spawn("transaction cleanup", async move { clean_up(&core, leftovers, ending).await });
+    let tasks = gateway.tasks.clone();
+    let gateway = gateway.clone();
+    tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending).await });
 }
 
-async fn clean_up(core: &Core, leftovers: Leftovers, ending: Ending) {
+async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending) {
     let Leftovers { meta, intents, locks, has_record } = leftovers;
     let (status, timestamp) = match ending {
         Ending::Committed(timestamp) => (TxnStatus::Committed, timestamp),
-        Ending::RollBack if has_record => match end_record(core, &meta, &intents).await {
+        Ending::RollBack if has_record => match end_record(gateway, &meta, &intents).await {
             Ok(ended) => ended,
             Err(error) => {
                 // It may be committed: whoever meets its intents asks its record.
@@ -84,7 +84,7 @@ async fn clean_up(core: &Core, leftovers: Leftovers, ending: Ending) {
     );
     let mut batches: Vec<&[Request]> = requests.chunks(BATCH_REQUESTS).chain(spans.chunks(1)).rev().collect();
     while let Some(batch) = batches.pop() {
-        match send_with_patience(core, None, batch).await {
+        match send_with_patience(gateway, None, batch).await {
             Ok(_) => {}
             Err(KvError::TooLarge(_)) if batch.len() > 1 => {
                 let (first, second) = batch.split_at(batch.len() / 2);
@@ -99,9 +99,9 @@ async fn clean_up(core: &Core, leftovers: Leftovers, ending: Ending) {
 }
 
 /// Rolls the record back, and answers what the transaction came to, which may be committed.
-async fn end_record(core: &Core, meta: &TxnMeta, intents: &[Span]) -> Result<(TxnStatus, Timestamp), KvError> {
+async fn end_record(gateway: &Gateway, meta: &TxnMeta, intents: &[Span]) -> Result<(TxnStatus, Timestamp), KvError> {
     let end = EndTxn { intents: intents.to_vec(), ..EndTxn::default() };
-    match send_with_patience(core, Some(meta), &[RequestKind::EndTxn(end).into()]).await {
+    match send_with_patience(gateway, Some(meta), &[RequestKind::EndTxn(end).into()]).await {
         Err(KvError::AlreadyCommitted(detail)) => Ok((TxnStatus::Committed, detail.actual)),
         // One that is forgotten has nothing left, if it committed, and cannot commit any more, if it did not.
         Ok(_) | Err(KvError::TxnAborted(_) | KvError::Forgotten(_)) => Ok((TxnStatus::Aborted, meta.write_timestamp)),
@@ -111,14 +111,14 @@ async fn end_record(core: &Core, meta: &TxnMeta, intents: &[Span]) -> Result<(Tx
 
 /// Tries again, with growing pauses, what failed for want of a quorum or an answer.
 async fn send_with_patience(
-    core: &Core,
+    gateway: &Gateway,
     txn: Option<&TxnMeta>,
     requests: &[Request],
 ) -> Result<BatchResponse, KvError> {
     let mut pause = FIRST_PAUSE;
     let mut attempt = 1;
     loop {
-        match core.send(core.header(txn.cloned()), requests.to_vec()).await {
+        match gateway.send(gateway.header(txn.cloned()), requests.to_vec()).await {
             Err(
                 KvError::Unavailable(_) | KvError::Ambiguous(_) | KvError::NotLeaseholder(_) | KvError::DiskFull(_),
             ) if attempt < ATTEMPTS => {

@@ -1,46 +1,21 @@
 //! The door to the ranges: begins transactions, and does the few things that need none.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
 use kv::api::{
-    BatchHeader, BatchRequest, BatchResponse, ClearSpan, Increment, KvError, Request, RequestKind, ResponseKind,
-    Sender, Span, TxnId, TxnMeta,
+    BatchResponse, ClearSpan, Increment, KvError, Request, RequestKind, ResponseKind, Sender, Span, TxnId, TxnMeta,
 };
 
+use crate::gateway::Gateway;
 use crate::heartbeat::Heartbeats;
-use crate::{Error, Settings, Transaction, audit};
-
-/// How a transaction is to be.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct TxnOptions {
-    /// Give up commit wait: serializable and linearizable per key, no longer externally consistent.
-    pub relaxed: bool,
-    /// Read a past snapshot, and nothing else.
-    pub as_of: Option<Timestamp>,
-    /// How long each wait for a lock may take; `None`: as long as it takes.
-    pub lock_timeout: Option<Duration>,
-    /// The higher one wins a conflict or a deadlock. Raise it with each automatic retry.
-    pub priority: u32,
-}
+use crate::{Error, Settings, Transaction, TxnOptions, audit};
 
 /// What begins transactions on one gateway. Cheap to clone.
 #[derive(Clone)]
 pub struct Database {
-    pub(crate) core: Arc<Core>,
-}
-
-/// What every transaction of a gateway shares.
-pub(crate) struct Core {
-    pub sender: Arc<dyn Sender>,
-    pub hlc: Arc<Hlc>,
-    pub tasks: Tasks,
-    pub random: Random,
-    pub gateway: u64,
-    pub settings: Settings,
-    pub heartbeats: Arc<Heartbeats>,
+    pub(crate) gateway: Arc<Gateway>,
 }
 
 impl Database {
@@ -54,7 +29,7 @@ impl Database {
         settings: Settings,
     ) -> Self {
         let heartbeats = Heartbeats::start(sender.clone(), hlc.clone(), &tasks, settings.heartbeat_interval);
-        Database { core: Arc::new(Core { sender, hlc, tasks, random, gateway, settings, heartbeats }) }
+        Database { gateway: Arc::new(Gateway { sender, hlc, tasks, random, node_id: gateway, settings, heartbeats }) }
     }
 
     /// Begins a transaction: takes its snapshot, sends nothing.
@@ -62,7 +37,7 @@ impl Database {
     /// # Errors
     /// [`Error::Clock`]; [`Error::AsOfFuture`] when `as_of` lies above the clock.
     pub fn begin(&self, options: TxnOptions) -> Result<Arc<Transaction>, Error> {
-        let now = self.core.hlc.now()?;
+        let now = self.gateway.hlc.now()?;
         let read_timestamp = match options.as_of {
             Some(wanted) if wanted > now => return Err(Error::AsOfFuture { wanted, now }),
             Some(wanted) => wanted,
@@ -70,10 +45,10 @@ impl Database {
         };
         let uncertainty_limit = match options.as_of {
             Some(_) => read_timestamp,
-            None => self.core.hlc.uncertainty_limit().max(read_timestamp),
+            None => self.gateway.hlc.uncertainty_limit().max(read_timestamp),
         };
         let meta = TxnMeta {
-            id: TxnId::from_random(self.core.random.next_u128()),
+            id: TxnId::from_random(self.gateway.random.next_u128()),
             anchor: Bytes::new(),
             epoch: 0,
             priority: options.priority,
@@ -83,14 +58,14 @@ impl Database {
             begin_timestamp: now,
             relaxed: options.relaxed,
             sequence: 0,
-            gateway: self.core.gateway,
+            gateway: self.gateway.node_id,
             ignored: Vec::new(),
             held_since: None,
         };
         if options.as_of.is_none() {
             audit::began(&meta);
         }
-        Ok(Transaction::begin(self.core.clone(), meta, options))
+        Ok(Transaction::begin(self.gateway.clone(), meta, options))
     }
 
     /// The gateway's clock now: what `AS OF` is measured against, and what `now()` in SQL may be made from.
@@ -98,22 +73,22 @@ impl Database {
     /// # Errors
     /// [`Error::Clock`].
     pub fn now(&self) -> Result<Timestamp, Error> {
-        Ok(self.core.hlc.now()?)
+        Ok(self.gateway.hlc.now()?)
     }
 
     /// The node whose gateway this is.
     pub fn gateway(&self) -> u64 {
-        self.core.gateway
+        self.gateway.node_id
     }
 
     /// The settings in force.
     pub fn settings(&self) -> &Settings {
-        &self.core.settings
+        &self.gateway.settings
     }
 
     /// Where tasks beside their statement are started.
     pub fn tasks(&self) -> &Tasks {
-        &self.core.tasks
+        &self.gateway.tasks
     }
 
     /// Adds to a counter outside any transaction, and returns its new value. What a transaction that rolls back took from
@@ -140,21 +115,6 @@ impl Database {
     }
 
     async fn send_alone(&self, request: Request) -> Result<BatchResponse, KvError> {
-        self.core.send(self.core.header(None), vec![request]).await
-    }
-}
-
-impl Core {
-    /// The header of a batch of a transaction, or of none.
-    pub fn header(&self, txn: Option<TxnMeta>) -> BatchHeader {
-        BatchHeader {
-            txn,
-            timeout_ms: u64::try_from(self.settings.request_timeout.as_millis()).unwrap_or(u64::MAX),
-            ..BatchHeader::default()
-        }
-    }
-
-    pub async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
-        self.sender.send(BatchRequest { header, requests }).await
+        self.gateway.send(self.gateway.header(None), vec![request]).await
     }
 }

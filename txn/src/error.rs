@@ -175,11 +175,6 @@ impl fmt::Display for Conflict {
 }
 
 impl Error {
-    /// Whether trying the whole transaction again may help.
-    pub fn is_retryable(&self) -> bool {
-        matches!(self, Error::Retry(_) | Error::StatementRetry(_) | Error::Deadlock(_))
-    }
-
     /// What it means to a transaction that has not asked for the past: a newer snapshot will do.
     pub(crate) fn in_the_present(self) -> Error {
         match self {

@@ -7,13 +7,20 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use clock::{Hlc, Tasks};
+use clock::{Hlc, Tasks, Timestamp};
 use futures::future::join_all;
-use kv::api::{BatchHeader, BatchRequest, HeartbeatTxn, RequestKind, ResponseKind, Sender, TxnId, TxnStatus};
+use kv::api::{BatchHeader, BatchRequest, HeartbeatTxn, RequestKind, ResponseKind, Sender, TxnId, TxnMeta, TxnStatus};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::Transaction;
+/// A transaction, as its heartbeats know it.
+pub(crate) trait KeptAlive: Send + Sync {
+    /// What a heartbeat sends, or none when the transaction is over or cannot have a record.
+    fn begin_heartbeat(&self) -> Option<TxnMeta>;
+
+    /// Takes in what the record said.
+    fn heartbeat_answered(&self, write_timestamp: Timestamp, aborted: bool);
+}
 
 /// The transactions that hold something.
 pub(crate) struct Heartbeats {
@@ -22,7 +29,7 @@ pub(crate) struct Heartbeats {
 }
 
 struct Beating {
-    transaction: Weak<Transaction>,
+    transaction: Weak<dyn KeptAlive>,
     /// By the gateway's clock.
     last_ns: u64,
 }
@@ -45,7 +52,7 @@ impl Heartbeats {
     }
 
     /// From an interval from now on, keeps the transaction's record alive until [`Heartbeats::remove`], or until it is dropped.
-    pub fn register(&self, id: TxnId, transaction: Weak<Transaction>, now_ns: u64) {
+    pub fn register(&self, id: TxnId, transaction: Weak<dyn KeptAlive>, now_ns: u64) {
         let mut live = self.live.lock();
         live.entry(id).or_insert(Beating { transaction, last_ns: now_ns });
         if live.len() == 1 {
@@ -61,7 +68,7 @@ impl Heartbeats {
     pub async fn beat(&self, sender: &Arc<dyn Sender>, hlc: &Arc<Hlc>, interval: Duration) {
         let interval_ns = u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX);
         let now_ns = hlc.interval().latest_ns;
-        let due: Vec<Arc<Transaction>> = {
+        let due: Vec<Arc<dyn KeptAlive>> = {
             let mut live = self.live.lock();
             live.retain(|_, beating| beating.transaction.strong_count() > 0);
             let due = live.values_mut().filter(|beating| now_ns.saturating_sub(beating.last_ns) >= interval_ns);
@@ -94,7 +101,7 @@ async fn wait_for_work(registry: &Weak<Heartbeats>, tick: Duration) -> bool {
     true
 }
 
-async fn beat_once(transaction: &Arc<Transaction>, sender: &Arc<dyn Sender>, hlc: &Arc<Hlc>) {
+async fn beat_once(transaction: &Arc<dyn KeptAlive>, sender: &Arc<dyn Sender>, hlc: &Arc<Hlc>) {
     let Some(meta) = transaction.begin_heartbeat() else { return };
     let Ok(now) = hlc.now() else { return };
     let header = BatchHeader { txn: Some(meta), ..BatchHeader::default() };
@@ -106,7 +113,7 @@ async fn beat_once(transaction: &Arc<Transaction>, sender: &Arc<dyn Sender>, hlc
             }
         }
         Err(kv::api::KvError::TxnAborted(_) | kv::api::KvError::Forgotten(_)) => {
-            transaction.heartbeat_answered(clock::Timestamp::MIN, true)
+            transaction.heartbeat_answered(Timestamp::MIN, true)
         }
         Err(error) => tracing::debug!(%error, "a heartbeat failed"),
     }

@@ -14,6 +14,7 @@ mod buffer;
 mod cleanup;
 mod database;
 mod error;
+mod gateway;
 mod heartbeat;
 mod locks;
 mod settings;
@@ -25,12 +26,12 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use database::{Database, TxnOptions};
+pub use database::Database;
 pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
     COMMIT_WINDOW, CommitOutcome, Expiration, LeasedReads, OwnWrites, Page, ReadOn, Savepoint, ScanRequest,
-    StatementMark, StillHeld, Transaction,
+    StatementMark, StillHeld, Transaction, TxnOptions,
 };
 
 pub use clock::Timestamp;

@@ -45,17 +45,31 @@ pub use read::{OwnWrites, Page, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
 use crate::buffer::WriteBuffer;
-use crate::database::{Core, TxnOptions};
+use crate::gateway::Gateway;
+use crate::heartbeat::KeptAlive;
 use crate::locks::{GrantedLocks, LockSpans};
 use crate::spans::SpanSet;
 use crate::{Conflict, Error};
 use bulk::Bulk;
 
+/// How a transaction is to be.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TxnOptions {
+    /// Give up commit wait: serializable and linearizable per key, no longer externally consistent.
+    pub relaxed: bool,
+    /// Read a past snapshot, and nothing else.
+    pub as_of: Option<Timestamp>,
+    /// How long each wait for a lock may take; `None`: as long as it takes.
+    pub lock_timeout: Option<Duration>,
+    /// The higher one wins a conflict or a deadlock. Raise it with each automatic retry.
+    pub priority: u32,
+}
+
 /// A transaction. All methods take `&self`; reads may run side by side, writes and statements one after the other.
 ///
 /// Dropping one that has not ended rolls it back in the background.
 pub struct Transaction {
-    core: Arc<Core>,
+    gateway: Arc<Gateway>,
     this: Weak<Transaction>,
     /// Reads a past snapshot: no locks, no writes, nothing to refresh.
     historical: bool,
@@ -143,7 +157,7 @@ impl Drop for ReadOn {
 }
 
 impl Transaction {
-    pub(crate) fn begin(core: Arc<Core>, meta: TxnMeta, options: TxnOptions) -> Arc<Self> {
+    pub(crate) fn begin(gateway: Arc<Gateway>, meta: TxnMeta, options: TxnOptions) -> Arc<Self> {
         let historical = options.as_of.is_some();
         let state = State {
             meta,
@@ -174,7 +188,7 @@ impl Transaction {
             ranges: Vec::new(),
         };
         Arc::new_cyclic(|this| Transaction {
-            core,
+            gateway,
             this: this.clone(),
             historical,
             state: Mutex::new(state),
@@ -232,7 +246,7 @@ impl Transaction {
 
     /// Starts a statement. What was written before stays when the statement is executed again.
     pub fn statement(&self) -> StatementMark {
-        let cap_bytes = self.core.settings.read_span_bytes;
+        let cap_bytes = self.gateway.settings.read_span_bytes;
         let mut state = self.state.lock();
         state.buffer.mark();
         state.begin_statement(cap_bytes)
@@ -277,28 +291,6 @@ impl Transaction {
         Ok(())
     }
 
-    /// What a heartbeat sends, or none when the transaction is over or cannot have a record.
-    pub(crate) fn begin_heartbeat(&self) -> Option<TxnMeta> {
-        let mut state = self.state.lock();
-        let alive = matches!(state.phase, Phase::Active | Phase::Committing) && state.failure.is_none();
-        if !alive || state.meta.anchor.is_empty() {
-            return None;
-        }
-        state.has_record = true;
-        Some(state.meta.clone())
-    }
-
-    /// Takes in what the record said.
-    pub(crate) fn heartbeat_answered(&self, write_timestamp: Timestamp, aborted: bool) {
-        let mut state = self.state.lock();
-        if aborted && state.phase == Phase::Active {
-            let detail = kv::api::error_detail::Ended { message: "another transaction ended it".into(), other: None };
-            state.failure.get_or_insert(Error::Retry(Box::new(Conflict::aborted(detail))));
-        } else if !aborted {
-            state.meta.write_timestamp = state.meta.write_timestamp.max(write_timestamp);
-        }
-    }
-
     /// Opens a request: the header to send it under, and the snapshot it belongs to.
     fn open(&self, lock: LockStrength, lock_spans: impl FnOnce() -> Vec<Span>) -> Result<(BatchHeader, u64), Error> {
         let mut state = self.state.lock();
@@ -307,12 +299,15 @@ impl Transaction {
             if lock != LockStrength::None {
                 return Err(Error::ReadOnly);
             }
-            let header =
-                BatchHeader { read_timestamp: state.meta.read_timestamp, historical: true, ..self.core.header(None) };
+            let header = BatchHeader {
+                read_timestamp: state.meta.read_timestamp,
+                historical: true,
+                ..self.gateway.header(None)
+            };
             return Ok((header, state.moves));
         }
         if lock != LockStrength::None {
-            let cap_bytes = self.core.settings.intent_span_bytes;
+            let cap_bytes = self.gateway.settings.intent_span_bytes;
             for span in lock_spans() {
                 state.anchor_at(&span.start);
                 state.locks.insert(span, cap_bytes);
@@ -324,7 +319,7 @@ impl Transaction {
 
     /// The header of a batch that may wait for locks.
     fn header(&self, state: &State) -> BatchHeader {
-        let mut header = self.core.header(Some(state.meta.clone()));
+        let mut header = self.gateway.header(Some(state.meta.clone()));
         if let Some(limit) = state.lock_timeout {
             header.lock_timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX).max(1);
         }
@@ -334,10 +329,32 @@ impl Transaction {
     /// Sees to it that the record is kept alive from an interval from now on. REQUIRES: to be called before anything is asked for
     /// that others may meet.
     fn keep_alive(&self, state: &mut State) {
-        let now = self.core.hlc.interval();
+        let now = self.gateway.hlc.interval();
         // True time is not before it, and so no clock by which it can be ended.
         state.meta.held_since.get_or_insert(Timestamp::new(now.earliest_ns, 0));
-        self.core.heartbeats.register(state.meta.id, self.this.clone(), now.latest_ns);
+        self.gateway.heartbeats.register(state.meta.id, self.this.clone(), now.latest_ns);
+    }
+}
+
+impl KeptAlive for Transaction {
+    fn begin_heartbeat(&self) -> Option<TxnMeta> {
+        let mut state = self.state.lock();
+        let alive = matches!(state.phase, Phase::Active | Phase::Committing) && state.failure.is_none();
+        if !alive || state.meta.anchor.is_empty() {
+            return None;
+        }
+        state.has_record = true;
+        Some(state.meta.clone())
+    }
+
+    fn heartbeat_answered(&self, write_timestamp: Timestamp, aborted: bool) {
+        let mut state = self.state.lock();
+        if aborted && state.phase == Phase::Active {
+            let detail = kv::api::error_detail::Ended { message: "another transaction ended it".into(), other: None };
+            state.failure.get_or_insert(Error::Retry(Box::new(Conflict::aborted(detail))));
+        } else if !aborted {
+            state.meta.write_timestamp = state.meta.write_timestamp.max(write_timestamp);
+        }
     }
 }
 

@@ -230,7 +230,7 @@ impl Monitor {
         self.write(|| {
             let arrow = if passage.stage == Stage::Lost { "-x " } else { "→ " };
             let what = match passage.class {
-                Class::Kv => kv::node::message::describe(passage.body, passage.is_answer),
+                Class::Kv => kv::message::describe(passage.body, passage.is_answer),
                 class => describe_message(passage.body, passage.is_answer, class == Class::Bulk),
             };
             let (mark, exchange) = (if passage.is_answer { "<" } else { ">" }, passage.exchange);

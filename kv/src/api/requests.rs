@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{LockStrength, SequenceSpan, TxnId, TxnMeta, TxnStatus};
+use super::{LockStrength, MvccStats, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 use crate::descriptor::RangeDescriptor;
-use crate::mvcc::MvccStats;
 
 /// Several requests, evaluated in order at one timestamp.
 #[derive(Clone, PartialEq, prost::Message)]

@@ -5,8 +5,8 @@ use prost::Message;
 
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Reader};
+use crate::extent::{self, EngineSpan};
 use crate::mvcc::key;
-use crate::replica::extent::{self, EngineSpan};
 
 /// Bytes of a value that are told to people.
 const SHOWN_BYTES: usize = 48;

@@ -63,7 +63,7 @@ pub(crate) fn is_within(batch: &BatchRequest, range: &RangeDescriptor) -> bool {
 
 /// Whether the batch makes sense, whatever the data.
 pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
-    let refuse = |message: &str| Err(crate::replica::invalid(message));
+    let refuse = |message: &str| Err(KvError::invalid(message));
     let last = batch.requests.len().saturating_sub(1);
     let anchored = batch.header.txn.as_ref().is_some_and(|txn| !txn.anchor.is_empty());
     for (at, request) in batch.requests.iter().enumerate() {

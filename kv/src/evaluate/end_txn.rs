@@ -71,9 +71,9 @@ impl Evaluation<'_> {
                 let message = "another transaction ended it, or its coordinator was silent for too long".to_owned();
                 Err(Refusal::Error(KvError::TxnAborted(error_detail::Ended { message, other: None })))
             }
-            (Some(TxnStatus::Staging), _) => Err(Refusal::Error(crate::replica::invalid(
-                "parallel commit is not supported yet: the record is STAGING",
-            ))),
+            (Some(TxnStatus::Staging), _) => {
+                Err(Refusal::Error(KvError::invalid("parallel commit is not supported yet: the record is STAGING")))
+            }
             (_, true) => self.rise_to_commit(txn, end),
             // It may have committed, and that be forgotten: nothing may say otherwise.
             (None, false) => self.check_remembered(txn, !end.intents.is_empty()),
@@ -146,7 +146,7 @@ impl Evaluation<'_> {
             // A span is wide, and may hold few of them: walking over it is not what a commit should wait for.
             let is_point = span.end.is_empty();
             let is_enough = budget == 0 || self.overlay.put_bytes() >= RESOLVED_BYTES;
-            if is_enough || !is_point || !is_span_within(span, &self.input.view.descriptor) {
+            if is_enough || !is_point || !is_span_within(span, self.input.descriptor) {
                 left.push(span.clone());
             } else {
                 let found = mvcc::resolve_key(&mut self.overlay, &mut self.stats, &span.start, &resolution)?;

@@ -72,8 +72,8 @@ impl Evaluation<'_> {
 
     pub(super) fn refresh(&mut self, refresh: &Refresh) -> Result<(), Refusal> {
         let (start, end) = keys::bounds(&refresh.span);
-        if refresh.from < self.input.view.gc_threshold && !mutation::is(Mutant::ThresholdUnchecked) {
-            let actual = self.input.view.gc_threshold;
+        if refresh.from < self.input.gc_threshold && !mutation::is(Mutant::ThresholdUnchecked) {
+            let actual = self.input.gc_threshold;
             let conflict = error_detail::Conflict { key: start, actual, other: None };
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }

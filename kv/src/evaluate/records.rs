@@ -172,7 +172,7 @@ impl Evaluation<'_> {
     pub(super) fn push_txn(&mut self, push: &PushTxn) -> Result<ResponseKind, Refusal> {
         let pushee = &push.pushee;
         if pushee.anchor.is_empty() {
-            return Err(Refusal::Error(crate::replica::invalid("a pushed transaction has an anchor")));
+            return Err(Refusal::Error(KvError::invalid("a pushed transaction has an anchor")));
         }
         let found = TxnRecordStore::load(&self.overlay, &pushee.anchor, pushee.id)?;
         if let Some(record) = found.as_ref().filter(|record| record.status() != TxnStatus::Pending) {

@@ -17,7 +17,7 @@ const KEYS_A_PIECE: u64 = 10_000;
 impl Evaluation<'_> {
     pub(super) fn resolve_intents(&mut self, resolve: &ResolveIntents) -> Result<(), Refusal> {
         let status = TxnStatus::try_from(resolve.status)
-            .map_err(|_| crate::replica::invalid("a resolution names an unknown status: the sender is newer"))?;
+            .map_err(|_| KvError::invalid("a resolution names an unknown status: the sender is newer"))?;
         let resolution = Resolution {
             txn: resolve.txn,
             epoch: resolve.epoch,
@@ -54,7 +54,7 @@ impl Evaluation<'_> {
 
     pub(super) fn clear_span(&mut self, clear: &ClearSpan) -> Result<(), Refusal> {
         let (start, end) = keys::bounds(&clear.span);
-        debug_assert!(clear.unused_since <= self.input.view.gc_threshold, "readers of the past would find it empty");
+        debug_assert!(clear.unused_since <= self.input.gc_threshold, "readers of the past would find it empty");
         let rest = mvcc::clear_span(&mut self.overlay, &mut self.stats, &start, &end, KEYS_A_PIECE)?;
         self.rest(rest.map(|span| RequestKind::ClearSpan(ClearSpan { span, ..clear.clone() })))
     }
@@ -63,7 +63,7 @@ impl Evaluation<'_> {
         let Some(kind) = kind else { return Ok(()) };
         let header = self.input.batch.header.clone();
         if self.input.batch.requests.len() > 1 {
-            return Err(Refusal::Error(crate::replica::invalid("too much for one batch: send the request by itself")));
+            return Err(Refusal::Error(KvError::invalid("too much for one batch: send the request by itself")));
         }
         self.out.rest = Some(BatchRequest { header, requests: vec![kind.into()] });
         Ok(())

@@ -39,7 +39,7 @@ impl Evaluation<'_> {
 
     fn write_intent(&mut self, key: &Bytes, value: Option<Bytes>, sequence: u32) -> Result<(), Refusal> {
         let Some(txn) = self.txn else {
-            return Err(Refusal::Error(crate::replica::invalid("an intent needs a transaction")));
+            return Err(Refusal::Error(KvError::invalid("an intent needs a transaction")));
         };
         let (asked, writable) = (Stand::of(self.input).write, self.first_writable(key));
         // Where its own intent stands nobody has read since. Were it moved up, and the answer lost, others would read below it and
@@ -75,7 +75,7 @@ impl Evaluation<'_> {
     /// Where a write may stand: above every read served of its key, and not below the garbage collection threshold, below which
     /// the tombstone that it would have to find may be gone (`write_above_threshold`).
     fn first_writable(&self, key: &Bytes) -> Timestamp {
-        let at = self.stand.write.max(self.input.view.gc_threshold);
+        let at = self.stand.write.max(self.input.gc_threshold);
         self.input.cache.first_writable(key, at, self.txn_id())
     }
 
@@ -100,13 +100,15 @@ impl Evaluation<'_> {
     pub(super) fn increment(&mut self, increment: &Increment) -> Result<ResponseKind, Refusal> {
         let before = match self.current(&increment.key)?.as_deref() {
             None => 0,
-            Some(bytes) => i64::from_be_bytes(bytes.try_into().map_err(|_| {
-                Refusal::Error(crate::replica::invalid("the key holds something other than a counter"))
-            })?),
+            Some(bytes) => i64::from_be_bytes(
+                bytes
+                    .try_into()
+                    .map_err(|_| Refusal::Error(KvError::invalid("the key holds something other than a counter")))?,
+            ),
         };
         let value = before
             .checked_add(increment.by)
-            .ok_or_else(|| Refusal::Error(crate::replica::invalid("the counter would overflow")))?;
+            .ok_or_else(|| Refusal::Error(KvError::invalid("the counter would overflow")))?;
         self.write_direct(&increment.key, Some(Bytes::copy_from_slice(&value.to_be_bytes())))?;
         Ok(ResponseKind::Counter(Counter { value }))
     }
@@ -122,7 +124,7 @@ impl Evaluation<'_> {
         let inside = scan(&span.start, &span.end, 0)?.rows;
         // A range that this one was merged into ends later. Should that entry lie in the next range of the directory, a stale one gets
         // in: readers prefer the newer, and its next repair removes this one.
-        let end = Some(self.input.view.descriptor.end.clone()).filter(|end| end.starts_with(&[keys::META]));
+        let end = Some(self.input.descriptor.end.clone()).filter(|end| end.starts_with(&[keys::META]));
         let end = end.unwrap_or_else(keys::meta_end);
         let next = if span.end < end { scan(&span.end, &end, 1)?.rows } else { Vec::new() };
         let mut known = inside.iter().chain(&next).filter_map(|row| RangeDescriptor::decode(row.value.clone()).ok());

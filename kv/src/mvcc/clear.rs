@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
+use super::MvccStats;
 use super::key;
-use super::stats::{MvccStats, compute_stats, walk};
+use super::stats::{compute_stats, walk};
 use crate::api::Span;
 use crate::engine::{EngineError, Overlay};
 use crate::keys;

@@ -22,8 +22,9 @@ use bytes::Bytes;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 
+use super::MvccStats;
 use super::key;
-use super::stats::{Entry, MvccStats, walk};
+use super::stats::{Entry, walk};
 use super::value::VersionRef;
 use super::write::KeyState;
 use crate::engine::{EngineError, Overlay, Reader};

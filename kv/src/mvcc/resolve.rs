@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
+use super::MvccStats;
 use super::key;
-use super::stats::{MvccStats, walk};
+use super::stats::walk;
 use super::value::Intent;
 use super::write::KeyState;
 use crate::api::{SequenceSpan, Span, TxnId, TxnStatus};

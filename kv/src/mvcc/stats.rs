@@ -4,71 +4,10 @@ use clock::Timestamp;
 
 use super::key;
 use super::value::VersionRef;
+use crate::api::MvccStats;
 use crate::engine::{EngineError, Reader};
 
-/// Counts and sizes of what a span holds. Sizes are of keys as given and of values as encoded, before compression.
-///
-/// A key is *live* when its newest committed version is not a tombstone. Intents count apart, until they are resolved.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct MvccStats {
-    /// Keys with a version or an intent.
-    #[prost(int64, tag = "1")]
-    pub key_count: i64,
-    /// Bytes of those keys, each once, and of the timestamps of versions.
-    #[prost(int64, tag = "2")]
-    pub key_bytes: i64,
-    /// Committed versions, tombstones included.
-    #[prost(int64, tag = "3")]
-    pub version_count: i64,
-    /// Bytes of committed values.
-    #[prost(int64, tag = "4")]
-    pub value_bytes: i64,
-    /// Live keys.
-    #[prost(int64, tag = "5")]
-    pub live_count: i64,
-    /// Bytes of live keys with their newest version.
-    #[prost(int64, tag = "6")]
-    pub live_bytes: i64,
-    /// Intents.
-    #[prost(int64, tag = "7")]
-    pub intent_count: i64,
-    /// Bytes of intents, the values they replaced included.
-    #[prost(int64, tag = "8")]
-    pub intent_bytes: i64,
-}
-
 impl MvccStats {
-    /// Bytes in all.
-    pub fn total_bytes(&self) -> i64 {
-        self.key_bytes + self.value_bytes + self.intent_bytes
-    }
-
-    /// Bytes that only readers of the past can see.
-    pub fn garbage_bytes(&self) -> i64 {
-        self.key_bytes + self.value_bytes - self.live_bytes
-    }
-
-    /// Adds another span's statistics, or a delta.
-    pub fn add(&mut self, other: &MvccStats) {
-        self.combine(other, 1);
-    }
-
-    /// Takes another span's statistics away.
-    pub fn subtract(&mut self, other: &MvccStats) {
-        self.combine(other, -1);
-    }
-
-    fn combine(&mut self, other: &MvccStats, sign: i64) {
-        self.key_count += sign * other.key_count;
-        self.key_bytes += sign * other.key_bytes;
-        self.version_count += sign * other.version_count;
-        self.value_bytes += sign * other.value_bytes;
-        self.live_count += sign * other.live_count;
-        self.live_bytes += sign * other.live_bytes;
-        self.intent_count += sign * other.intent_count;
-        self.intent_bytes += sign * other.intent_bytes;
-    }
-
     /// A key is now there (`sign` 1), or no more (-1).
     pub(super) fn key(&mut self, sign: i64, key_len: usize) {
         self.key_count += sign;

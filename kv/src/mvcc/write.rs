@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 use prost::Message;
 
-use super::stats::MvccStats;
+use super::MvccStats;
 use super::value::{Intent, VersionRef, encode_version};
 use super::{FoundIntent, key};
 use crate::api::TxnMeta;

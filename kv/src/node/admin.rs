@@ -14,7 +14,6 @@ use raft_groups::{Class, NodeId};
 use super::Shared;
 use super::checker::{CheckCounts, CheckInfo};
 use super::explain::DecisionInfo;
-use super::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use super::sessions::SessionLookup;
 use super::zones::Conformance;
 use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange};
@@ -22,6 +21,7 @@ use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
 use crate::liveness::{Membership, NodeDescriptor, NodeStatus};
+use crate::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::settings::{ClusterValues, InvalidSetting, SettingInfo, Settings};
 use crate::zone::Zone;
 

@@ -24,13 +24,13 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::Shared;
-use super::message::{
-    AskCheck, CheckRange, CheckState, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, RangeChecked,
-    ReadChecked,
-};
 use crate::api::{KvError, Span, error_detail};
 use crate::consistency::{Answer, CheckStatus, Piece, Verdict, judge};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
+use crate::message::{
+    AskCheck, CheckRange, CheckState, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, RangeChecked,
+    ReadChecked,
+};
 use crate::pace::now;
 use crate::replica::CheckAnswer;
 use crate::replica::Proposer;

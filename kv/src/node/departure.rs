@@ -16,11 +16,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::Shared;
-use super::message::{Drained, NodeList, NodeRecord};
 use crate::api::{KvError, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::liveness::{self, Membership, NodeMembership};
+use crate::message::{Drained, NodeList, NodeRecord};
 use crate::placement::{ClusterView, NodeHealth, NodeView};
 
 impl Shared {

@@ -7,10 +7,10 @@ use clock::Timestamp;
 use prost::Message;
 use raft_groups::{Class, NodeId};
 
-use super::message::{Explain, Explained, Explanation, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use super::{Shared, replicate_queue};
 use crate::api::KvError;
 use crate::directory;
+use crate::message::{Explain, Explained, Explanation, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 
 /// How long to wait for one node's word.
 const EXPLAIN_TIMEOUT: Duration = Duration::from_millis(500);

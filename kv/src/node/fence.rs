@@ -22,10 +22,10 @@ use clock::{ClockFault, Comparison, Disagreement, Hlc, Interval, PeerClocks};
 use prost::Message;
 use raft_groups::{Class, NetworkError, NodeId, Transport};
 
-use super::message::{ClockReading, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Ping};
 use super::{NodeConfig, NodeError, Shared};
 use crate::engine::{EngineError, WriteBatch};
 use crate::liveness::Registry;
+use crate::message::{ClockReading, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Ping};
 use crate::store::Fencings;
 
 /// How often the source is asked for its own word.

@@ -9,13 +9,13 @@ use prost::Message;
 use raft_groups::{Class, Handler, NodeId};
 
 use super::Shared;
-use super::message::{
-    ClockReading, Join, Joined, Known, Measure, Measured, MembershipSet, NodeAnswer, NodeAnswerKind, NodeRequest,
-    NodeRequestKind, Pong,
-};
 use crate::api::{BatchHeader, BatchRequest, Increment, KvError, RequestKind, ResponseKind, Sender, WireError};
 use crate::keys;
 use crate::liveness::NODE_ID_COUNTER;
+use crate::message::{
+    ClockReading, Join, Joined, Known, Measure, Measured, MembershipSet, NodeAnswer, NodeAnswerKind, NodeRequest,
+    NodeRequestKind, Pong,
+};
 use crate::store::FORMAT_VERSION;
 
 /// The handler of class `Kv`.

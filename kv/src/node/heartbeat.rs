@@ -10,10 +10,10 @@ use prost::Message;
 use raft_groups::{Class, NodeId};
 
 use super::Shared;
-use super::message::{Announce, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::api::KvError;
 use crate::engine::WriteBatch;
 use crate::liveness::{self, NodeDescriptor, NodeStatus};
+use crate::message::{Announce, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::store::Hints;
 
 /// How long a node waits for another one's answer to its announcement.

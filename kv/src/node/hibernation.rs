@@ -18,10 +18,10 @@ use std::time::Duration;
 
 use raft_groups::{GroupStatus, PeerProgress};
 
-use super::message::{AwaitReplicas, Hibernate, NodeRequestKind};
 use super::{Shared, gc_queue, replicate_queue};
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::directory::{self, FIRST_RANGE_ID};
+use crate::message::{AwaitReplicas, Hibernate, NodeRequestKind};
 use crate::placement::Action;
 use crate::replica::Proposer;
 use crate::store::Held;

@@ -8,10 +8,10 @@ use prost::Message;
 use raft_groups::Class;
 
 use super::founding::{self, FOUNDER};
-use super::message::{Join, Joined, Known, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use super::{Begin, NodeConfig, NodeError};
 use crate::engine::WriteBatch;
 use crate::liveness::Registry;
+use crate::message::{Join, Joined, Known, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::router::Router;
 use crate::store::{FORMAT_VERSION, Hints, StoreIdentity};
 

@@ -11,9 +11,9 @@ use std::time::Duration;
 use clock::mutation::{self, Mutant};
 
 use super::Shared;
-use super::message::NodeRequestKind;
 use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
+use crate::message::NodeRequestKind;
 use crate::placement::{self, Neighbour};
 use crate::replica::{RangeState, Replica};
 use crate::store::CATCH_UP_TIMEOUT;

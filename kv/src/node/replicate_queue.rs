@@ -16,12 +16,12 @@ use bytes::Bytes;
 use raft_groups::{Class, GroupStatus, NodeId, ReplicaId};
 
 use super::learners::Learners;
-use super::message::{NodeRequest, NodeRequestKind, Removed};
 use super::range_view::view_of;
 use super::{Shared, gc_queue};
 use crate::api::{BatchHeader, BatchRequest, KvError, RequestKind, Sender, SplitRange, TransferLease};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::directory;
+use crate::message::{NodeRequest, NodeRequestKind, Removed};
 use crate::placement::{self, Action, ClusterView, Decision, NodeHealth, Openings, RangeView};
 use crate::replica::Proposer;
 use crate::store::Held;

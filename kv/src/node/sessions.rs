@@ -6,8 +6,8 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use super::Shared;
-use super::message::{NodeAnswerKind, NodeRequestKind};
 use crate::api::TxnId;
+use crate::message::{NodeAnswerKind, NodeRequestKind};
 
 /// How long an error waits for a node's word.
 const FIND_TIMEOUT: Duration = Duration::from_millis(250);

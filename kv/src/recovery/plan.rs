@@ -135,7 +135,7 @@ impl Plan {
 
     /// Whether the directory, the catalog and the counters are among what may have lost writes.
     pub fn recovers_system(&self) -> bool {
-        self.recovered.first().is_some_and(|first| first.descriptor.is_system())
+        self.recovered.first().is_some_and(|first| keys::is_system(&first.descriptor.start))
     }
 }
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Replica;
 use super::propose::ProposalOutcome;
 use super::touched::Watch;
-use super::{Replica, invalid};
 use crate::api::*;
 use crate::command::{Command, DescriptorChange, Split, Trigger};
 use crate::concurrency::latches::{LatchAccess, LatchSpan};
@@ -28,7 +28,7 @@ impl Replica {
     /// Splits the range so that a new one begins at the key; 0 when one begins there already.
     pub(super) async fn split(&self, SplitRange { key, is_sticky }: &SplitRange) -> Result<u64, KvError> {
         if *key < ROOT_END {
-            return Err(invalid("the root of the directory is not split"));
+            return Err(KvError::invalid("the root of the directory is not split"));
         }
         let now = self.clock_now()?;
         self.lease_for(now).await?;
@@ -181,7 +181,7 @@ impl Replica {
             Some(ResponseKind::Counter(Counter { value })) if value > self.range_id().cast_signed() => {
                 Ok(value.unsigned_abs())
             }
-            other => Err(invalid(format!("the counter of range IDs answered {other:?}"))),
+            other => Err(KvError::invalid(format!("the counter of range IDs answered {other:?}"))),
         }
     }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{RangeView, Replica, invalid};
+use super::{RangeView, Replica};
 use crate::api::{ClearSpan, KvError};
 use crate::command::{Command, Trigger};
 use crate::concurrency::latches::{LatchAccess, LatchSpan};
@@ -27,7 +27,7 @@ impl Replica {
     /// Raises the threshold, and clears the span if it is all that the range holds. Answers whether it did.
     pub(super) async fn clear_at_once(&self, clear: &ClearSpan) -> Result<bool, KvError> {
         if clear.unused_since > self.clock_now()? {
-            return Err(invalid("the threshold lies in the future"));
+            return Err(KvError::invalid("the threshold lies in the future"));
         }
         self.lease_for(self.clock_now()?).await?;
         let is_all = self.holds_only(clear)?;

@@ -24,8 +24,8 @@ use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 use raft_groups::LogPosition;
 
+use super::Replica;
 use super::propose::ProposalOutcome;
-use super::{Replica, invalid};
 use crate::api::*;
 use crate::command::{Command, GcThreshold, Trigger};
 use crate::concurrency::latches::{LatchAccess, LatchSpan};
@@ -126,7 +126,7 @@ impl Replica {
             return Err(self.mismatch());
         }
         if collect.threshold > self.clock_now()? {
-            return Err(invalid("the threshold lies in the future"));
+            return Err(KvError::invalid("the threshold lies in the future"));
         }
         self.collect_below(collect.threshold, true).await?;
         self.forget_records(self.clock_now()?.minus(self.record_age())).await?;

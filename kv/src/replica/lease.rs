@@ -377,7 +377,7 @@ impl Replica {
         let target = self.descriptor().replicas.into_iter().find(|replica| replica.node_id == target_node);
         let Some(target) = target.filter(|replica| proposer.status().voters.contains_key(&replica.replica_id.into()))
         else {
-            return Err(super::invalid(format!("node {target_node} holds no voting replica of the range")));
+            return Err(KvError::invalid(format!("node {target_node} holds no voting replica of the range")));
         };
         let (change, term) = {
             let mut state = self.lease.lock();

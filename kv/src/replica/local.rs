@@ -26,10 +26,10 @@ impl Sender for Loop {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let splits = |request: &crate::api::Request| matches!(request.kind, Some(RequestKind::SplitRange(_)));
         if batch.requests.iter().any(splits) {
-            return Err(super::invalid("a local range cannot be split"));
+            return Err(KvError::invalid("a local range cannot be split"));
         }
         let Some(replica) = self.replica.get().cloned() else {
-            return Err(super::invalid("the range is not open yet"));
+            return Err(KvError::invalid("the range is not open yet"));
         };
         replica.send(batch).await
     }

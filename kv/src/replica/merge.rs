@@ -22,8 +22,8 @@
 
 use clock::mutation::{self, Mutant};
 
+use super::Replica;
 use super::admin::whole;
-use super::{Replica, invalid};
 use crate::api::{DecideMerge, FrozenRange, KvError};
 use crate::command::{Command, Trigger};
 use crate::descriptor::RangeDescriptor;
@@ -44,7 +44,8 @@ impl Replica {
     /// Whether the frozen range is merged into this one, or was. Either answer is final.
     pub(super) async fn decide_merge(&self, request: &DecideMerge) -> Result<bool, KvError> {
         let right = &request.right.descriptor;
-        let freeze = right.freeze.as_ref().ok_or_else(|| invalid("a range that is not frozen cannot be merged"))?;
+        let freeze =
+            right.freeze.as_ref().ok_or_else(|| KvError::invalid("a range that is not frozen cannot be merged"))?;
         let record = keys::merge_record(&freeze.left_start, right.range_id);
         let (left, is_recorded) = {
             let (view, reader) = self.read_view()?;

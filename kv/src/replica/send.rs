@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::lease::HeldLease;
 use super::propose::ProposalOutcome;
-use super::{Replica, invalid, merge};
+use super::{Replica, merge};
 use crate::api::*;
 use crate::concurrency::lock_table::LockRequest;
 use crate::engine::EngineError;
@@ -222,7 +222,7 @@ impl Replica {
                 // The reads moved up, past where their latches reach: a write on its way there would have been missed.
                 let moved = evaluated.response.read_timestamp;
                 attempt.floor = moved;
-                self.hlc.absorb(moved).map_err(|error| invalid(error.to_string()))?;
+                self.hlc.absorb(moved).map_err(|error| KvError::invalid(error.to_string()))?;
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase).await,
@@ -255,7 +255,7 @@ impl Replica {
     pub(super) fn engine_failed(&self, error: &EngineError) -> KvError {
         tracing::error!(range = self.range_id, %error, "the engine failed under a request");
         self.events.engine_failed(error);
-        invalid(format!("the storage engine failed: {error}"))
+        KvError::invalid(format!("the storage engine failed: {error}"))
     }
 
     /// Evaluates a batch, a long one where it delays no other task.
@@ -277,7 +277,8 @@ impl Replica {
         let evaluated = evaluate::evaluate(&Input {
             batch,
             reader: &*reader,
-            view: &view,
+            descriptor: &view.descriptor,
+            gc_threshold: view.gc_threshold,
             cache: &self.reads,
             waits: &self.waits,
             settings: &self.settings,
@@ -299,7 +300,7 @@ impl Replica {
         phase: &Mutex<Phase>,
     ) -> Result<Round, KvError> {
         // Absorbed before the lease is looked at, as on arrival: evaluation may have moved up.
-        self.hlc.absorb(evaluated.final_timestamp).map_err(|error| invalid(error.to_string()))?;
+        self.hlc.absorb(evaluated.final_timestamp).map_err(|error| KvError::invalid(error.to_string()))?;
         // To where the lease no longer reaches, even; and the lease may have moved meanwhile.
         let still = self.lease.lock().serve(evaluated.final_timestamp);
         let moved = still.is_none_or(|still| still.sequence != held.sequence);
@@ -375,9 +376,9 @@ impl Replica {
             return Ok(());
         }
         if header.historical && newest > self.clock_now()? {
-            return Err(invalid("AS OF SYSTEM TIME lies in the future"));
+            return Err(KvError::invalid("AS OF SYSTEM TIME lies in the future"));
         }
-        self.hlc.absorb(newest).map_err(|error| invalid(error.to_string()))
+        self.hlc.absorb(newest).map_err(|error| KvError::invalid(error.to_string()))
     }
 
     fn plain(&self, kind: ResponseKind) -> BatchResponse {

@@ -16,7 +16,7 @@ use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
-use crate::node::message::{Discover, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Ping};
+use crate::message::{Discover, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Ping};
 
 /// A peer that has not answered for this long is asked whether it is there at all.
 const PING_AFTER: Duration = Duration::from_millis(400);

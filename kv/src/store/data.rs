@@ -1,4 +1,4 @@
-//! What a range keeps in the engine ([`crate::replica::extent`]), to copy it, to clear it.
+//! What a range keeps in the engine ([`crate::extent`]), to copy it, to clear it.
 //!
 //! Whatever is long is done in [`Steps`]: a node may be ended between any two of them, and what is unfinished then must be found,
 //! and gone on with, by its next life.
@@ -11,8 +11,8 @@ use clock::Tasks;
 
 use super::DiskGuard;
 use crate::engine::{Engine, EngineError, Reader, WriteBatch};
+pub(super) use crate::extent::{EngineSpan, id_span, is_own, key_spans};
 use crate::keys;
-pub(super) use crate::replica::extent::{EngineSpan, id_span, is_own, key_spans};
 
 /// Keys deleted, or copied, in one batch.
 const BATCH_KEYS: usize = 4_096;

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::logging::LogFormat;
+
 /// What a node's statements and sessions may hold together, in mebibytes.
 #[allow(clippy::cast_possible_truncation, reason = "a few hundred")]
 const DEFAULT_SQL_MEMORY_MIB: u32 = (sql::DEFAULT_QUERY_MEMORY_BYTES >> 20) as u32;
@@ -41,15 +43,6 @@ impl Arguments {
             }
         }
     }
-}
-
-/// How log lines look.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// For people.
-    Text,
-    /// One JSON object a line, for machines.
-    Json,
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,7 +1,7 @@
 //! `meridian init`.
 
 use anyhow::Result;
-use kv::node::message::{NodeAnswerKind, NodeRequestKind, Ping};
+use kv::message::{NodeAnswerKind, NodeRequestKind, Ping};
 
 use super::args::Host;
 use super::remote::Remote;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use kv::liveness::Membership;
-use kv::node::message::{NodeAnswerKind, NodeRecord, NodeRequestKind, Ping, SetMembership};
+use kv::message::{NodeAnswerKind, NodeRecord, NodeRequestKind, Ping, SetMembership};
 
 use super::args::{Decommission, NodeCommand, Wait};
 use super::remote::Remote;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use clock::{Hlc, SystemTime, Tasks, Timestamp, VolatileCeiling};
-use kv::node::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
+use kv::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use prost::Message;
 use raft_groups::network::{GrpcConfig, GrpcTransport};
 use raft_groups::{Class, NodeId, Transport};

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 use super::{Group, GroupStatus};
 use crate::ReplicaId;
-use crate::multi_raft::GroupConfig;
+use crate::config::GroupConfig;
 use crate::wal::LogSize;
 
 /// A replica that was heard of so lately is waited for; others are sent a snapshot when they are back.

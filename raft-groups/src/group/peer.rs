@@ -29,7 +29,7 @@ use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
 use super::types::{Entry, LeaderId, LogId, Types, Vote};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
-use crate::multi_raft::GroupConfig;
+use crate::config::GroupConfig;
 use crate::network::{Class, NetworkError, Transport};
 use crate::{GroupId, NodeId, ReplicaId};
 

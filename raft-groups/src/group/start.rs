@@ -18,7 +18,7 @@ use super::runtime::GroupRuntime;
 use super::snapshot::{Receiver, sender_patience};
 use super::state_machine_adapter::StateMachineAdapter;
 use super::{Group, GroupError, Inner, Raft};
-use crate::multi_raft::GroupConfig;
+use crate::config::GroupConfig;
 use crate::network::Transport;
 use crate::state_machine::StateMachine;
 use crate::wal::GroupLog;

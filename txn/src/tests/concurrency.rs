@@ -123,7 +123,13 @@ async fn until_done<F: Future<Output = Result<(), Error>>>(attempt: impl Fn() ->
     for retries in 0..10_000 {
         match attempt().await {
             Ok(()) => return retries,
-            Err(error) => assert!(error.is_retryable() || matches!(error, Error::Unavailable { .. }), "{error}"),
+            Err(error) => assert!(
+                matches!(
+                    error,
+                    Error::Retry(_) | Error::StatementRetry(_) | Error::Deadlock(_) | Error::Unavailable { .. }
+                ),
+                "{error}"
+            ),
         }
     }
     panic!("a transaction starves");
@@ -283,10 +289,10 @@ fn spilled_intents_commit_and_roll_back() {
         let mut database_core = database.settings().clone();
         database_core.write_buffer_bytes = 2_000;
         let small = Database::new(
-            database.core.sender.clone(),
-            database.core.hlc.clone(),
-            database.core.tasks.clone(),
-            database.core.random.clone(),
+            database.gateway.sender.clone(),
+            database.gateway.hlc.clone(),
+            database.gateway.tasks.clone(),
+            database.gateway.random.clone(),
             1,
             database_core,
         );
@@ -314,10 +320,10 @@ fn a_scan_shows_what_is_spilled_while_its_answer_is_under_way() {
     run(async {
         let database = database(11);
         let late = Database::new(
-            Arc::new(LateScans(database.core.sender.clone())),
-            database.core.hlc.clone(),
-            database.core.tasks.clone(),
-            database.core.random.clone(),
+            Arc::new(LateScans(database.gateway.sender.clone())),
+            database.gateway.hlc.clone(),
+            database.gateway.tasks.clone(),
+            database.gateway.random.clone(),
             1,
             database.settings().clone(),
         );
@@ -376,8 +382,8 @@ fn a_lost_lock_makes_no_deadlock_of_transactions_that_lock_in_one_order() {
                 first.put(key.clone(), stored(1)).await.expect("buffered");
             }
             let lost = ReleaseLocks { txn: first.id(), span: crate::spans::point(teller.clone()) };
-            let core = &database.core;
-            core.send(core.header(None), vec![RequestKind::ReleaseLocks(lost).into()]).await.expect("released");
+            let gateway = &database.gateway;
+            gateway.send(gateway.header(None), vec![RequestKind::ReleaseLocks(lost).into()]).await.expect("released");
             second.get(teller, LockStrength::Exclusive).await.expect("locked");
             let ends = async {
                 if spills {

@@ -77,8 +77,8 @@ impl Runner {
             "heal" => self.ranges.clear_faults(),
             "data" => return Ok(self.ranges.dump()),
             "heartbeats" => {
-                let core = &self.database.core;
-                self.runtime.block_on(core.heartbeats.beat(&core.sender, &core.hlc, Duration::from_secs(1)));
+                let gateway = &self.database.gateway;
+                self.runtime.block_on(gateway.heartbeats.beat(&gateway.sender, &gateway.hlc, Duration::from_secs(1)));
             }
             other => return Err(format!("no command {other}").into()),
         }

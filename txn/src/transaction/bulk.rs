@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::Transaction;
 use crate::Error;
-use crate::database::Core;
+use crate::gateway::Gateway;
 
 /// Rows on their way.
 #[derive(Default)]
@@ -50,11 +50,11 @@ impl Transaction {
         load.bytes += key.len() + value.len();
         load.widen(&key);
         load.batch.push(RequestKind::Put(Put { key, value, invisible: true, ..Put::default() }).into());
-        if load.bytes < self.core.settings.write_batch_bytes {
+        if load.bytes < self.gateway.settings.write_batch_bytes {
             return Ok(());
         }
         self.send_batch(&mut load)?;
-        while load.in_flight.len() >= self.core.settings.bulk_batches_in_flight.max(1) {
+        while load.in_flight.len() >= self.gateway.settings.bulk_batches_in_flight.max(1) {
             self.await_oldest(&mut load).await?;
         }
         Ok(())
@@ -99,8 +99,8 @@ impl Transaction {
         load.bytes = 0;
         let batch = std::mem::take(&mut load.batch);
         if !batch.is_empty() {
-            let core = self.core.clone();
-            load.in_flight.push_back(self.core.tasks.spawn("bulk load", send(core, meta, batch)));
+            let gateway = self.gateway.clone();
+            load.in_flight.push_back(self.gateway.tasks.spawn("bulk load", send(gateway, meta, batch)));
         }
         Ok(())
     }
@@ -139,9 +139,9 @@ impl Load {
     }
 }
 
-async fn send(core: Arc<Core>, mut meta: TxnMeta, batch: Vec<Request>) -> Result<BatchResponse, KvError> {
+async fn send(gateway: Arc<Gateway>, mut meta: TxnMeta, batch: Vec<Request>) -> Result<BatchResponse, KvError> {
     for _ in 1..MAX_ATTEMPTS {
-        match core.send(core.header(Some(meta.clone())), batch.clone()).await {
+        match gateway.send(gateway.header(Some(meta.clone())), batch.clone()).await {
             // Nobody reads here, so the rows may lie as late as need be; the commit will lie above them.
             Err(KvError::WriteTooOld(detail) | KvError::CommitPushed(detail)) => {
                 meta.write_timestamp = meta.write_timestamp.max(detail.actual);
@@ -151,5 +151,5 @@ async fn send(core: Arc<Core>, mut meta: TxnMeta, batch: Vec<Request>) -> Result
             answer => return answer,
         }
     }
-    core.send(core.header(Some(meta)), batch).await
+    gateway.send(gateway.header(Some(meta)), batch).await
 }

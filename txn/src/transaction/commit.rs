@@ -179,7 +179,7 @@ impl Transaction {
                 (self.header(&state), requests, state.moves)
             };
             let sent = Sent::new(true, header, requests);
-            match self.core.send(sent.header.clone(), sent.requests.clone()).await {
+            match self.gateway.send(sent.header.clone(), sent.requests.clone()).await {
                 Err(KvError::NotOnePhase(_)) => return Ok(None),
                 answer => {
                     if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
@@ -209,11 +209,11 @@ impl Transaction {
                     all_written: state.all_written,
                     deadline,
                 };
-                let header = self.core.header(Some(state.meta.clone()));
+                let header = self.gateway.header(Some(state.meta.clone()));
                 (header, vec![Request::from(RequestKind::EndTxn(end))], state.moves)
             };
             let sent = Sent::new(false, header, requests);
-            let answer = self.core.send(sent.header.clone(), sent.requests.clone()).await;
+            let answer = self.gateway.send(sent.header.clone(), sent.requests.clone()).await;
             if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
                 return Ok(committed);
             }
@@ -278,9 +278,9 @@ impl Transaction {
             state.statement_reads.clear();
             state.take_leftovers()
         };
-        self.core.heartbeats.remove(leftovers.meta.id);
+        self.gateway.heartbeats.remove(leftovers.meta.id);
         if phase != Phase::Unknown {
-            cleanup::start(&self.core, leftovers, ending);
+            cleanup::start(&self.gateway, leftovers, ending);
         }
     }
 
@@ -298,7 +298,7 @@ impl Transaction {
             (state.observed, state.meta.relaxed)
         };
         if !relaxed && !mutation::is(Mutant::NoCommitWait) {
-            self.core.hlc.wait_until_past(effect).await?;
+            self.gateway.hlc.wait_until_past(effect).await?;
         }
         Ok(())
     }

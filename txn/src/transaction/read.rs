@@ -225,7 +225,7 @@ impl Transaction {
         loop {
             let (mut header, moves) = self.open(lock, &lock_spans)?;
             adjust(&mut header);
-            match self.core.send(header, build()).await {
+            match self.gateway.send(header, build()).await {
                 Ok(response) => {
                     let mut state = self.state.lock();
                     state.check_active()?;
@@ -238,7 +238,7 @@ impl Transaction {
                     }
                     if state.moves == moves {
                         state.lock_requests_open -= u32::from(locks);
-                        let cap_bytes = self.core.settings.read_span_bytes;
+                        let cap_bytes = self.gateway.settings.read_span_bytes;
                         covered(&response).into_iter().for_each(|span| state.statement_reads.insert(span, cap_bytes));
                         return Ok(response);
                     }

@@ -66,7 +66,7 @@ impl Transaction {
     /// Whether to wait on for a lock after a request's time went by. A limit shorter than that ended the wait itself.
     fn waits_on(&self, attempts: &mut Attempts) -> bool {
         attempts.waits += 1;
-        let waited = self.core.settings.request_timeout * attempts.waits;
+        let waited = self.gateway.settings.request_timeout * attempts.waits;
         self.state.lock().lock_timeout.is_none_or(|limit| waited < limit)
     }
 
@@ -83,7 +83,7 @@ impl Transaction {
             state.check_active()?;
             state.moves
         };
-        self.advance(Conflict::pushed(self.core.hlc.now()?), moves).await
+        self.advance(Conflict::pushed(self.gateway.hlc.now()?), moves).await
     }
 
     /// Moves the snapshot up to the write timestamp, before a commit.
@@ -141,7 +141,7 @@ impl Transaction {
         }
         let mut lost = 0;
         loop {
-            match self.core.send(self.core.header(Some(meta.clone())), requests.clone()).await {
+            match self.gateway.send(self.gateway.header(Some(meta.clone())), requests.clone()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     return Ok(());

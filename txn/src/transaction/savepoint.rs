@@ -41,7 +41,7 @@ impl Transaction {
     /// # Errors
     /// When nothing but a rewind or a rollback is left, or not even that.
     pub fn savepoint(&self) -> Result<Savepoint, Error> {
-        let cap_bytes = self.core.settings.read_span_bytes;
+        let cap_bytes = self.gateway.settings.read_span_bytes;
         let mut state = self.state.lock();
         state.check_active()?;
         let depth = state.buffer.set_savepoint();
@@ -70,7 +70,7 @@ impl Transaction {
         let alone = |request: &Request| matches!(&request.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty());
         let (spans, points): (Vec<Request>, Vec<Request>) = held.into_iter().partition(alone);
         for batch in points.chunks(RELEASED_A_BATCH).chain(spans.chunks(1)) {
-            if let Err(error) = self.core.send(self.core.header(None), batch.to_vec()).await {
+            if let Err(error) = self.gateway.send(self.gateway.header(None), batch.to_vec()).await {
                 // Reads under them are refreshed like any others: that they stay costs others time, and nothing else.
                 tracing::debug!(%error, "locks stay until the end of their transaction");
                 break;
@@ -80,7 +80,7 @@ impl Transaction {
 
     /// Goes back, and answers how what is held since is released.
     fn go_back_to(&self, savepoint: Savepoint) -> Result<Vec<Request>, Error> {
-        let cap_bytes = self.core.settings.read_span_bytes;
+        let cap_bytes = self.gateway.settings.read_span_bytes;
         let mut state = self.state.lock();
         let state = &mut *state;
         if let Some(conflict) = state.must_rewind.take() {
@@ -93,7 +93,7 @@ impl Transaction {
             state.ignore_above(savepoint.sequence);
         }
         state.begin_statement(cap_bytes);
-        let cap_bytes = self.core.settings.intent_span_bytes;
+        let cap_bytes = self.gateway.settings.intent_span_bytes;
         let locked = state.locks.roll_back_to(savepoint.depth, cap_bytes);
         let written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
         state.granted.clear();
@@ -126,10 +126,10 @@ impl Transaction {
         let mut state = self.state.lock();
         state.check_active()?;
         state.buffer.release(savepoint.depth);
-        let cap_bytes = self.core.settings.intent_span_bytes;
+        let cap_bytes = self.gateway.settings.intent_span_bytes;
         state.locks.release(savepoint.depth, cap_bytes);
         state.intents.release(savepoint.depth, cap_bytes);
-        state.begin_statement(self.core.settings.read_span_bytes);
+        state.begin_statement(self.gateway.settings.read_span_bytes);
         Ok(())
     }
 }

@@ -49,7 +49,7 @@ impl Transaction {
             state.check_active()?;
             let sequence = state.next_sequence();
             state.buffer.write(key, value, sequence);
-            if state.buffer.bytes() <= self.core.settings.write_buffer_bytes {
+            if state.buffer.bytes() <= self.gateway.settings.write_buffer_bytes {
                 return Ok(());
             }
             state.statement_spilled = true;
@@ -61,7 +61,7 @@ impl Transaction {
         if self.historical {
             return Err(Error::ReadOnly);
         }
-        let (bytes, limit) = (key.len() + value.map_or(0, Bytes::len), self.core.settings.max_write_bytes);
+        let (bytes, limit) = (key.len() + value.map_or(0, Bytes::len), self.gateway.settings.max_write_bytes);
         if bytes > limit { Err(Error::TooLarge { bytes, limit }) } else { Ok(()) }
     }
 
@@ -72,10 +72,10 @@ impl Transaction {
             let mut state = self.state.lock();
             let state = &mut *state;
             state.choose_anchor();
-            let cap_bytes = self.core.settings.intent_span_bytes;
+            let cap_bytes = self.gateway.settings.intent_span_bytes;
             state.buffer.keys().for_each(|key| state.intents.insert(point(key.clone()), cap_bytes));
             self.keep_alive(state);
-            let batch_bytes = self.core.settings.write_batch_bytes;
+            let batch_bytes = self.gateway.settings.write_batch_bytes;
             let batches =
                 if may_go_back { state.buffer.to_spill(batch_bytes) } else { state.buffer.to_batches(batch_bytes) };
             (batches, state.meta.sequence, std::mem::replace(&mut state.all_written, false))
@@ -96,7 +96,7 @@ impl Transaction {
                 let state = self.state.lock();
                 (self.header(&state), state.moves)
             };
-            match self.core.send(header, requests.clone()).await {
+            match self.gateway.send(header, requests.clone()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     return Ok(());

@@ -106,7 +106,7 @@ struct Nowhere;
 #[async_trait]
 impl Sender for Nowhere {
     async fn send(&self, _batch: BatchRequest) -> Result<BatchResponse, KvError> {
-        Err(crate::replica::invalid("this test has one range"))
+        Err(KvError::invalid("this test has one range"))
     }
 }
 

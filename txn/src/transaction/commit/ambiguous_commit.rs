@@ -30,7 +30,7 @@ impl Transaction {
     /// # Errors
     /// Why it did not commit; [`Error::Ambiguous`] when that is not known within the bound.
     pub(super) async fn resolve_ambiguous(&self, sent: Sent, lost: String) -> Result<Committed, Error> {
-        let bound = self.core.settings.ambiguous_commit_bound;
+        let bound = self.gateway.settings.ambiguous_commit_bound;
         let asking = self.ask_until_known(sent.one_phase, sent.header, sent.requests);
         match tokio::time::timeout_at(sent.at + bound, asking).await {
             Ok(known) => known,
@@ -48,7 +48,7 @@ impl Transaction {
         loop {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
-            match self.core.send(header.clone(), requests.clone()).await {
+            match self.gateway.send(header.clone(), requests.clone()).await {
                 Ok(response) => return self.read_ending(&response),
                 Err(KvError::AlreadyCommitted(detail)) => {
                     return Ok(Committed::already(detail.actual, one_phase));
@@ -73,7 +73,7 @@ impl Transaction {
     /// # Errors
     /// The refusal, once it is certain; [`Error::Ambiguous`] when it is not within the bound.
     pub(super) async fn confirm_refusal(&self, sent: &Sent, refused: Error) -> Result<Committed, Error> {
-        let bound = self.core.settings.ambiguous_commit_bound;
+        let bound = self.gateway.settings.ambiguous_commit_bound;
         match tokio::time::timeout(bound, self.roll_back(sent.one_phase, &sent.header)).await {
             Ok(Proof::Committed(committed)) => Ok(committed),
             Ok(Proof::RolledBack) => Err(refused),
@@ -88,7 +88,7 @@ impl Transaction {
         loop {
             let intents = self.state.lock().intents.to_sorted();
             let end = EndTxn { intents, ..EndTxn::default() };
-            match self.core.send(header.clone(), vec![RequestKind::EndTxn(end).into()]).await {
+            match self.gateway.send(header.clone(), vec![RequestKind::EndTxn(end).into()]).await {
                 Ok(_) => return Proof::RolledBack,
                 Err(KvError::AlreadyCommitted(detail)) => {
                     return Proof::Committed(Committed::already(detail.actual, one_phase));

@@ -1,0 +1,35 @@
+//! What the transactions of one node share: the way to the ranges, the clock, the settings and the heartbeats.
+
+use std::sync::Arc;
+
+use clock::{Hlc, Random, Tasks};
+use kv::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
+
+use crate::Settings;
+use crate::heartbeat::Heartbeats;
+
+/// What every transaction of a gateway shares.
+pub(crate) struct Gateway {
+    pub sender: Arc<dyn Sender>,
+    pub hlc: Arc<Hlc>,
+    pub tasks: Tasks,
+    pub random: Random,
+    pub node_id: u64,
+    pub settings: Settings,
+    pub heartbeats: Arc<Heartbeats>,
+}
+
+impl Gateway {
+    /// The header of a batch of a transaction, or of none.
+    pub fn header(&self, txn: Option<TxnMeta>) -> BatchHeader {
+        BatchHeader {
+            txn,
+            timeout_ms: u64::try_from(self.settings.request_timeout.as_millis()).unwrap_or(u64::MAX),
+            ..BatchHeader::default()
+        }
+    }
+
+    pub async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
+        self.sender.send(BatchRequest { header, requests }).await
+    }
+}
