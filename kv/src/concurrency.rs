@@ -7,12 +7,26 @@
 //!                └ held until the command applied here, or cannot apply any more
 //! ```
 //!
-//! [`latches`] isolate overlapping requests while they run; [`lock_table`] orders those that wait for transactions;
-//! [`timestamp_cache`] keeps writes above the reads served; [`wait_for_graph`] remembers who waits for whom, and finds
-//! deadlocks. Each is a data structure by itself, and none knows of replication; the
-//! replica strings them together.
+//! A replica has one [`ConcurrencyManager`], which owns four data structures that know nothing of each other:
+//!
+//! - [`latches`] isolate overlapping requests while they run;
+//! - the [`lock_table`] orders those that wait for transactions;
+//! - the [`timestamp_cache`] keeps writes above the reads served;
+//! - the [`wait_for_graph`] remembers who waits for whom.
+//!
+//! A blocked request waits in a [`LockWaiter`], which pushes the holder and looks for deadlocks.
+//!
+//! All of it is in memory and is the leaseholder's alone. The module knows nothing of leases, the log or the engine: the replica says
+//! when a request arrives, what it came to, and when the range or its lease has changed.
+//!
+//! Source: CockroachDB's `concurrency.Manager`.
 
 pub mod latches;
 pub mod lock_table;
+mod lock_waiter;
+mod manager;
 pub mod timestamp_cache;
 pub mod wait_for_graph;
+
+pub use lock_waiter::LockWaiter;
+pub use manager::{ConcurrencyManager, LockUpdate, QueuedRequest, ServedRead};

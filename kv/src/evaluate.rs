@@ -33,8 +33,9 @@ pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 
 use crate::api::*;
 use crate::command::{Command, Trigger};
-use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
+use crate::concurrency::timestamp_cache::TimestampCache;
 use crate::concurrency::wait_for_graph::WaitForGraph;
+use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::mvcc::{FoundIntent, MvccStats, ReadAt};
@@ -92,30 +93,6 @@ impl From<KvError> for Refusal {
     fn from(error: KvError) -> Self {
         Refusal::Error(error)
     }
-}
-
-/// What the lock table is told once a command applied.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum LockUpdate {
-    /// The transaction holds nothing in this range any more.
-    Txn { txn: TxnId },
-    /// It does not hold the key any more, or stands later there.
-    Key { key: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
-    /// The same of a span.
-    Span { start: Bytes, end: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
-    /// It has no intent on the key any more, and goes on.
-    Intent { key: Bytes, txn: TxnId },
-    /// Its unreplicated locks in the span are released.
-    Release { start: Bytes, end: Bytes, txn: TxnId },
-}
-
-/// A read that was served: what the timestamp cache must know.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ServedRead {
-    pub start: Bytes,
-    /// `None` for the one key.
-    pub end: Option<Bytes>,
-    pub mark: ReadMark,
 }
 
 /// An evaluated batch.

@@ -6,7 +6,8 @@
 //!   log ─▶ apply: effects ⧺ applied state, one engine batch ─▶ the waiting request is answered, its latches leave
 //! ```
 //!
-//! - [`Replica::send`] is the leaseholder's side ([`mod@send`], [`lock_waiter`], [`propose`], [`lease`]).
+//! - [`Replica::send`] is the leaseholder's side ([`mod@send`], [`propose`], [`lease`]); its [`ConcurrencyManager`] keeps
+//!   requests out of each other's way.
 //! - [`raft_groups::StateMachine`] is every copy's side ([`mod@apply`]).
 //!
 //! Invariants: `propose_once` (a command is handed to the log at most once; what is retried is the request, and only
@@ -31,7 +32,6 @@ mod lease;
 mod load;
 mod load_split;
 mod local;
-mod lock_waiter;
 mod merge;
 mod propose;
 mod proposer;
@@ -57,10 +57,7 @@ pub use proposer::{LocalProposer, Proposer};
 pub use state::{RangeState, ReplicaRecord};
 
 use crate::api::{BatchRequest, KvError, Sender};
-use crate::concurrency::latches::Latches;
-use crate::concurrency::lock_table::LockTable;
-use crate::concurrency::timestamp_cache::TimestampCache;
-use crate::concurrency::wait_for_graph::WaitForGraph;
+use crate::concurrency::ConcurrencyManager;
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, EngineWriter, Reader};
@@ -157,10 +154,7 @@ pub struct Replica {
     changed: tokio::sync::Notify,
     proposals: Mutex<Proposals>,
 
-    latches: Arc<Latches>,
-    locks: LockTable,
-    reads: TimestampCache,
-    waits: WaitForGraph,
+    concurrency: ConcurrencyManager,
     upkeep: gc::Upkeep,
     touched: touched::Touched,
     load: load::LoadMeter,
@@ -216,10 +210,7 @@ impl Replica {
             applied: Mutex::new(state),
             changed: tokio::sync::Notify::new(),
             proposals: Mutex::new(Proposals::default()),
-            latches: Arc::new(Latches::default()),
-            locks: LockTable::default(),
-            reads: TimestampCache::new(low_water),
-            waits: WaitForGraph::default(),
+            concurrency: ConcurrencyManager::new(low_water),
             upkeep: gc::Upkeep::default(),
             touched: touched::Touched::default(),
             load: load::LoadMeter::default(),
@@ -282,7 +273,7 @@ impl Replica {
 
     /// Lets go of what was read before the timestamp; writes stand above that from now on, wherever they are.
     pub fn forget_reads_before(&self, cutoff: Timestamp) {
-        self.reads.forget_before(cutoff);
+        self.concurrency.timestamp_cache().forget_before(cutoff);
     }
 
     /// Requests came through a node, for this replica to serve.
@@ -319,12 +310,12 @@ impl Replica {
     /// How many keys and spans it knows to have been read.
     #[cfg(test)]
     pub(crate) fn remembered_reads(&self) -> usize {
-        self.reads.remembered()
+        self.concurrency.timestamp_cache().remembered()
     }
 
     /// Whether nothing would be lost with its lease: no request is under way, and no lock is held or waited for.
     pub fn is_idle(&self) -> bool {
-        !self.is_leaseholder() && self.latches.is_idle() && self.locks.is_empty()
+        !self.is_leaseholder() && self.concurrency.is_idle()
     }
 
     /// A consistent view of the data with the state that belongs to it: for checksums.
@@ -363,7 +354,7 @@ impl Replica {
         let (state, _) = self.read_state()?;
         self.lease.lock().install(state.lease);
         *self.applied.lock() = state.clone();
-        self.locks.clear_from(&[]);
+        self.concurrency.clear_locks();
         self.upkeep.start_over();
         self.lose_sight_of_proposals();
         let mut view = self.view.write();
@@ -386,7 +377,7 @@ impl Replica {
         let destroyed = RangeView { destroyed: true, ..(**view).clone() };
         *view = Arc::new(destroyed);
         drop(view);
-        self.locks.clear_from(&[]);
+        self.concurrency.clear_locks();
         self.changed.notify_waiters();
     }
 

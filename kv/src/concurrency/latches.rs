@@ -165,7 +165,7 @@ impl Latches {
         }
     }
 
-    /// How many guards are entered; for people.
+    /// Whether no guard is entered.
     pub fn is_idle(&self) -> bool {
         let inner = self.inner.lock();
         inner.points.is_empty() && inner.spans.is_empty()

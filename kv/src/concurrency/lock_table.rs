@@ -258,7 +258,8 @@ impl LockTable {
         self.inner.lock().locks.is_empty()
     }
 
-    /// The table as text, one line a key: for scripts and for people.
+    /// The table as text, one line a key.
+    #[cfg(test)]
     pub fn describe(&self) -> Vec<String> {
         let inner = self.inner.lock();
         let line = |(key, state): (&Bytes, &LockState)| {

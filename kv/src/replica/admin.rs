@@ -42,8 +42,7 @@ impl Replica {
         // Before any latch is taken: the counter may live in this very range.
         let right_range_id = self.allocate_range_id().await?;
         let counted = self.count_from(key).await?;
-        let mut latches = self.latches.enter(whole());
-        latches.ready().await;
+        let latches = self.concurrency.latch(whole()).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let (view, reader) = self.read_view()?;
         let descriptor = &view.descriptor;
@@ -149,11 +148,10 @@ impl Replica {
         next.generation += 1;
         let now = self.clock_now()?;
         self.lease_for(now).await?;
-        let mut latches = self.latches.enter(vec![LatchSpan::key(
-            keys::range_descriptor(&next.start),
-            LatchAccess::Write(clock::Timestamp::MIN),
-        )]);
-        latches.ready().await;
+        let latches = self
+            .concurrency
+            .latch(vec![LatchSpan::key(keys::range_descriptor(&next.start), LatchAccess::Write(clock::Timestamp::MIN))])
+            .await;
         let held = self.lease_to_write(now).await?;
         let current = self.descriptor();
         let same_bounds = (&current.start, &current.end) == (&next.start, &next.end);

@@ -311,7 +311,7 @@ impl Replica {
             After::Lease(proposal, change) => self.after_lease(proposal, &change),
             After::Split(split) => {
                 let leaseholder = self.lease.lock().held().is_some();
-                self.locks.clear_from(&split.right.start);
+                self.concurrency.clear_locks_from(&split.right.start);
                 self.load.forget();
                 self.split_finder.forget();
                 self.events.split_applied(&self.handle(), &split, leaseholder);
@@ -347,10 +347,10 @@ impl Replica {
         if moved {
             if held && !mutation::is(Mutant::ReadsForgottenWithLease) {
                 // Everything served by former holders lies below the start.
-                self.reads.raise_low_water(change.lease.start);
+                self.concurrency.assume_read_until(change.lease.start);
             }
             if was_held && !held {
-                self.locks.clear_from(&[]);
+                self.concurrency.clear_locks();
             }
             // Whatever was evaluated under an earlier sequence is rejected from here on.
             self.reject_proposals_below(change.lease.sequence);

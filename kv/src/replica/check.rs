@@ -136,7 +136,7 @@ impl Replica {
 
     async fn propose_trigger(&self, trigger: Trigger) -> Result<(), KvError> {
         // It reads and writes no key that a request could: where it stands in the log is all that counts.
-        let latches = self.latches.enter(Vec::new());
+        let latches = self.concurrency.latch(Vec::new()).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let command = Command { trigger: Some(trigger), ..Command::default() };
         match self.propose(command, held, latches, Vec::new()).await? {

@@ -36,8 +36,7 @@ impl Replica {
             return Ok(false);
         }
         let everything = LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(Timestamp::MIN));
-        let mut latches = self.latches.enter(vec![everything]);
-        latches.ready().await;
+        let latches = self.concurrency.latch(vec![everything]).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         if !self.holds_only(clear)? {
             return Ok(false);

@@ -195,9 +195,8 @@ impl Replica {
             return Ok(());
         }
         self.lease_for(self.clock_now()?).await?;
-        self.reads.raise_low_water(threshold);
-        self.latches.wait_for_writers().await;
-        let latches = self.latches.enter(Vec::new());
+        self.concurrency.close_writes_until(threshold).await;
+        let latches = self.concurrency.latch(Vec::new()).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let command = Command { trigger: Some(Trigger::GcThreshold(GcThreshold { threshold })), ..Command::default() };
         self.applied(self.propose(command, held, latches, Vec::new()).await?)
@@ -206,8 +205,7 @@ impl Replica {
     async fn remove_garbage(&self, keys: Vec<(Bytes, Vec<Timestamp>)>) -> Result<(), KvError> {
         let latch = |(key, _): &(Bytes, _)| LatchSpan::key(key.clone(), LatchAccess::Write(Timestamp::MAX));
         self.lease_for(self.clock_now()?).await?;
-        let mut latches = self.latches.enter(keys.iter().map(latch).collect());
-        latches.ready().await;
+        let latches = self.concurrency.latch(keys.iter().map(latch).collect()).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let replica = self.handle();
         let evaluate = move || {
@@ -292,8 +290,7 @@ impl Replica {
         }
         self.lease_for(self.clock_now()?).await?;
         let latch = |key: &Bytes| LatchSpan::key(key.clone(), LatchAccess::Write(Timestamp::MIN));
-        let mut latches = self.latches.enter(keys.iter().map(latch).collect());
-        latches.ready().await;
+        let latches = self.concurrency.latch(keys.iter().map(latch).collect()).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let descriptor = self.descriptor();
         let mut command = Command::default();

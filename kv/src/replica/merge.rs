@@ -73,12 +73,11 @@ impl Replica {
     async fn merge(&self, record: bytes::Bytes, right: FrozenRange) -> Result<(), KvError> {
         self.lease_for(self.clock_now()?).await?;
         // The threshold may rise: no write may be under way (`write_above_threshold`).
-        let mut latches = self.latches.enter(whole());
-        latches.ready().await;
+        let latches = self.concurrency.latch(whole()).await;
         let now = self.clock_now()?;
         let held = self.lease_to_write(now).await?;
         if !mutation::is(Mutant::MergeForgetsReads) {
-            self.reads.raise_low_water(now);
+            self.concurrency.assume_read_until(now);
         }
         let mut command = Command::default();
         command.batch.put(record, right.descriptor.generation.to_be_bytes().to_vec());

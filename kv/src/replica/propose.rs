@@ -21,8 +21,8 @@ use super::Replica;
 use super::lease::HeldLease;
 use crate::api::KvError;
 use crate::command::Command;
+use crate::concurrency::LockUpdate;
 use crate::concurrency::latches::LatchGuard;
-use crate::evaluate::LockUpdate;
 
 /// A command larger than this is refused; the log carries up to 64 MiB a message.
 const COMMAND_LIMIT_BYTES: usize = 48 << 20;
@@ -156,26 +156,11 @@ impl Replica {
             "latches_until_outcome: latches of a command that may yet apply were to be left"
         );
         if outcome == ProposalOutcome::Applied {
-            for update in &pending.lock_updates {
-                self.update_locks(update);
-            }
+            self.concurrency.update_locks(&pending.lock_updates);
         }
         drop(pending.latches);
         if let Some(done) = pending.done {
             let _ = done.send(outcome);
-        }
-    }
-
-    /// Tells the lock table what an evaluated request came to.
-    pub(super) fn update_locks(&self, update: &LockUpdate) {
-        match update {
-            LockUpdate::Txn { txn } => self.locks.update_span(&[], &[], *txn, true, clock::Timestamp::MIN),
-            LockUpdate::Key { key, txn, ended, timestamp } => self.locks.update(key, *txn, *ended, *timestamp),
-            LockUpdate::Span { start, end, txn, ended, timestamp } => {
-                self.locks.update_span(start, end, *txn, *ended, *timestamp);
-            }
-            LockUpdate::Intent { key, txn } => self.locks.release_replicated(key, *txn),
-            LockUpdate::Release { start, end, txn } => self.locks.release_unreplicated(start, end, *txn),
         }
     }
 }

@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
@@ -18,7 +19,9 @@ use super::lease::HeldLease;
 use super::propose::ProposalOutcome;
 use super::{Replica, merge};
 use crate::api::*;
-use crate::concurrency::lock_table::LockRequest;
+use crate::concurrency::latches::LatchGuard;
+use crate::concurrency::lock_table::Blocked;
+use crate::concurrency::{LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
 use crate::keys;
@@ -54,7 +57,7 @@ enum Round {
 /// What a request keeps over its rounds.
 #[derive(Default)]
 struct Attempt<'a> {
-    arrival: Option<Arrival<'a>>,
+    queued: Option<QueuedRequest<'a>>,
     /// Where a former round moved the reads to: latched from there on.
     floor: Timestamp,
     /// The lease that a former round held.
@@ -65,18 +68,6 @@ impl Attempt<'_> {
     /// The lease of a former round, where a mutant trusts it still.
     fn trusted_lease(&self) -> Option<HeldLease> {
         self.held.filter(|_| mutation::is(Mutant::LeaseCheckedOnce))
-    }
-}
-
-/// Leaves the lock table's queues however the request ends.
-struct Arrival<'a> {
-    replica: &'a Replica,
-    request: LockRequest,
-}
-
-impl Drop for Arrival<'_> {
-    fn drop(&mut self) {
-        self.replica.locks.leave(&mut self.request);
     }
 }
 
@@ -197,24 +188,17 @@ impl Replica {
                 return Err(KvError::DiskFull(error_detail::Ended { message, other: None }));
             }
         }
-        let mut guard = self.latches.enter(latches);
-        if !guard.is_uncontended() {
-            guard.ready().await;
-        }
+        let guard = self.concurrency.latch(latches).await;
         let held = self.lease.lock().serve(times.read.max(times.write)).or(attempt.trusted_lease());
         // A commit resolves the intents that the range has, and has latched those that it had before a merge.
         let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };
         attempt.held = Some(held);
-        let arrival = attempt.arrival.get_or_insert_with(|| Arrival {
-            replica: self,
-            request: self.locks.arrive(batch.header.txn.clone(), Vec::new()),
-        });
-        arrival.request.spans = locks;
-        if let Some(blocked) = self.locks.check(&mut arrival.request) {
+        let queued = attempt.queued.get_or_insert_with(|| self.concurrency.arrive(batch.header.txn.clone()));
+        if let Some(blocked) = queued.check(locks) {
             self.check_outcome(batch)?;
             drop(guard);
             *phase.lock() = Phase::Locked(blocked.conflict());
-            Box::pin(self.wait_for_lock(&arrival.request, blocked, batch)).await?;
+            Box::pin(self.wait_for_lock(queued, blocked, batch)).await?;
             return Ok(Round::Again);
         }
         match self.evaluate_fairly(batch, times).await {
@@ -229,7 +213,7 @@ impl Replica {
             Err(Refusal::Intents(intents)) => {
                 let now = self.clock_now()?;
                 for intent in intents {
-                    self.locks.discover(&intent.key, &intent.txn, now);
+                    self.concurrency.discover_intent(&intent.key, &intent.txn, now);
                 }
                 Ok(Round::Again)
             }
@@ -240,6 +224,24 @@ impl Replica {
             }
             Err(Refusal::Engine(error)) => Err(self.engine_failed(&error)),
         }
+    }
+
+    async fn wait_for_lock(
+        &self,
+        queued: &QueuedRequest<'_>,
+        blocked: Blocked,
+        batch: &BatchRequest,
+    ) -> Result<(), KvError> {
+        let waiter = LockWaiter {
+            queued,
+            range_id: self.range_id,
+            own_range: self,
+            sender: &self.sender,
+            tasks: &self.tasks,
+            random: &self.random,
+            push_delay: Duration::from_millis(self.settings.push_delay_ms),
+        };
+        waiter.wait(blocked, batch).await
     }
 
     /// A commit that is sent again and has taken effect must not wait for those who came after it: they may wait for it.
@@ -279,8 +281,8 @@ impl Replica {
             reader: &*reader,
             descriptor: &view.descriptor,
             gc_threshold: view.gc_threshold,
-            cache: &self.reads,
-            waits: &self.waits,
+            cache: self.concurrency.timestamp_cache(),
+            waits: self.concurrency.wait_for_graph(),
             settings: &self.settings,
             now,
             chosen: times.read,
@@ -296,7 +298,7 @@ impl Replica {
         batch: &BatchRequest,
         evaluated: Evaluated,
         held: HeldLease,
-        guard: crate::concurrency::latches::LatchGuard,
+        guard: LatchGuard,
         phase: &Mutex<Phase>,
     ) -> Result<Round, KvError> {
         // Absorbed before the lease is looked at, as on arrival: evaluation may have moved up.
@@ -310,20 +312,14 @@ impl Replica {
             return Ok(Round::Again);
         }
         self.audit(batch, &evaluated, held);
-        for read in &evaluated.reads {
-            match &read.end {
-                None => self.reads.add_key(&read.start, read.mark),
-                Some(end) => self.reads.add_span(&read.start, end, read.mark),
-            }
-        }
+        self.concurrency.note_reads(&evaluated.reads);
         if let (Some(txn), false) = (&batch.header.txn, evaluated.locks.is_empty()) {
-            let now = self.clock_now()?;
-            evaluated.locks.iter().for_each(|key| self.locks.acquire(key, txn, now));
+            self.concurrency.acquire_locks(&evaluated.locks, txn, self.clock_now()?);
         }
         let Evaluated { response, command, lock_updates, rest, .. } = evaluated;
         let outcome = match command {
             None => {
-                lock_updates.iter().for_each(|update| self.update_locks(update));
+                self.concurrency.update_locks(&lock_updates);
                 drop(guard);
                 ProposalOutcome::Applied
             }
@@ -421,6 +417,14 @@ impl Replica {
                     .is_none_or(|ago| ago > Duration::from_secs(2))
         };
         status.voters.iter().filter(|(replica, _)| silent(replica)).map(|(_, node)| node.0).collect()
+    }
+}
+
+/// One range by itself: it routes nothing.
+#[async_trait]
+impl Sender for Replica {
+    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        Replica::send(self, batch).await
     }
 }
 

@@ -15,22 +15,21 @@
 //!
 //! Source: CockroachDB's exclusion check of buffered writes.
 
-use std::future::Future;
-use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use clock::Timestamp;
 use clock::mutation::{self, Mutant};
+use clock::{Random, Tasks, Timestamp};
 
-use super::Replica;
+use super::QueuedRequest;
+use super::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
+use super::wait_for_graph::{self, Walk};
 use crate::api::*;
-use crate::concurrency::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
-use crate::concurrency::wait_for_graph::{self, Walk};
 
-/// The longest silence between two rounds, and so how long a deadlock may go unnoticed.
-const LONGEST_SILENCE: Duration = Duration::from_millis(250);
+/// The longest pause between two rounds, and so how long a deadlock may go unnoticed.
+const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 /// How long those behind the head of a queue wait before they look for a deadlock: the head does that sooner.
-const FOLLOWERS_SILENCE: Duration = Duration::from_millis(200);
+const FOLLOWERS_PAUSE: Duration = Duration::from_millis(200);
 /// How long a push or a step of the walk may take.
 const STEP_TIMEOUT_MS: u64 = 3_000;
 /// How many transactions a walk visits.
@@ -45,27 +44,40 @@ enum Pushed {
     StillThere,
 }
 
-impl Replica {
+/// One request's wait for a lock, with what it needs of the replica where it waits.
+pub struct LockWaiter<'a> {
+    /// Who waits.
+    pub queued: &'a QueuedRequest<'a>,
+    /// The range where it does.
+    pub range_id: u64,
+    /// The way to that range, for resolving the intents in the way. A resolution never waits for a lock.
+    pub own_range: &'a dyn Sender,
+    /// The way to any range, for the records of transactions.
+    pub sender: &'a Arc<dyn Sender>,
+    /// Where a wait that is over is taken out of the wait-for graph.
+    pub tasks: &'a Tasks,
+    /// For the wait's name in that graph.
+    pub random: &'a Random,
+    /// How long a holder is left alone before it is pushed.
+    pub push_delay: Duration,
+}
+
+impl LockWaiter<'_> {
     /// Returns once the request should try again.
     ///
     /// # Errors
     /// `LockUnavailable` for a request that does not wait, or not for so long, `Deadlock` for a victim, `TxnAborted`, `LockLost`.
-    pub(super) async fn wait_for_lock(
-        &self,
-        request: &LockRequest,
-        blocked: Blocked,
-        batch: &BatchRequest,
-    ) -> Result<(), KvError> {
+    pub async fn wait(&self, blocked: Blocked, batch: &BatchRequest) -> Result<(), KvError> {
         if expects_lock(batch, &blocked.key) {
             return Err(KvError::LockLost(blocked.conflict()));
         }
-        let mut edge = EdgeGuard { replica: self, txn: None, wait: self.random.next_u64() };
+        let mut edge = EdgeGuard { waiter: self, txn: None, wait: self.random.next_u64() };
         let limit_ms = batch.header.lock_timeout_ms;
         if limit_ms == 0 {
-            return self.wait_in_rounds(request, blocked, batch, &mut edge).await;
+            return self.wait_in_rounds(blocked, batch, &mut edge).await;
         }
         let conflict = blocked.conflict();
-        let waiting = self.wait_in_rounds(request, blocked, batch, &mut edge);
+        let waiting = self.wait_in_rounds(blocked, batch, &mut edge);
         tokio::time::timeout(Duration::from_millis(limit_ms), waiting)
             .await
             .unwrap_or(Err(KvError::LockUnavailable(conflict)))
@@ -73,64 +85,65 @@ impl Replica {
 
     async fn wait_in_rounds(
         &self,
-        request: &LockRequest,
         mut blocked: Blocked,
         batch: &BatchRequest,
         edge: &mut EdgeGuard<'_>,
     ) -> Result<(), KvError> {
-        let mut silence = Duration::from_millis(self.settings.push_delay_ms);
+        let mut pause = self.push_delay;
         let mut seen_cycle: Option<Vec<u64>> = None;
         if batch.header.no_wait {
-            return self.push_once(request, &blocked).await;
+            return self.push_once(&blocked).await;
         }
         loop {
-            let patience = if blocked.pushes { silence } else { silence.max(FOLLOWERS_SILENCE) };
+            let patience = if blocked.pushes { pause } else { pause.max(FOLLOWERS_PAUSE) };
             let _ = tokio::time::timeout(patience, blocked.changed.notified()).await;
-            let Some(now) = self.locks.still_blocked(request, &blocked.key) else { return Ok(()) };
+            let Some(now) = self.queued.locks.still_blocked(&self.queued.request, &blocked.key) else { return Ok(()) };
             let pushes_now = now.pushes && !blocked.pushes;
             blocked = now;
             if pushes_now {
                 // Whoever holds the key has only just got it.
-                silence = Duration::from_millis(self.settings.push_delay_ms);
+                pause = self.push_delay;
                 continue;
             }
-            if blocked.pushes && self.push_holder(request, &blocked).await == Pushed::Cleared {
+            if blocked.pushes && self.push_holder(&blocked).await == Pushed::Cleared {
                 return Ok(());
             }
-            let next = self.look_for_deadlock(request, &blocked, edge).await?;
+            let next = self.look_for_deadlock(&blocked, edge).await?;
             if let Some(waits) = next {
                 if seen_cycle.as_ref() == Some(&waits) {
                     return Err(KvError::Deadlock(blocked.conflict()));
                 }
                 seen_cycle = Some(waits);
-                silence = Duration::from_millis(self.settings.push_delay_ms);
+                pause = self.push_delay;
                 continue;
             }
             seen_cycle = None;
-            silence = (silence * 2).min(LONGEST_SILENCE);
+            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 
     /// For a request that does not wait: only what is left over from the dead is cleared away.
-    async fn push_once(&self, request: &LockRequest, blocked: &Blocked) -> Result<(), KvError> {
-        if blocked.holder.is_some() && self.push_holder(request, blocked).await == Pushed::Cleared {
+    async fn push_once(&self, blocked: &Blocked) -> Result<(), KvError> {
+        if blocked.holder.is_some() && self.push_holder(blocked).await == Pushed::Cleared {
             return Ok(());
         }
         Err(KvError::LockUnavailable(blocked.conflict()))
     }
 
-    async fn push_holder(&self, request: &LockRequest, blocked: &Blocked) -> Pushed {
+    async fn push_holder(&self, blocked: &Blocked) -> Pushed {
         let Some(holder) = &blocked.holder else { return Pushed::StillThere };
-        let push_to = push_target(request, holder);
+        let push_to = push_target(&self.queued.request, holder);
         let push = PushTxn {
             pushee: holder.txn.clone(),
-            pusher: request.txn.clone(),
+            pusher: self.queued.request.txn.clone(),
             push_to,
             force: false,
             last_active: holder.last_active,
         };
         let anchor_request = RequestKind::PushTxn(push);
-        let Some(record) = self.ask_record(anchor_request).await else { return Pushed::StillThere };
+        let Some(record) = ask_record(&**self.sender, self.range_id, anchor_request).await else {
+            return Pushed::StillThere;
+        };
         let mut status = TxnStatus::try_from(record.status).unwrap_or(TxnStatus::Pending);
         if !record.exists && mutation::is(Mutant::MissingRecordIsAbort) {
             status = TxnStatus::Aborted;
@@ -141,7 +154,7 @@ impl Replica {
             return Pushed::StillThere;
         }
         if !holder.replicated {
-            self.locks.update(&blocked.key, holder.txn.id, ended, record.txn.write_timestamp);
+            self.queued.locks.update(&blocked.key, holder.txn.id, ended, record.txn.write_timestamp);
             return Pushed::Cleared;
         }
         self.resolve_met_intents(blocked, holder, status, &record.txn).await
@@ -159,7 +172,9 @@ impl Replica {
         let mut keys = vec![blocked.key.clone()];
         let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
         if ended {
-            keys.extend(self.locks.intents_of(holder.txn.id).into_iter().filter(|key| *key != blocked.key).take(256));
+            keys.extend(
+                self.queued.locks.intents_of(holder.txn.id).into_iter().filter(|key| *key != blocked.key).take(256),
+            );
         }
         let resolve = |key| {
             let span = Span { start: key, end: bytes::Bytes::new() };
@@ -175,7 +190,7 @@ impl Replica {
         };
         let header = BatchHeader { timeout_ms: STEP_TIMEOUT_MS, ..BatchHeader::default() };
         let batch = BatchRequest { header, requests: keys.into_iter().map(resolve).collect() };
-        match self.send_again(batch).await {
+        match self.own_range.send(batch).await {
             Ok(_) => Pushed::Cleared,
             Err(error) => {
                 tracing::debug!(range = self.range_id, %error, "intents in the way were not resolved");
@@ -184,22 +199,15 @@ impl Replica {
         }
     }
 
-    /// Boxed: a request that resolves never waits for locks, so the recursion is one deep.
-    fn send_again(
-        &self,
-        batch: BatchRequest,
-    ) -> Pin<Box<dyn Future<Output = Result<BatchResponse, KvError>> + Send + '_>> {
-        Box::pin(self.send(batch))
-    }
-
     /// Notes whom the request waits for, and walks the edges; the waits of a cycle whose victim it is.
     async fn look_for_deadlock(
         &self,
-        request: &LockRequest,
         blocked: &Blocked,
         edge: &mut EdgeGuard<'_>,
     ) -> Result<Option<Vec<u64>>, KvError> {
-        let Some(waiter) = request.txn.as_ref().filter(|txn| !txn.anchor.is_empty()) else { return Ok(None) };
+        let Some(waiter) = self.queued.request.txn.as_ref().filter(|txn| !txn.anchor.is_empty()) else {
+            return Ok(None);
+        };
         let blocker = blocked.holder.as_ref().map(|holder| &holder.txn).or(blocked.ahead.as_ref());
         let Some(blocker) = blocker.filter(|blocker| blocker.id != waiter.id) else { return Ok(None) };
         edge.txn = Some((waiter.id, waiter.anchor.clone()));
@@ -234,21 +242,22 @@ impl Replica {
 
     async fn ask_waits(&self, txn: &TxnMeta, note: Option<WaitEdge>) -> Option<TxnRecord> {
         let query = QueryTxn { id: txn.id, anchor: txn.anchor.clone(), note };
-        self.ask_record(RequestKind::QueryTxn(query)).await
+        ask_record(&**self.sender, self.range_id, RequestKind::QueryTxn(query)).await
     }
+}
 
-    async fn ask_record(&self, kind: RequestKind) -> Option<TxnRecord> {
-        let header = BatchHeader { timeout_ms: STEP_TIMEOUT_MS, ..BatchHeader::default() };
-        let batch = BatchRequest { header, requests: vec![kind.into()] };
-        match self.sender.send(batch).await {
-            Ok(response) => match response.responses.into_iter().next().and_then(|response| response.kind) {
-                Some(ResponseKind::Record(record)) => Some(record),
-                _ => None,
-            },
-            Err(error) => {
-                tracing::debug!(range = self.range_id, %error, "a transaction record was not reached");
-                None
-            }
+/// Sends a request to the record of a transaction; `None` when that was not reached.
+async fn ask_record(sender: &dyn Sender, range_id: u64, kind: RequestKind) -> Option<TxnRecord> {
+    let header = BatchHeader { timeout_ms: STEP_TIMEOUT_MS, ..BatchHeader::default() };
+    let batch = BatchRequest { header, requests: vec![kind.into()] };
+    match sender.send(batch).await {
+        Ok(response) => match response.responses.into_iter().next().and_then(|response| response.kind) {
+            Some(ResponseKind::Record(record)) => Some(record),
+            _ => None,
+        },
+        Err(error) => {
+            tracing::debug!(range = range_id, %error, "a transaction record was not reached");
+            None
         }
     }
 }
@@ -274,7 +283,7 @@ fn push_target(request: &LockRequest, holder: &LockHolder) -> Timestamp {
 
 /// Takes the noted wait back when it is over, however it ends.
 struct EdgeGuard<'a> {
-    replica: &'a Replica,
+    waiter: &'a LockWaiter<'a>,
     txn: Option<(TxnId, bytes::Bytes)>,
     wait: u64,
 }
@@ -283,9 +292,9 @@ impl Drop for EdgeGuard<'_> {
     fn drop(&mut self) {
         let Some((id, anchor)) = self.txn.take() else { return };
         let note = Some(WaitEdge { wait: self.wait, blockers: Vec::new() });
-        let replica = self.replica.handle();
-        self.replica.tasks.spawn("wait over", async move {
-            replica.ask_record(RequestKind::QueryTxn(QueryTxn { id, anchor, note })).await;
+        let (sender, range_id) = (self.waiter.sender.clone(), self.waiter.range_id);
+        self.waiter.tasks.spawn("wait over", async move {
+            ask_record(&*sender, range_id, RequestKind::QueryTxn(QueryTxn { id, anchor, note })).await;
         });
     }
 }

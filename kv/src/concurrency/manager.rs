@@ -1,0 +1,173 @@
+//! The concurrency manager of one replica: what a request goes through before it is evaluated, and what it leaves behind after.
+//!
+//! ```text
+//!   latch ─▶ arrive, check ─┬─ free ─▶ (evaluate) ─┬─ served ─▶ note_reads, acquire_locks ─▶ (apply) ─▶ update_locks
+//!     ▲                     │                      └─ met intents ─▶ discover_intent ─┐
+//!     │                     └─ blocked ─▶ LockWaiter ─┐                               │
+//!     └───────────────────────────────────────────────┴───────────────────────────────┘
+//! ```
+//!
+//! Latches are taken anew in each round and are never held while a lock is waited for. Places in the queues of locks are kept over all
+//! rounds.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clock::Timestamp;
+
+use super::latches::{LatchGuard, LatchSpan, Latches};
+use super::lock_table::{Blocked, LockRequest, LockSpan, LockTable};
+use super::timestamp_cache::{ReadMark, TimestampCache};
+use super::wait_for_graph::WaitForGraph;
+use crate::api::{TxnId, TxnMeta};
+
+/// The latches, the lock table, the timestamp cache and the wait-for graph of one replica.
+#[derive(Debug)]
+pub struct ConcurrencyManager {
+    latches: Arc<Latches>,
+    locks: LockTable,
+    timestamp_cache: TimestampCache,
+    wait_for_graph: WaitForGraph,
+}
+
+/// A request with its places in the lock table's queues, which it leaves however it ends.
+#[derive(Debug)]
+pub struct QueuedRequest<'a> {
+    pub(super) locks: &'a LockTable,
+    pub(super) request: LockRequest,
+}
+
+/// What the lock table is told once a command applied.
+#[derive(Clone, Debug, PartialEq)]
+pub enum LockUpdate {
+    /// The transaction holds nothing in this range any more.
+    Txn { txn: TxnId },
+    /// It does not hold the key any more, or stands later there.
+    Key { key: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
+    /// The same of a span.
+    Span { start: Bytes, end: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
+    /// It has no intent on the key any more, and goes on.
+    Intent { key: Bytes, txn: TxnId },
+    /// Its unreplicated locks in the span are released.
+    Release { start: Bytes, end: Bytes, txn: TxnId },
+}
+
+/// A read that was served: what the timestamp cache must know.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ServedRead {
+    pub start: Bytes,
+    /// `None` for the one key.
+    pub end: Option<Bytes>,
+    pub mark: ReadMark,
+}
+
+impl ConcurrencyManager {
+    /// Without latches or locks, and with everything taken as read up to `low_water`.
+    pub fn new(low_water: Timestamp) -> Self {
+        ConcurrencyManager {
+            latches: Arc::default(),
+            locks: LockTable::default(),
+            timestamp_cache: TimestampCache::new(low_water),
+            wait_for_graph: WaitForGraph::default(),
+        }
+    }
+
+    /// Takes latches on all spans at once, after every conflicting request that asked before.
+    pub async fn latch(&self, spans: Vec<LatchSpan>) -> LatchGuard {
+        let mut guard = self.latches.enter(spans);
+        if !guard.is_uncontended() {
+            guard.ready().await;
+        }
+        guard
+    }
+
+    /// Gives a request its turn in the order of arrival, which decides every queue that it will stand in.
+    pub fn arrive(&self, txn: Option<TxnMeta>) -> QueuedRequest<'_> {
+        QueuedRequest { locks: &self.locks, request: self.locks.arrive(txn, Vec::new()) }
+    }
+
+    /// Enters an intent that evaluation met, so that the request queues for it in its next round.
+    pub fn discover_intent(&self, key: &Bytes, holder: &TxnMeta, now: Timestamp) {
+        self.locks.discover(key, holder, now);
+    }
+
+    /// Keeps later writes above these reads (`read_protected`). REQUIRES: the latches that they were served under.
+    pub fn note_reads(&self, reads: &[ServedRead]) {
+        for read in reads {
+            match &read.end {
+                None => self.timestamp_cache.add_key(&read.start, read.mark),
+                Some(end) => self.timestamp_cache.add_span(&read.start, end, read.mark),
+            }
+        }
+    }
+
+    /// Takes unreplicated locks. REQUIRES: write latches on the keys, under which [`QueuedRequest::check`] found nothing.
+    pub fn acquire_locks(&self, keys: &[Bytes], txn: &TxnMeta, now: Timestamp) {
+        keys.iter().for_each(|key| self.locks.acquire(key, txn, now));
+    }
+
+    /// Releases or moves locks as a request that took effect says, and wakes those who can go on.
+    pub fn update_locks(&self, updates: &[LockUpdate]) {
+        for update in updates {
+            match update {
+                LockUpdate::Txn { txn } => self.locks.update_span(&[], &[], *txn, true, Timestamp::MIN),
+                LockUpdate::Key { key, txn, ended, timestamp } => self.locks.update(key, *txn, *ended, *timestamp),
+                LockUpdate::Span { start, end, txn, ended, timestamp } => {
+                    self.locks.update_span(start, end, *txn, *ended, *timestamp);
+                }
+                LockUpdate::Intent { key, txn } => self.locks.release_replicated(key, *txn),
+                LockUpdate::Release { start, end, txn } => self.locks.release_unreplicated(start, end, *txn),
+            }
+        }
+    }
+
+    /// Forgets all locks, and wakes all who wait: the replica serves no more, or its data was replaced.
+    pub fn clear_locks(&self) {
+        self.locks.clear_from(&[]);
+    }
+
+    /// The same from a key on: those keys belong to another range now.
+    pub fn clear_locks_from(&self, start: &[u8]) {
+        self.locks.clear_from(start);
+    }
+
+    /// Takes every key as read up to the timestamp: another replica may have served it so far.
+    pub fn assume_read_until(&self, timestamp: Timestamp) {
+        self.timestamp_cache.raise_low_water(timestamp);
+    }
+
+    /// Returns once no write can land at or below the timestamp any more: later ones are placed above it, and those under way are over.
+    pub async fn close_writes_until(&self, timestamp: Timestamp) {
+        self.timestamp_cache.raise_low_water(timestamp);
+        self.latches.wait_for_writers().await;
+    }
+
+    /// Whether no request holds a latch, and no lock is held or waited for.
+    pub fn is_idle(&self) -> bool {
+        self.latches.is_idle() && self.locks.is_empty()
+    }
+
+    /// What evaluation places writes by, and remembers pushes in.
+    pub fn timestamp_cache(&self) -> &TimestampCache {
+        &self.timestamp_cache
+    }
+
+    /// The waits of the transactions that are anchored in this range.
+    pub fn wait_for_graph(&self) -> &WaitForGraph {
+        &self.wait_for_graph
+    }
+}
+
+impl QueuedRequest<'_> {
+    /// Looks for a lock in the way of these spans; the request then stands in that lock's queue. REQUIRES: latches on them.
+    pub fn check(&mut self, spans: Vec<LockSpan>) -> Option<Blocked> {
+        self.request.spans = spans;
+        self.locks.check(&mut self.request)
+    }
+}
+
+impl Drop for QueuedRequest<'_> {
+    fn drop(&mut self) {
+        self.locks.leave(&mut self.request);
+    }
+}
