@@ -25,7 +25,7 @@ impl Evaluation<'_> {
         let mode = WriteMode::Committed { commit_timestamp, relaxed, txn: self.txn };
         match mvcc::write(&mut self.overlay, &mut self.stats, key, value, mode)? {
             WriteOutcome::Written { .. } => {
-                self.input.cache.check_read_protected(key, commit_timestamp, self.txn_id());
+                self.check_placement(key, commit_timestamp);
                 self.written.push(key.clone());
                 Ok(())
             }
@@ -57,7 +57,7 @@ impl Evaluation<'_> {
             }
             WriteOutcome::Written { write_timestamp, .. } => {
                 if !is_held {
-                    self.input.cache.check_read_protected(key, write_timestamp, Some(txn.id));
+                    self.check_placement(key, write_timestamp);
                 }
                 self.stand.write = self.stand.write.max(write_timestamp);
                 self.written.push(key.clone());
@@ -77,6 +77,13 @@ impl Evaluation<'_> {
     fn first_writable(&self, key: &Bytes) -> Timestamp {
         let at = self.stand.write.max(self.input.gc_threshold);
         self.input.cache.first_writable(key, at, self.txn_id())
+    }
+
+    /// Panics unless a write stands where [`Self::first_writable`] allows it.
+    fn check_placement(&self, key: &Bytes, written: Timestamp) {
+        let threshold = self.input.gc_threshold;
+        assert!(written >= threshold, "write_above_threshold: a write at {written} would land below {threshold}");
+        self.input.cache.check_read_protected(key, written, self.txn_id());
     }
 
     /// Writes where nobody can look yet. A repeated request finds its own version, and leaves it.

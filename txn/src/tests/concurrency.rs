@@ -8,7 +8,9 @@ use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 use kv::api::{BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, RetryReason, Sender, error_detail};
 
-use crate::{Database, Error, LockStrength, OwnWrites, ScanRequest, Settings, Transaction, TxnOptions};
+use crate::{
+    Database, Error, Expiration, LeasedReads, LockStrength, OwnWrites, ScanRequest, Settings, Transaction, TxnOptions,
+};
 
 const START_NS: u64 = 1_700_000_000_000_000_000;
 
@@ -413,5 +415,32 @@ fn a_lock_that_a_savepoint_gave_back_is_waited_for() {
             second.rollback().await;
         };
         tokio::join!(first.commit(), leaves).0.expect("it has waited");
+    });
+}
+
+/// Beyond its lease a transaction commits only if what it took from a cache is unchanged.
+#[test]
+fn lease_bounds_use() {
+    run(async {
+        let database = database(11);
+        fill(&database, 2).await;
+        for is_changed in [false, true] {
+            let read_at = database.now().expect("the clock answers");
+            let expiration = Expiration::at(read_at.plus(Duration::from_millis(100)).wall_ns);
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            if is_changed {
+                let change = database.begin(TxnOptions::default()).expect("the clock answers");
+                change.put(account(0), stored(7)).await.expect("buffered");
+                change.commit().await.expect("nobody is in the way");
+            }
+            let late = database.begin(TxnOptions::default()).expect("the clock answers");
+            late.rely_on(LeasedReads { keys: vec![account(0)], read_at, expiration });
+            late.put(account(1), stored(1)).await.expect("buffered");
+            match late.commit().await {
+                Ok(_) => assert!(!is_changed, "it committed by what had changed"),
+                Err(Error::Retry(conflict)) if is_changed => assert_eq!(conflict.reason, RetryReason::LeaseExpired),
+                Err(other) => panic!("{other}"),
+            }
+        }
     });
 }

@@ -24,12 +24,16 @@ fn a_founder_killed_at_any_step_gives_no_number_twice() {
                 cluster.start(1).await;
                 let what = format!("killed after {polls} polls, all kept: {is_all_kept}");
                 for id in 2..=3 {
-                    assert_eq!(cluster.join().await, id, "{what}: a node was given an ID that was taken");
+                    assert_eq!(
+                        cluster.join().await,
+                        id,
+                        "founded_whole: {what}: a node was given an ID that was taken"
+                    );
                 }
                 cluster.put(1, "a", "1").await.expect("written");
                 cluster.replicated(3).await;
                 let right = cluster.node(2).admin().split_at(row("m")).await.expect("split");
-                assert_eq!(right, 3, "{what}: a range was given an ID that was taken");
+                assert_eq!(right, 3, "founded_whole: {what}: a range was given an ID that was taken");
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 cluster.put(3, "z", "1").await.expect("written");
                 assert_eq!(cluster.get(2, "a").await.expect("read").as_deref(), Some("1"), "{what}");

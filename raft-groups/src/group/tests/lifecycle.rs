@@ -138,6 +138,33 @@ fn a_removed_group_starts_from_nothing() {
     });
 }
 
+/// A follower is stopped while entries keep arriving.
+#[test]
+fn stopped_is_still() {
+    simulate(10, async {
+        let mut cluster = Cluster::new(10, 3);
+        cluster.create_group(GROUP, &[1, 2, 3]).await;
+        let leader_id = cluster.leader(GROUP).await;
+        let (leader, follower) = (cluster.group(leader_id, GROUP), leader_id % 3 + 1);
+        let term = leader.leader_term().expect("it leads");
+        let proposer = cluster.tasks.spawn("proposer", async move {
+            for number in 0..200 {
+                leader.propose(Bytes::from(format!("{number}")), term).await.expect("a quorum is left");
+            }
+        });
+        let (machine, multi_raft) = (cluster.machine(follower, GROUP), cluster.multi_raft(NodeId(follower)));
+        while machine.commands().is_empty() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        multi_raft.stop_group(GROUP).await.expect("it runs");
+        let stopped_at = (machine.commands().len(), multi_raft.last_index(GROUP));
+        assert!(stopped_at.0 < 200, "it was stopped half-way");
+        proposer.await.expect("the proposer does not panic");
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert_eq!((machine.commands().len(), multi_raft.last_index(GROUP)), stopped_at);
+    });
+}
+
 #[test]
 fn many_proposers_share_messages_and_syncs() {
     simulate(8, async {
