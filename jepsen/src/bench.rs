@@ -25,8 +25,8 @@ use clap::{Args, ValueEnum};
 use pgwire_server::cli::parse_duration;
 
 use crate::cluster::{Cluster, ClusterConfig};
-use load::{Protocol, Workload};
-use report::{Line, Report, System};
+use load::{Line, Protocol, Workload};
+use report::{Report, System};
 
 pub(crate) use postgres::{Server, find as find_postgres};
 

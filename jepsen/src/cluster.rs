@@ -10,6 +10,7 @@ mod child_process;
 mod container;
 mod containers;
 mod deployment;
+mod launch;
 mod links;
 mod namespaces;
 mod node;
@@ -26,8 +27,9 @@ use tokio_postgres::{Client, NoTls};
 
 pub use child_process::child_command;
 pub use deployment::Confinement;
+pub use launch::Signal;
 pub use namespaces::Namespaces;
-pub use node::{Node, Signal};
+pub use node::Node;
 pub use ports::{Ports, free_port_run, free_ports};
 pub use volume::Volume;
 

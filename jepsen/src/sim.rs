@@ -28,10 +28,12 @@ pub mod parallel_runner;
 pub mod plan;
 pub mod run;
 mod session;
+mod settings;
 pub mod strike;
 mod trace;
 
-pub use cluster::{SimCluster, SimSettings};
+pub use cluster::SimCluster;
 pub use monitor::{Monitor, Violation};
 pub use run::{Outcome, RunOptions, run_seed};
+pub use settings::SimSettings;
 pub use trace::Trace;

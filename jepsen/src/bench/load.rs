@@ -1,5 +1,6 @@
 //! The load itself: one statement or transaction at a time and client.
 
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -9,7 +10,6 @@ use futures::future::try_join_all;
 use hdrhistogram::Histogram;
 use tokio_postgres::{Client, Statement};
 
-use super::report::Line;
 use crate::cluster::connect;
 
 /// What a client does, over and over.
@@ -109,6 +109,20 @@ async fn prepare(client: &Client) -> Result<Statements> {
             .prepare("INSERT INTO history (tid, bid, aid, delta, mtime) VALUES ($1, $2, $3, $4, CURRENT_TIMESTAMP)")
             .await?,
     })
+}
+
+/// One line: what was done, how, and by how many.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Line {
+    pub workload: Workload,
+    pub protocol: Protocol,
+    pub clients: usize,
+}
+
+impl fmt::Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, {}, {} clients", self.workload.name(), self.protocol.name(), self.clients)
+    }
 }
 
 /// Runs a workload with so many clients for so long.

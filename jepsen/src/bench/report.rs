@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::load::{Figures, Protocol, Workload};
+use super::load::{Figures, Line};
 
 /// What was measured: a system, and the way to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,20 +36,6 @@ impl System {
             System::PostgresAlone => "1 copy, a write is on 1 synced log",
             System::PostgresStandbys => "3 copies, a write is on 2 synced logs (ANY 1 of 2 standbys)",
         }
-    }
-}
-
-/// One line: what was done, how, and by how many.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Line {
-    pub workload: Workload,
-    pub protocol: Protocol,
-    pub clients: usize,
-}
-
-impl fmt::Display for Line {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, {}, {} clients", self.workload.name(), self.protocol.name(), self.clients)
     }
 }
 

@@ -4,13 +4,11 @@
 //! the node says is kept by the engine across restarts and copied into the node's log file while it runs.
 
 use std::collections::HashMap;
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::StreamExt;
-use testcontainers::bollard::Docker;
 use testcontainers::bollard::models::PortBinding;
 use testcontainers::bollard::query_parameters::{KillContainerOptionsBuilder, LogsOptionsBuilder};
 use testcontainers::core::{IntoContainerPort, Mount};
@@ -18,24 +16,8 @@ use testcontainers::runners::AsyncRunner;
 use testcontainers::{ContainerAsync, ContainerRequest, GenericImage, ImageExt};
 use tokio::io::AsyncWriteExt;
 
-use super::containers::{self, LABEL};
-use super::node::{Launch, Signal};
-
-/// What a container is made of, beside what runs in it.
-#[derive(Clone, Debug)]
-pub(super) struct ContainerSpec {
-    pub engine: Docker,
-    pub image: GenericImage,
-    pub name: String,
-    /// Whose it is.
-    pub owner: String,
-    /// The network its ports are published from.
-    pub clients: String,
-    /// The networks of the regions, with its address on each.
-    pub networks: Vec<(String, Ipv4Addr)>,
-    /// Ports of 127.0.0.1, with what they lead to.
-    pub published: Vec<(u16, u16)>,
-}
+use super::containers::{self, ContainerSpec, LABEL};
+use super::launch::{Launch, Signal};
 
 /// A container, made or not.
 pub(super) struct Container {

@@ -36,7 +36,6 @@ use testcontainers::bollard::query_parameters::{
 };
 use testcontainers::core::client::docker_client_instance;
 
-use super::container::ContainerSpec;
 use super::ports::{self, Ports};
 
 /// What everything that belongs to a cluster is labelled with; the label says whose it is.
@@ -47,6 +46,22 @@ const IMAGE: &str = "meridian-node";
 const REGIONS_MAX: usize = 16;
 /// How many nodes there may be: addresses of a network, without its own, its broadcast and the engine's.
 const NODES_MAX: usize = 13;
+
+/// What a container is made of, beside what runs in it.
+#[derive(Clone, Debug)]
+pub(super) struct ContainerSpec {
+    pub engine: Docker,
+    pub image: GenericImage,
+    pub name: String,
+    /// Whose it is.
+    pub owner: String,
+    /// The network its ports are published from.
+    pub clients: String,
+    /// The networks of the regions, with its address on each.
+    pub networks: Vec<(String, Ipv4Addr)>,
+    /// Ports of 127.0.0.1, with what they lead to.
+    pub published: Vec<(u16, u16)>,
+}
 
 /// The image and networks of a cluster. REQUIRES: one at a time in a process, dropped on a runtime with several threads.
 #[derive(Debug)]

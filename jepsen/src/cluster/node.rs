@@ -15,23 +15,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::container::{Container, ContainerSpec};
+use super::container::Container;
+use super::containers::ContainerSpec;
+use super::launch::{Launch, Signal};
 use super::namespaces::Namespace;
 use super::process::Process;
 use super::{Ports, Volume};
-
-/// What can be done to what runs a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Signal {
-    /// Ends it at once: power loss, as far as the node can tell.
-    Kill,
-    /// Asks it to end.
-    Terminate,
-    /// Stops it in its tracks.
-    Stop,
-    /// Lets it go on.
-    Continue,
-}
 
 /// Where a node runs, and how it is reached.
 #[derive(Clone, Debug)]
@@ -70,17 +59,6 @@ pub(super) struct NodeSpec {
     pub environment: Vec<(String, String)>,
     /// Size of a disk of its own, in mebibytes.
     pub volume_mib: Option<u64>,
-}
-
-/// What is run.
-pub(super) struct Launch {
-    pub binary: PathBuf,
-    pub arguments: Vec<String>,
-    pub environment: Vec<(String, String)>,
-    /// What it may write to.
-    pub directory: PathBuf,
-    /// Where its output goes, after what is there already.
-    pub log: PathBuf,
 }
 
 /// What runs a node, running or not.

@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use tokio::process::Child;
 
 use super::child_command;
+use super::launch::{Launch, Signal};
 use super::namespaces::Namespace;
-use super::node::{Launch, Signal};
 
 /// A process, running or not.
 #[derive(Debug)]

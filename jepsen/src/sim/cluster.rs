@@ -11,6 +11,8 @@
 //! leaves nothing of it behind. Handles are shared: faults overlap, and the monitor looks at all nodes while they run.
 
 mod fault_injection;
+mod sampling;
+mod striking;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -28,52 +30,8 @@ use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{self, Parts};
 use super::session::{Clients, SimDatabase};
-use super::strike::Strike;
-
-/// How a simulated cluster is made.
-#[derive(Clone, Debug)]
-pub struct SimSettings {
-    /// How many nodes found it.
-    pub nodes: usize,
-    /// The bound on clock errors; nodes' clocks are skewed within it.
-    pub clock_error: Duration,
-    /// The numbers of the layers below SQL.
-    pub kv: kv::Settings,
-    /// How the groups' logs are kept.
-    pub groups: raft_groups::GroupConfig,
-    /// The numbers of the coordinators.
-    pub transactions: txn::Settings,
-    /// The numbers of the SQL layer.
-    pub sql: sql::SqlSettings,
-    /// Transactions that clients begin a simulated second, all together; `None` for as many as they can.
-    pub rate: Option<u64>,
-    /// How long clients think, at most, before they go on with a transaction.
-    pub thinking: Duration,
-    /// What each session asks for first.
-    pub prelude: Option<&'static str>,
-    /// How far the last of the nodes that found it is from the others, one way.
-    pub far: Option<Duration>,
-}
-
-impl Default for SimSettings {
-    fn default() -> Self {
-        SimSettings {
-            nodes: 3,
-            clock_error: Duration::from_millis(2),
-            kv: kv::Settings::default(),
-            groups: raft_groups::GroupConfig::default(),
-            transactions: txn::Settings::default(),
-            sql: sql::SqlSettings::default(),
-            rate: Some(20),
-            thinking: Duration::ZERO,
-            prelude: None,
-            far: None,
-        }
-    }
-}
-
-/// When every run begins: 2023-11-14, so that timestamps look like timestamps.
-pub(super) const START_NS: u64 = 1_700_000_000_000_000_000;
+use super::settings::{START_NS, SimSettings};
+use super::strike::{Death, Strike};
 
 /// How long a process whose clock is fenced goes on, serving nothing.
 const FENCED_FOR: Duration = Duration::from_millis(700);
@@ -153,15 +111,6 @@ struct Slot {
     is_starved: Arc<AtomicBool>,
 }
 
-/// What a process leaves behind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Death {
-    /// The machine loses power: what was not synced is lost, or torn.
-    PowerLoss,
-    /// The process is killed: what was written stays.
-    Kill,
-}
-
 impl SimCluster {
     /// The nodes of a new cluster. None of them runs yet; the first one founds it when it starts, the others join.
     pub fn new(seed: u64, settings: SimSettings, monitor: Monitor) -> SimCluster {
@@ -193,7 +142,7 @@ impl SimCluster {
             monitor,
         };
         let cluster = SimCluster { shared: Arc::new(shared) };
-        cluster.shared.monitor.attend(&cluster);
+        cluster.begin_sampling();
         for _ in 0..nodes {
             cluster.add_slot();
         }

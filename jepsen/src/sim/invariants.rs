@@ -16,11 +16,10 @@
 //! | [`push_stands`] | what pushers are told, and what becomes of their pushees |
 //! | [`read_protected`] | every read answered, read again at the end |
 //! | [`clock_fencing`] | what a node does after its clock was fenced |
-//! | [`progress`] | every range, once all is healed |
-//! | [`boundedness`] | what every node keeps, once all is healed |
+//!
+//! Two more, `progress` and `boundedness`, hold only once all is healed: the [run](super::run) checks them at its end.
 
 pub mod applied_is_synced;
-pub mod boundedness;
 pub mod clock_fencing;
 pub mod external_consistency;
 pub mod hlc_monotonic;
@@ -28,7 +27,6 @@ pub mod implicit_commit_stable;
 pub mod lease_disjointness;
 pub mod lease_sequence;
 pub mod merge_is_final;
-pub mod progress;
 pub mod push_stands;
 pub mod range_tiling;
 pub mod read_protected;
@@ -42,13 +40,11 @@ use std::time::Duration;
 
 use clock::Timestamp;
 use kv::descriptor::RangeDescriptor;
-use kv::engine::{Engine, MemoryEngine};
-use kv::keys;
+use kv::engine::MemoryEngine;
 use kv::replica::RangeState;
 use raft_groups::{NodeId, Passage};
 
 use super::audit::Audited;
-use super::cluster::{SimCluster, Standing};
 
 /// What must hold. Every check says in words what is broken.
 pub trait Invariant: Send {
@@ -143,18 +139,6 @@ pub struct NodeSample {
 }
 
 impl Sample {
-    /// Looks at the stores of all nodes that run.
-    pub fn take(cluster: &SimCluster) -> Sample {
-        let engines = cluster.engines();
-        let is_complete = engines.iter().all(|(_, standing, _)| *standing == Standing::Up);
-        let up = engines.into_iter().filter(|(_, standing, _)| *standing == Standing::Up);
-        let nodes = up.map(|(index, _, engine)| {
-            let ranges = ranges_of(&engine);
-            NodeSample { index, node_id: cluster.node(index).map(|node| node.node_id()), engine, ranges }
-        });
-        Sample { nodes: nodes.collect(), is_complete }
-    }
-
     /// Of each range the newest descriptor that any store holds, by range ID.
     pub fn newest(&self) -> Vec<&RangeDescriptor> {
         self.newest_states().into_iter().map(|state| &state.descriptor).collect()
@@ -200,22 +184,4 @@ impl Sample {
             })
         })
     }
-}
-
-fn ranges_of(engine: &MemoryEngine) -> Vec<RangeState> {
-    let reader = engine.snapshot();
-    let mut ids = Vec::new();
-    let mut cursor = reader.cursor(&[keys::LOCAL, b'i'], &[keys::LOCAL, b'i' + 1], false);
-    while cursor.advance().unwrap_or(false) {
-        if let Some((id, [what])) = keys::decode_range_local(cursor.key())
-            && *what == keys::RangeLocal::Replica as u8
-        {
-            ids.push(id);
-        }
-    }
-    drop(cursor);
-    // Half-way between two states, it is neither: nothing reads it but who completes it.
-    ids.retain(|id| !kv::store::is_half_installed(&*reader, *id).unwrap_or(false));
-    let states = ids.into_iter().filter_map(|id| RangeState::load(&*reader, id).ok().flatten());
-    states.map(|(_, state)| state).filter(|state| !state.descriptor.replicas.is_empty()).collect()
 }

@@ -9,6 +9,8 @@
 //!
 //! The monitor changes nothing: a run with and without a timeline is the same run.
 
+mod listener;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,13 +19,12 @@ use parking_lot::Mutex;
 use raft_groups::{Class, NodeId, Passage, SimNetwork, Stage, describe_message};
 use tokio::sync::Notify;
 
-use super::audit::Audited;
-use super::cluster::{START_NS, SimCluster, SimSettings};
-use super::invariants::{self, Invariant, Sample};
-use super::trace::Trace;
+pub use listener::audited;
 
-/// How often the stores are looked at, in virtual time.
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+use super::audit::Audited;
+use super::invariants::{self, Invariant, Sample};
+use super::settings::{START_NS, SimSettings};
+use super::trace::Trace;
 
 /// A broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,9 +137,8 @@ impl Monitor {
     }
 
     /// The run is over, all is healed and applied.
-    pub fn look_back(&self, cluster: &SimCluster) {
-        let sample = Sample::take(cluster);
-        self.check(|invariant| invariant.end(&sample));
+    pub fn look_back(&self, sample: &Sample) {
+        self.check(|invariant| invariant.end(sample));
     }
 
     /// Something worth a line of the timeline.
@@ -182,22 +182,9 @@ impl Monitor {
         network.observe(Arc::new(move |passage| monitor.passage(passage)));
     }
 
-    /// Looks at the stores of the cluster from now on.
-    pub(super) fn attend(&self, cluster: &SimCluster) {
-        let (monitor, looked_at) = (self.clone(), cluster.clone());
-        let looking = async move {
-            loop {
-                tokio::time::sleep(SAMPLE_INTERVAL).await;
-                monitor.look_at(&looked_at);
-            }
-        };
-        cluster.spawn("monitor", looking);
-    }
-
-    /// Looks at the stores now.
-    pub fn look_at(&self, cluster: &SimCluster) {
-        let sample = Sample::take(cluster);
-        self.check(|invariant| invariant.sample(&sample));
+    /// The stores are so now.
+    pub fn look_at(&self, sample: &Sample) {
+        self.check(|invariant| invariant.sample(sample));
     }
 
     fn check(&self, mut check: impl FnMut(&mut dyn Invariant) -> Result<(), String>) {

@@ -13,10 +13,10 @@ use kv::keys;
 use kv::mvcc::key;
 use raft_groups::disk::SimFaults;
 
-use super::cluster::{Death, SimCluster, Standing};
-use super::invariants::Sample;
+use super::cluster::{SimCluster, Standing};
 use super::links::LinkFault;
 use super::plan::{Fault, Planned};
+use super::strike::Death;
 use crate::history::Recorder;
 
 /// A clock that drifts fast, in parts per million: far beyond what quartz does.
@@ -76,7 +76,7 @@ pub fn heal(cluster: &SimCluster) {
 
 fn has_voters(cluster: &SimCluster, index: usize) -> bool {
     let id = cluster.node(index).map(|node| node.node_id());
-    let sample = Sample::take(cluster);
+    let sample = cluster.sample();
     sample.newest().into_iter().any(|range| range.voters().any(|voter| Some(voter.node_id) == id))
 }
 
@@ -210,7 +210,7 @@ fn between(count: usize, is_cut: impl Fn(usize, usize) -> bool) -> Vec<LinkFault
 
 /// The number of the node that holds the lease of one of the ranges, as some store has it.
 fn leaseholder(cluster: &SimCluster, choice: u64) -> Option<usize> {
-    let sample = Sample::take(cluster);
+    let sample = cluster.sample();
     let leases: Vec<u64> = sample.nodes.first()?.ranges.iter().map(|state| state.lease.node).collect();
     let node = *leases.get(pick(choice, leases.len())?)?;
     (0..cluster.len()).find(|index| cluster.node(*index).is_some_and(|running| running.node_id() == node))

@@ -14,7 +14,7 @@ use raft_groups::disk::{CeilingCell, Dir, DurableCell, SimDir};
 use raft_groups::{NodeId, SimNetwork, WalOptions};
 use sql::{SqlNode, SqlNodeConfig, SqlSettings};
 
-use super::cluster::SimSettings;
+use super::settings::SimSettings;
 
 /// Memory of a node's queries.
 const QUERY_MEMORY_BYTES: usize = 64 << 20;

@@ -5,17 +5,18 @@
 //!       └───────────────── the monitor looks on; the first violation ends the run ───────────────────────────┘
 //! ```
 
+mod boundedness;
 mod drawn;
 mod founding;
 mod liveness;
+mod progress;
 
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::audit;
 use super::cluster::SimCluster;
-use super::monitor::{Monitor, Timeline, Violation};
+use super::monitor::{self, Monitor, Timeline, Violation};
 use super::nemesis;
 use super::plan::Planned;
 use crate::checker::Verdict;
@@ -95,7 +96,7 @@ pub fn run_seed(options: &RunOptions, timeline: Option<Timeline>) -> std::io::Re
         .build()?;
     let monitor = Monitor::new(timeline);
     let begin = Instant::now();
-    let ran = audit::audited(&monitor, &options.log, || {
+    let ran = monitor::audited(&monitor, &options.log, || {
         let ran = runtime.block_on(run(options, monitor.clone()));
         // What is left running belongs to no run any more.
         runtime.shutdown_background();

@@ -93,7 +93,7 @@ impl SimCluster {
     }
 
     /// A strike has hit a life; whether it will hit another one.
-    pub(in crate::sim) fn use_up_strike(&self, index: usize) -> bool {
+    pub(super) fn use_up_strike(&self, index: usize) -> bool {
         let mut slots = self.shared.slots.lock();
         let strike = &mut slots[index].strike;
         *strike = strike.filter(|strike| strike.lives > 1).map(|strike| Strike { lives: strike.lives - 1, ..strike });

@@ -16,9 +16,9 @@ use std::time::Duration;
 use clock::{ClockFault, Random};
 use raft_groups::disk::{Dir, SimDir};
 
-use super::super::cluster::{Death, SimCluster};
-use super::super::invariants::Sample;
+use super::super::cluster::SimCluster;
 use super::super::plan::{Fault, Planned};
+use super::super::strike::Death;
 
 /// For how long nobody has spoken to a node before its clock jumps.
 const DRAINED_FOR: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ pub(super) async fn hold(cluster: &SimCluster, planned: &Planned, is_alone: bool
 /// A disk may be lost while others have what was on it; of a range that has but one copy yet, nobody has promised that much.
 async fn replace(cluster: &SimCluster, node: usize, pause: Duration, end: tokio::time::Instant) {
     loop {
-        let sample = Sample::take(cluster);
+        let sample = cluster.sample();
         if sample.is_complete && sample.has_copies(cluster.kv_settings().replication_target) {
             break;
         }

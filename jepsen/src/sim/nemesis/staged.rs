@@ -15,10 +15,11 @@ use clock::Random;
 use kv::descriptor::{RangeDescriptor, ReplicaRole};
 use kv::liveness::Membership;
 
-use super::super::cluster::{Death, SimCluster, Standing};
+use super::super::cluster::{SimCluster, Standing};
 use super::super::invariants::Sample;
 use super::super::links::LinkFault;
 use super::super::plan::{Fault, Planned};
+use super::super::strike::Death;
 
 /// How often it is looked whether the moment has come.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
@@ -106,7 +107,7 @@ async fn fill_once_chosen(cluster: &SimCluster, node: usize, end: tokio::time::I
 
 /// The nodes that hold leases, but for that of the directory.
 fn leaders_but_the_directorys(cluster: &SimCluster) -> Vec<usize> {
-    let sample = Sample::take(cluster);
+    let sample = cluster.sample();
     let states = sample.newest_states();
     let is_first = |range: u64| range == kv::directory::FIRST_RANGE_ID;
     let directory = states.iter().find(|state| is_first(state.descriptor.range_id)).map(|state| state.lease.node);
@@ -117,7 +118,7 @@ fn leaders_but_the_directorys(cluster: &SimCluster) -> Vec<usize> {
 
 async fn return_unheard(cluster: &SimCluster, number: usize, node: usize, other: usize, end: tokio::time::Instant) {
     let Some(id) = id_of(cluster, node) else { return };
-    let held = ranges_on(&Sample::take(cluster), id);
+    let held = ranges_on(&cluster.sample(), id);
     cluster.crash(node, Death::Kill);
     // The last third is for its return.
     let latest = tokio::time::Instant::now() + (end - tokio::time::Instant::now()) * 2 / 3;
@@ -125,7 +126,7 @@ async fn return_unheard(cluster: &SimCluster, number: usize, node: usize, other:
     // What it holds is of old bounds when it is back.
     let random = Random::from_seed(number as u64);
     (0..SPLITS_WHILE_GONE).for_each(|_| super::split(cluster, random.next_u64()));
-    let sample = Sample::take(cluster);
+    let sample = cluster.sample();
     let leaders = (0..cluster.len()).filter(|leader| {
         let leader = id_of(cluster, *leader);
         sample
@@ -148,7 +149,7 @@ async fn return_unheard(cluster: &SimCluster, number: usize, node: usize, other:
 /// Waits until something holds of the stores; whether it does by the end.
 async fn until(cluster: &SimCluster, end: tokio::time::Instant, holds: impl Fn(&Sample) -> bool) -> bool {
     loop {
-        if holds(&Sample::take(cluster)) {
+        if holds(&cluster.sample()) {
             return true;
         }
         if tokio::time::Instant::now() >= end {

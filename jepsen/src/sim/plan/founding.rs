@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use clock::Random;
 
-use super::super::cluster::Death;
-use super::super::strike::{Blow, Strike};
+use super::super::strike::{Blow, Death, Strike};
 use super::{Fault, Planned, below, harsh, milliseconds};
 
 /// How many runs in a hundred are disturbed from the beginning.

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use clock::Random;
 
-use super::super::cluster::Death;
-use super::super::strike::{Blow, Strike};
+use super::super::strike::{Blow, Death, Strike};
 use super::{Fault, Planned, below, milliseconds};
 
 /// How many runs in a hundred have any of them.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use clock::Random;
 
 use super::RunOptions;
-use crate::sim::cluster::SimSettings;
 use crate::sim::plan::harsh::{has_merges, has_returning, has_starved};
 use crate::sim::plan::{self, Founding, Planned};
+use crate::sim::settings::SimSettings;
 
 /// When a node is taken for dead, at the latest, where that happens within a run, in milliseconds.
 pub(super) const DEAD_AFTER_MS_MAX: u64 = 12_000;

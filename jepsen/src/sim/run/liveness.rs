@@ -14,9 +14,9 @@ use kv::keys;
 use kv::settings::cluster::CHECK_MAX_RATE;
 
 use super::drawn::DEAD_AFTER_MS_MAX;
+use super::{boundedness, progress};
 use crate::client::{Database, run_anywhere};
 use crate::sim::cluster::{SimCluster, Standing};
-use crate::sim::invariants::{Sample, boundedness, progress};
 use crate::sim::nemesis;
 
 /// Within this virtual time after everything is healed, everything must answer, and every replica catch up.
@@ -64,7 +64,7 @@ pub(super) async fn liveness(cluster: &SimCluster, database: &dyn Database) {
         return;
     }
     if report("replica_checks", all_are_alike(cluster).await) && report("boundedness", shrinks(cluster).await) {
-        cluster.monitor().look_back(cluster);
+        cluster.monitor().look_back(&cluster.sample());
     }
 }
 
@@ -113,7 +113,7 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
         Ok(Err(failure)) => return Err(format!("a node refuses once all is healed: {failure}")),
         Ok(Ok(())) => {}
     }
-    while let Some(lagging) = Sample::take(cluster).lagging_replica() {
+    while let Some(lagging) = cluster.sample().lagging_replica() {
         if tokio::time::Instant::now() > end {
             return Err(in_time(&format!("replicas do not catch up ({lagging})")));
         }

@@ -21,7 +21,7 @@ use kv::node::Node;
 use kv::replica::record_status;
 
 use super::super::cluster::SimCluster;
-use super::{NodeSample, Sample};
+use super::super::invariants::NodeSample;
 
 /// Entries beyond what compaction is set to: some are on their way.
 const ENTRIES_SLACK: u64 = 128;
@@ -56,7 +56,7 @@ fn looks_at_records(settings: &Settings) -> bool {
 /// # Errors
 /// What it is.
 pub fn check(cluster: &SimCluster) -> Result<(), String> {
-    let sample = Sample::take(cluster);
+    let sample = cluster.sample();
     for stored in &sample.nodes {
         let Some(node) = cluster.node(stored.index) else { continue };
         // Without room nothing is cleared: that is written, too.

@@ -21,7 +21,6 @@ use kv::store::Held;
 use raft_groups::{GroupStatus, ReplicaId};
 
 use super::super::cluster::{SimCluster, Standing};
-use super::Sample;
 
 /// A follower has acknowledged something of its leader within this time: many heartbeats.
 const HEARD_WITHIN: Duration = Duration::from_secs(3);
@@ -43,7 +42,7 @@ fn voters_wanted(target: usize, usable: usize) -> usize {
 /// # Errors
 /// What it is.
 pub fn check(cluster: &SimCluster) -> Result<(), String> {
-    let sample = Sample::take(cluster);
+    let sample = cluster.sample();
     let usable: Vec<u64> = (0..cluster.len())
         .filter(|index| cluster.standing(*index) == Standing::Up && !cluster.is_full_for_good(*index))
         .filter_map(|index| cluster.node(index).map(|node| node.node_id()))
@@ -161,11 +160,8 @@ pub async fn serves(cluster: &SimCluster) -> Result<(), String> {
     let senders: Vec<_> =
         (0..cluster.len()).filter_map(|index| cluster.node(index)).map(|node| node.sender()).collect();
     // Not the first key itself, which may be an entry of a dropped index: nobody may read one, and it is cleared with its past.
-    let probes: Vec<_> = Sample::take(cluster)
-        .newest()
-        .into_iter()
-        .map(|range| (range.range_id, kv::keys::next(&range.start)))
-        .collect();
+    let probes: Vec<_> =
+        cluster.sample().newest().into_iter().map(|range| (range.range_id, kv::keys::next(&range.start))).collect();
     for (number, (range_id, key)) in probes.into_iter().enumerate() {
         let header = BatchHeader { timeout_ms: ANSWER_MS, ..BatchHeader::default() };
         let requests = vec![RequestKind::Get(Get { key, ..Get::default() }).into()];

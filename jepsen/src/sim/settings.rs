@@ -1,0 +1,48 @@
+//! What a simulated cluster is made from: its size, the numbers of its layers, and how its clients behave.
+
+use std::time::Duration;
+
+/// How a simulated cluster is made.
+#[derive(Clone, Debug)]
+pub struct SimSettings {
+    /// How many nodes found it.
+    pub nodes: usize,
+    /// The bound on clock errors; nodes' clocks are skewed within it.
+    pub clock_error: Duration,
+    /// The numbers of the layers below SQL.
+    pub kv: kv::Settings,
+    /// How the groups' logs are kept.
+    pub groups: raft_groups::GroupConfig,
+    /// The numbers of the coordinators.
+    pub transactions: txn::Settings,
+    /// The numbers of the SQL layer.
+    pub sql: sql::SqlSettings,
+    /// Transactions that clients begin a simulated second, all together; `None` for as many as they can.
+    pub rate: Option<u64>,
+    /// How long clients think, at most, before they go on with a transaction.
+    pub thinking: Duration,
+    /// What each session asks for first.
+    pub prelude: Option<&'static str>,
+    /// How far the last of the nodes that found it is from the others, one way.
+    pub far: Option<Duration>,
+}
+
+impl Default for SimSettings {
+    fn default() -> Self {
+        SimSettings {
+            nodes: 3,
+            clock_error: Duration::from_millis(2),
+            kv: kv::Settings::default(),
+            groups: raft_groups::GroupConfig::default(),
+            transactions: txn::Settings::default(),
+            sql: sql::SqlSettings::default(),
+            rate: Some(20),
+            thinking: Duration::ZERO,
+            prelude: None,
+            far: None,
+        }
+    }
+}
+
+/// When every run begins: 2023-11-14, so that timestamps look like timestamps.
+pub(super) const START_NS: u64 = 1_700_000_000_000_000_000;
