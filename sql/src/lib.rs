@@ -11,7 +11,7 @@ pub use sql_execute::RowStream;
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
 pub use sql_parser::Statement;
 pub use sql_session::cluster::{
-    CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
+    CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SessionLookup, SettingView,
 };
 pub use sql_session::{
     DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams,

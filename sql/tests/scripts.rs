@@ -55,7 +55,7 @@ impl ClusterView for OneRange {
             requests: Some(12),
         }]
     }
-    fn set_session_lookup(&self, _: txn::SessionLookup) {}
+    fn set_session_lookup(&self, _: sql::SessionLookup) {}
     async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
         None
     }

@@ -34,9 +34,6 @@ pub use transaction::{
     StatementMark, StillHeld, Transaction, TxnOptions,
 };
 
+// Of the crates below, only what this one's own signatures name.
 pub use clock::Timestamp;
 pub use kv::api::{KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};
-pub use kv::descriptor::{RangeDescriptor, ReplicaDescriptor};
-pub use kv::liveness::{NodeDescriptor, NodeStatus};
-pub use kv::node::{Admin, NodeInfo, RangeInfo, SessionLookup, StatusInfo};
-pub use kv::{encoding, keys, zone};

@@ -1,8 +1,8 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
+use kv::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
 use sql_types::PgType;
-use txn::zone::ZoneOptions;
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -9,8 +9,8 @@
 //! rewritten, and commit with it. The guard of the catalog's part keeps other writers away from the row.
 
 use bytes::Bytes;
+use kv::zone::{SpanConfig, SpanConfigs, ZoneOptions};
 use sql_error::SqlError;
-use txn::zone::{SpanConfig, SpanConfigs, ZoneOptions};
 use txn::{ScanRequest, Transaction};
 
 use super::{Catalog, IndexDescriptor, Table};
@@ -33,10 +33,10 @@ impl NamedZone {
     /// Replaces what it sets. REQUIRES: the transaction has entered [`super::CatalogPart::Databases`].
     pub async fn write(self, transaction: &Transaction, options: ZoneOptions) -> Result<(), SqlError> {
         let end = match self {
-            NamedZone::Default => txn::keys::MAX,
-            NamedZone::System => &[txn::keys::TABLE],
+            NamedZone::Default => kv::keys::MAX,
+            NamedZone::System => &[kv::keys::TABLE],
         };
-        write(transaction, self as u64, vec![SpanConfig { start: txn::keys::MIN.into(), end: end.into(), options }])
+        write(transaction, self as u64, vec![SpanConfig { start: kv::keys::MIN.into(), end: end.into(), options }])
             .await
     }
 }
@@ -67,7 +67,7 @@ fn of_index(table: &Table, index: &IndexDescriptor, mut inherited: ZoneOptions) 
     for partition in &index.partitions {
         for prefix in table.keys(index).bucket_prefixes() {
             let key = |behind: &[u8]| Bytes::from([&prefix, behind].concat());
-            let end = |end: &[u8]| if end.is_empty() { txn::keys::prefix_end(&prefix) } else { key(end) };
+            let end = |end: &[u8]| if end.is_empty() { kv::keys::prefix_end(&prefix) } else { key(end) };
             spans.extend(partition.spans.iter().map(|(from, to)| span((key(from), end(to)), partition.zone.clone())));
         }
     }
@@ -79,8 +79,8 @@ fn span((start, end): (Bytes, Bytes), options: ZoneOptions) -> SpanConfig {
 }
 
 async fn read(transaction: &Transaction, owner: u64) -> Result<Vec<SpanConfig>, SqlError> {
-    let key = txn::keys::zones(owner);
-    let request = ScanRequest { guarded: true, ..ScanRequest::over(key.clone(), txn::keys::next(&key)) };
+    let key = kv::keys::zones(owner);
+    let request = ScanRequest { guarded: true, ..ScanRequest::over(key.clone(), kv::keys::next(&key)) };
     let Some(row) = transaction.scan(&request).await?.rows.pop() else { return Ok(Vec::new()) };
     let configs = SpanConfigs::from_value(row.value);
     configs.map(|configs| configs.spans).ok_or_else(|| SqlError::internal("a zone configuration cannot be read"))
@@ -92,7 +92,7 @@ pub(super) async fn write(transaction: &Transaction, owner: u64, mut spans: Vec<
         return Ok(());
     }
     if spans.is_empty() {
-        return Ok(transaction.delete(txn::keys::zones(owner)).await?);
+        return Ok(transaction.delete(kv::keys::zones(owner)).await?);
     }
-    Ok(transaction.put(txn::keys::zones(owner), SpanConfigs { spans }.to_value()).await?)
+    Ok(transaction.put(kv::keys::zones(owner), SpanConfigs { spans }.to_value()).await?)
 }

@@ -322,10 +322,10 @@ impl fmt::Display for SqlError {
 
 impl std::error::Error for SqlError {}
 
-impl From<txn::zone::InvalidZone> for SqlError {
-    fn from(error: txn::zone::InvalidZone) -> Self {
+impl From<kv::zone::InvalidZone> for SqlError {
+    fn from(error: kv::zone::InvalidZone) -> Self {
         match error {
-            txn::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string()),
+            kv::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string()),
             _ => SqlError::new(code::INVALID_PARAMETER_VALUE, error.to_string()),
         }
     }

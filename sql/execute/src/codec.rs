@@ -39,7 +39,7 @@ pub fn is_possible(key: &[u8]) -> bool {
 pub fn possible_span(start: Vec<u8>, end: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
     let end = match is_possible(&end) {
         true => end,
-        false => txn::keys::prefix_end(&possible_prefix(end)).to_vec(),
+        false => kv::keys::prefix_end(&possible_prefix(end)).to_vec(),
     };
     (possible_prefix(start), end)
 }

@@ -2,9 +2,12 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use kv::zone::Zone;
 use sql_error::SqlError;
-use txn::zone::Zone;
-use txn::{SessionLookup, Span, Timestamp, TxnId};
+use txn::{Span, Timestamp, TxnId};
+
+/// Says in words for people which session of this node runs a transaction, if one does. It must not block.
+pub type SessionLookup = Box<dyn Fn(TxnId) -> Option<String> + Send + Sync>;
 
 /// What SQL asks of the cluster beside data.
 #[async_trait]

@@ -9,10 +9,10 @@
 //!
 //! An array is `2 element 2 element … 1`, so that a shorter one sorts first.
 
+use kv::encoding::{self, Decimal};
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{Datum, Interval, Numeric, PgType};
-use txn::encoding::{self, Decimal};
 
 mod jsonb;
 

@@ -26,7 +26,7 @@ impl ClusterView for OneRange {
     fn nodes(&self) -> Vec<NodeView> {
         Vec::new()
     }
-    fn set_session_lookup(&self, _: txn::SessionLookup) {}
+    fn set_session_lookup(&self, _: sql::SessionLookup) {}
     async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
         None
     }

@@ -189,7 +189,7 @@ fn encode(
 
 /// The least key above all that begin with this one.
 fn successor(key: &[u8]) -> Vec<u8> {
-    txn::keys::prefix_end(key).into()
+    kv::keys::prefix_end(key).into()
 }
 
 /// A text above all that begin with this one, if there is a near one.

@@ -4,9 +4,9 @@
 //!   mark of the kind · the value, or how many elements or pairs there are · each of them
 //! ```
 
+use kv::encoding;
 use serde_json::Value;
 use sql_types::Numeric;
-use txn::encoding;
 
 use super::to_decimal;
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use kv::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
 use sql_bind::normalize;
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, IndexDescriptor, NamedZone, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_parser::{ZoneChange, ZoneTarget};
 use sql_types::Datum;
-use txn::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
 
 use super::build::quoted;
 use super::table_or_index;

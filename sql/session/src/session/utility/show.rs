@@ -147,7 +147,7 @@ impl Session {
 
     /// The span of a table or an index; without a name, the whole keyspace.
     pub(super) fn shown_span(&self, name: Option<&ast::ObjectName>) -> Result<(Bytes, Bytes), SqlError> {
-        let Some(name) = name else { return Ok((txn::keys::MIN.into(), txn::keys::MAX.into())) };
+        let Some(name) = name else { return Ok((kv::keys::MIN.into(), kv::keys::MAX.into())) };
         let running = self.running(Arc::from([]));
         let (table, index) = crate::session::ddl::table_or_index(&running.catalog, &running.view, name)?;
         Ok(index.map_or_else(|| table.span(), |index| table.index_span(&index)))
