@@ -1,0 +1,97 @@
+//! Between crates: who may see whom.
+
+use std::collections::BTreeSet;
+
+use cargo_metadata::DependencyKind;
+
+use crate::assert_none;
+use crate::dependencies::metadata;
+use crate::source::sources;
+use crate::tokens::paths;
+
+/// Our crates, lowest first, each with those that it may depend on beside [`EVERYWHERE`] and, among the rooms of `sql`, [`EVERY_ROOM`].
+/// Its tests may use any lower crate. Outside `sql`, only its facade is seen.
+const EDGES: [(&str, &[&str]); 18] = [
+    ("clock", &[]),
+    ("raft-groups", &[]),
+    ("kv", &["raft-groups"]),
+    ("txn", &["kv"]),
+    ("sql-error", &["kv", "txn"]),
+    ("sql-types", &[]),
+    ("sql-context", &[]),
+    ("sql-parser", &[]),
+    ("sql-storage", &["kv"]),
+    ("sql-catalog", &["kv", "txn", "sql-storage"]),
+    ("sql-functions", &["sql-storage", "sql-catalog"]),
+    ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
+    ("sql-plan", &["sql-catalog", "sql-bind"]),
+    (
+        "sql-execute",
+        &["kv", "txn", "sql-parser", "sql-storage", "sql-catalog", "sql-functions", "sql-bind", "sql-plan"],
+    ),
+    (
+        "sql-session",
+        &["kv", "txn", "sql-parser", "sql-catalog", "sql-functions", "sql-bind", "sql-plan", "sql-execute"],
+    ),
+    ("sql", &["sql-parser", "sql-catalog", "sql-execute", "sql-session"]),
+    ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
+    ("jepsen", &["raft-groups", "kv", "txn", "sql", "pgwire-server"]),
+];
+const EVERYWHERE: &str = "clock";
+const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
+/// What the rooms of `sql` see of `kv`: the forms of keys and of zones, which they write. All access to data goes through `txn`.
+const FORMATS_OF_KV: [&str; 3] = ["encoding", "keys", "zone"];
+
+fn is_room(name: &str) -> bool {
+    name.starts_with("sql-")
+}
+
+#[test]
+fn crates_depend_only_as_drawn() {
+    let place_of = |name: &str| EDGES.iter().position(|(known, _)| *known == name);
+    let mut wrong = Vec::new();
+    for package in metadata().workspace_packages() {
+        let name = package.name.as_str();
+        let place = place_of(name).unwrap_or_else(|| panic!("{name} is not on the plan"));
+        let is_inside_sql = is_room(name) || name == "sql";
+        for dependency in &package.dependencies {
+            let target = dependency.name.as_str();
+            let Some(target_place) = place_of(target) else { continue };
+            let is_drawn = EDGES[place].1.contains(&target) || target == EVERYWHERE || EVERY_ROOM.contains(&target);
+            let is_allowed = is_drawn || dependency.kind == DependencyKind::Development;
+            if target_place >= place || !is_allowed || (is_room(target) && !is_inside_sql) {
+                wrong.push(format!("{name} may not depend on {target}"));
+            }
+        }
+    }
+    assert_none(&wrong);
+}
+
+#[test]
+fn sql_sees_only_the_formats_of_kv() {
+    let mut wrong = BTreeSet::new();
+    for source in sources().iter().filter(|source| is_room(&source.package)) {
+        let tokens = &source.product;
+        let imports = (0..tokens.len()).filter(|at| tokens[*at].is("kv")).flat_map(|at| paths(&tokens[at..]));
+        for module in imports.filter_map(|import| import.path.get(1).copied()) {
+            if !FORMATS_OF_KV.contains(&module) {
+                wrong.insert(format!("{} may not see kv::{module}: go through txn", source.path));
+            }
+        }
+    }
+    assert_none(&Vec::from_iter(wrong));
+}
+
+/// So that every other crate builds and tests without them, and knows rows in one form only.
+#[test]
+fn only_the_executor_sees_datafusion_and_arrow() {
+    let wrong: Vec<String> = metadata()
+        .workspace_packages()
+        .into_iter()
+        .filter(|package| package.name.as_str() != "sql-execute")
+        .flat_map(|package| package.dependencies.iter().map(move |dependency| (package, dependency)))
+        .filter(|(_, dependency)| dependency.name.starts_with("datafusion") || dependency.name.starts_with("arrow"))
+        .map(|(package, dependency)| format!("{} may not see {}", package.name, dependency.name))
+        .collect();
+    assert_none(&wrong);
+}

@@ -1,0 +1,117 @@
+//! The documents say what is so: their links, the table of invariants, and the index of `ARCHITECTURE.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use crate::assert_none;
+use crate::source::{Source, all_files, read, root, sources};
+use crate::tokens::{Token, introduces_item, tokenize};
+
+#[test]
+fn links_in_the_documents_lead_somewhere() {
+    let mut dead = Vec::new();
+    for name in ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"] {
+        let text = read(&root().join(name));
+        for piece in text.split("](").skip(1) {
+            let target = piece.split(')').next().unwrap_or_default().split('#').next().unwrap_or_default();
+            let is_path = !target.is_empty() && !target.contains("://");
+            if is_path && !root().join(target).exists() {
+                dead.push(format!("{name} links to {target}, which is not there"));
+            }
+        }
+    }
+    assert_none(&dead);
+}
+
+#[test]
+fn every_invariant_is_checked_by_its_name() {
+    let scripts: Vec<PathBuf> =
+        all_files().into_iter().filter(|file| file.iter().any(|part| part == "scripts")).collect();
+    let mut checked: BTreeSet<&str> = sources().iter().flat_map(asserted_names).collect();
+    checked.extend(sources().iter().flat_map(test_names));
+    checked.extend(scripts.iter().filter_map(|script| script.file_name()?.to_str()));
+    let unchecked: Vec<String> = invariants()
+        .into_iter()
+        .filter(|name| !checked.contains(name.as_str()))
+        .map(|name| {
+            format!(
+                "nothing checks {name}: begin an assertion's message with \"{name}: \", or call a test or a script so"
+            )
+        })
+        .collect();
+    assert_none(&unchecked);
+}
+
+#[test]
+fn every_asserted_name_is_an_invariant_of_the_table() {
+    let listed = invariants();
+    let asserted: BTreeMap<&str, &str> = sources()
+        .iter()
+        .flat_map(|source| asserted_names(source).into_iter().map(|name| (name, source.path.as_str())))
+        .collect();
+    let unlisted: Vec<String> = asserted
+        .into_iter()
+        .filter(|(name, _)| !listed.contains(*name))
+        .map(|(name, path)| format!("{path} asserts {name}, which ARCHITECTURE.md does not list"))
+        .collect();
+    assert_none(&unlisted);
+}
+
+#[test]
+fn the_index_says_where_things_are() {
+    let mut wrong = Vec::new();
+    for row in table("Where is") {
+        let [topic, link, symbol] = &row[..] else { panic!("{row:?} is not a topic, a link and a symbol") };
+        let path = link.split_once("](").map_or("", |(_, target)| target.trim_end_matches(')'));
+        let Some(source) = sources().iter().find(|source| source.path == path) else {
+            wrong.push(format!("{topic}: {link} leads to no source file"));
+            continue;
+        };
+        if !defines(source, symbol.trim_matches('`')) {
+            wrong.push(format!("{topic}: {path} does not define {symbol}"));
+        }
+    }
+    assert_none(&wrong);
+}
+
+/// The cells of the table in the section of `ARCHITECTURE.md` whose heading begins so, without the table's head.
+fn table(heading: &str) -> Vec<Vec<String>> {
+    let text = read(&root().join("ARCHITECTURE.md"));
+    let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap_or_default();
+    let cells = |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().to_owned()).collect();
+    let rows: Vec<Vec<String>> = section.lines().filter(|line| line.starts_with('|')).skip(2).map(cells).collect();
+    assert!(!rows.is_empty(), "ARCHITECTURE.md has no table under \"{heading}\"");
+    rows
+}
+
+fn invariants() -> BTreeSet<String> {
+    table("Invariants").iter().map(|row| row[0].trim_matches('`').to_owned()).collect()
+}
+
+/// The names that messages begin with, in lower case with underscores and before a colon; and those under which the simulator reports
+/// a violation, by `report("name", …)` or as an invariant's `name()`.
+fn asserted_names(source: &Source) -> Vec<&str> {
+    let is_name = |name: &&str| name.chars().all(|character| character.is_ascii_lowercase() || character == '_');
+    let (reported, named) = (tokenize("report("), tokenize("fn name(&self) -> &'static str {"));
+    let is_simulator = source.path.starts_with("jepsen/src/sim/");
+    let name_at = |at: usize| {
+        let (text, before) = (source.tokens[at].text()?, &source.tokens[..at]);
+        if is_simulator && (before.ends_with(&reported) || before.ends_with(&named)) {
+            return Some(text);
+        }
+        text.split_once(": ").map(|(name, _)| name).filter(|name| name.contains('_'))
+    };
+    (0..source.tokens.len()).filter_map(name_at).filter(is_name).collect()
+}
+
+fn test_names(source: &Source) -> impl Iterator<Item = &str> {
+    let is_test = |tokens: &&[Token]| tokens[0].is("test") && tokens[1].is("]") && tokens[2].is("fn");
+    source.tokens.windows(4).filter(is_test).filter_map(|tokens| tokens[3].word())
+}
+
+/// Whether the file defines the symbol. Of `Type::method`, it must define the method and name the type.
+fn defines(source: &Source, symbol: &str) -> bool {
+    let (owner, name) = symbol.split_once("::").unwrap_or((symbol, symbol));
+    let is_definition = |pair: &[Token]| introduces_item(&pair[0]) && pair[1].is(name);
+    source.product.windows(2).any(is_definition) && source.product.iter().any(|token| token.is(owner))
+}
