@@ -33,6 +33,9 @@ const STEPS_MAX: u32 = 400;
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
+/// Pauses for followers double up to this, and so last a second in all.
+const FOLLOWERS_PAUSE_MAX: Duration = Duration::from_secs(1);
+
 /// How long to keep trying to tell a node of a removal; it finds out by itself, later.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -72,6 +75,9 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
     let range_id = held.replica.range_id();
     let mut pause = PAUSE_MIN;
     let neighbour = shared.cold_neighbour(&held.replica).await;
+    if neighbour.is_some() {
+        hear_followers(held).await;
+    }
     for _ in 0..STEPS_MAX {
         if held.log.leader_term().is_none() || shared.store.held(range_id).is_none() {
             return;
@@ -121,6 +127,21 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
     if needs_entry(shared, held) {
         // It changes faster than it is entered: the next entry stands for many changes.
         tokio::time::sleep(PAUSE_MAX).await;
+    }
+}
+
+/// Gives the followers of a range that was woken for a merge a moment to answer. Without them it is not frozen, and the next look comes
+/// when it has hibernated again, and is woken again.
+async fn hear_followers(held: &Held) {
+    let have_answered = |status: GroupStatus| {
+        let mut others =
+            status.voters.keys().chain(status.learners.keys()).filter(|id| id.0 != held.replica.replica_id());
+        others.all(|id| status.peers.get(id).is_some_and(|peer| peer.matched.is_some() && peer.heard_ago.is_some()))
+    };
+    let mut pause = PAUSE_MIN;
+    while pause < FOLLOWERS_PAUSE_MAX && !have_answered(held.log.status()) {
+        tokio::time::sleep(pause).await;
+        pause *= 2;
     }
 }
 
