@@ -20,7 +20,7 @@ struct Both(Session, Arc<dyn Sender>);
 impl Both {
     async fn start() -> Both {
         let (tasks, mut range) = (Tasks::deterministic(tokio::runtime::Handle::current()), None);
-        let keep = |sender| Arc::clone(range.insert(sender));
+        let keep = |_, sender| Arc::clone(range.insert(sender));
         let nodes = nodes_behind(1, 1, SqlSettings::default(), tasks.clone(), tasks, keep).await;
         Both(session(&nodes[0]).await, range.expect("the node has a range"))
     }

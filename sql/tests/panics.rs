@@ -82,7 +82,7 @@ fn a_panic_is_an_error_of_its_statement() {
     runtime.expect("threads start").block_on(async {
         let fuse = Fuse::default();
         let tasks = Tasks::on(tokio::runtime::Handle::current());
-        let between = |range| -> Arc<dyn Sender> { Arc::new(Panicking { range, fuse: fuse.clone() }) };
+        let between = |_, range| -> Arc<dyn Sender> { Arc::new(Panicking { range, fuse: fuse.clone() }) };
         let nodes = nodes_behind(1, 31, SqlSettings::default(), tasks.clone(), tasks, between).await;
         let (mut one, mut other) = (session(&nodes[0]).await, session(&nodes[0]).await);
         let table = "CREATE TABLE t (a int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)";

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 /// Far less than a statement that minds no timeout waits, far more than any of these needs.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Keeps whatever the first node sends until it is to be heard.
+/// Keeps whatever a node sends until it is to be heard.
 struct Silence {
     range: Arc<dyn Sender>,
     silent: watch::Receiver<bool>,
@@ -26,8 +26,7 @@ struct Silence {
 impl Sender for Silence {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // When the test is over, nobody hears anything any more.
-        let is_heard = batch.header.txn.as_ref().is_some_and(|txn| txn.gateway != 1);
-        if !is_heard && self.silent.clone().wait_for(|silent| !silent).await.is_err() {
+        if self.silent.clone().wait_for(|silent| !silent).await.is_err() {
             std::future::pending::<()>().await;
         }
         self.range.send(batch).await
@@ -43,7 +42,9 @@ async fn nodes(count: u64) -> (Vec<SqlNode>, watch::Sender<bool>) {
     let (silence, silent) = watch::channel(false);
     let settings = SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, ..SqlSettings::default() };
     let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
-    let between = |range| -> Arc<dyn Sender> { Arc::new(Silence { range, silent }) };
+    let between = |node, range| -> Arc<dyn Sender> {
+        if node == 1 { Arc::new(Silence { range, silent: silent.clone() }) } else { range }
+    };
     (nodes_behind(count, 41, settings, tasks.clone(), tasks, between).await, silence)
 }
 

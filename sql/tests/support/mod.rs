@@ -65,27 +65,26 @@ pub async fn nodes(count: u64, seed: u64, settings: SqlSettings) -> Vec<SqlNode>
 
 /// Likewise, with their tasks and queries there.
 pub async fn nodes_on(count: u64, seed: u64, settings: SqlSettings, tasks: Tasks, query_tasks: Tasks) -> Vec<SqlNode> {
-    nodes_behind(count, seed, settings, tasks, query_tasks, |range| range).await
+    nodes_behind(count, seed, settings, tasks, query_tasks, |_, range| range).await
 }
 
-/// Likewise, with something between them and the range.
+/// Likewise, with something between each, by its ID, and the range.
 pub async fn nodes_behind(
     count: u64,
     seed: u64,
     settings: SqlSettings,
     tasks: Tasks,
     query_tasks: Tasks,
-    between: impl FnOnce(Arc<dyn kv::api::Sender>) -> Arc<dyn kv::api::Sender>,
+    mut between: impl FnMut(u64, Arc<dyn kv::api::Sender>) -> Arc<dyn kv::api::Sender>,
 ) -> Vec<SqlNode> {
     let time = SimulatedTime::starting_at(1_790_000_000_000_000_000, Duration::ZERO);
     let hlc = Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), clock::Timestamp::MIN));
     let random = Random::from_seed(seed);
     let sender = kv::local_range(hlc.clone(), tasks.clone(), random.fork("kv"), kv::Settings::default());
-    let sender = between(sender);
     let mut nodes = Vec::new();
     for node_id in 1..=count {
         let random = random.fork(&format!("node {node_id}"));
-        let (sender, hlc, tasks) = (sender.clone(), hlc.clone(), tasks.clone());
+        let (sender, hlc, tasks) = (between(node_id, sender.clone()), hlc.clone(), tasks.clone());
         let txn = txn::Settings::default();
         let database = txn::Database::new(sender, hlc, tasks.clone(), random.fork("txn"), node_id, txn);
         let (cluster, settings) = (Arc::new(OneRange), settings.clone());
