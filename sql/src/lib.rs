@@ -1,4 +1,27 @@
-//! Text to rows.
+//! Text to rows: PostgreSQL's SQL over transactions. This crate is the facade of the rooms below it; [`SqlNode`] opens sessions.
+//!
+//! # The life of a statement
+//!
+//! ```text
+//!   text ─ parser ─▶ syntax tree ─ bind ─▶ typed tree ─ plan ─▶ plan ─ execute ─▶ rows
+//!                    └───────── once, when it is prepared ─────────┘    each time, in a transaction
+//! ```
+//!
+//! 1. A [`Session`] has [`sql_parser`] cut the text into [`Statement`]s. Their depth is measured there, so that no later walk runs out of
+//!    stack.
+//! 2. [`Session::prepare`] has a `sql_bind::Binder` resolve names, overloads, casts and the types of parameters by PostgreSQL's
+//!    rules. It reads one snapshot of the [`catalog`] and the one registry of functions and operators, `sql_functions`.
+//! 3. `sql_plan` moves conditions down, orders joins and chooses indexes. The plan holds no transaction and no parameter's value: a
+//!    [`Prepared`] keeps it until the catalog or a setting changes.
+//! 4. [`Session::execute`] begins a transaction if none is open, and [`sql_execute`] runs the plan row by row on the session's thread.
+//!    One that turns out to be large starts again on a thread of its own, where DataFusion takes its sorts, aggregates and hash joins.
+//!    Rows become keys and values, and the other way round, in `sql_storage`.
+//! 5. The session executes it again if a conflict came before any row reached the client, commits an implicit transaction, and hands
+//!    out an [`Outcome`]. Whatever fails on the way is a [`SqlError`] with PostgreSQL's SQLSTATE.
+//!
+//! Statements that have no plan (definitions, SET, SHOW) are executed by [`sql_session`] as they are read.
+//!
+//! Knows nothing of the wire's messages.
 
 mod node;
 

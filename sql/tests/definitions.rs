@@ -96,8 +96,9 @@ const DEFINITIONS: [(&str, &str); 9] = [
 ];
 
 /// Whoever defined something is gone, or stopped, at any moment: others go on, and it can be defined again.
+/// Whatever is defined may be stopped at any moment.
 #[test]
-fn whatever_is_defined_may_be_stopped_at_any_moment() {
+fn locks_have_owner() {
     in_runtime(async {
         let node = node().await;
         let mut b = session(&node).await;
@@ -240,7 +241,7 @@ fn a_definition_waits_for_as_long_as_the_session_says() {
 }
 
 #[test]
-fn definitions_in_different_databases_do_not_disturb_each_other() {
+fn parts_change_alone() {
     in_runtime(async {
         let node = node().await;
         let mut first = session(&node).await;

@@ -235,7 +235,7 @@ fn expressions_nest_in_each_place() {
 }
 
 #[test]
-fn queries_nest() {
+fn depth_is_bounded() {
     on_a_small_stack(|mut session| async move {
         for levels in [10, 50] {
             for nesting in &QUERIES {

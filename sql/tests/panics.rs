@@ -76,7 +76,7 @@ async fn panics(session: &mut Session, fuse: &Fuse, when: Fused, text: &str) -> 
 }
 
 #[test]
-fn a_panic_is_an_error_of_its_statement() {
+fn panic_ends_statement() {
     let _turn = TURN.lock();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     runtime.expect("threads start").block_on(async {

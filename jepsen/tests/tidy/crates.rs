@@ -18,7 +18,7 @@ const EDGES: [(&str, &[&str]); 18] = [
     ("txn", &["kv"]),
     ("sql-error", &["kv", "txn"]),
     ("sql-types", &[]),
-    ("sql-context", &[]),
+    ("sql-context", &["txn"]),
     ("sql-parser", &[]),
     ("sql-storage", &["kv"]),
     ("sql-catalog", &["kv", "txn", "sql-storage"]),

@@ -34,7 +34,7 @@ const LICENCES: [&str; 17] = [
 
 /// Crates that are built in more than one version, with who holds on to the old one. Each costs build time and code; none is added
 /// unless both sides are beyond our reach.
-const DUPLICATES: [(&str, &str); 18] = [
+const DUPLICATES: [(&str, &str); 21] = [
     ("base64", "tonic and postgres-protocol are behind arrow and pgwire"),
     ("block-buffer", "by way of digest"),
     ("chrono-tz", "openraft's display-more is behind arrow"),
@@ -46,13 +46,16 @@ const DUPLICATES: [(&str, &str); 18] = [
     ("getrandom", "ring, ahash and rand each stay at one of their own"),
     ("hashbrown", "dashmap, petgraph and quick_cache each stay at one of their own"),
     ("itertools", "prost and object_store are behind DataFusion"),
+    ("md-5", "sqllogictest is behind postgres-protocol"),
     ("num-bigint", "bigdecimal is behind arrow"),
     ("phf", "by way of chrono-tz; tokio-postgres is ahead of it"),
     ("phf_shared", "by way of phf"),
     ("rand", "DataFusion is behind openraft and pgwire"),
+    ("rand_chacha", "by way of rand"),
     ("rand_core", "by way of rand"),
     ("sha2", "openraft's quorum-set is behind DataFusion"),
     ("syn", "half of all procedural macros are behind the other half"),
+    ("unicode-width", "sqllogictest's subst is behind arrow"),
 ];
 
 pub fn metadata() -> Metadata {
@@ -70,7 +73,12 @@ fn every_declared_dependency_is_used() {
     let mut unused = Vec::new();
     for package in metadata.workspace_packages() {
         let files = sources().iter().filter(|source| source.package == package.name.as_str());
-        let text: String = files.map(|source| source.text.as_str()).collect();
+        let mut text: String = files.map(|source| source.text.as_str()).collect();
+        // A file of another crate that is a module here too.
+        for path in text.clone().split("#[path = \"").skip(1).filter_map(|rest| rest.split('"').next()) {
+            let shared = sources().iter().filter(|source| source.path.ends_with(path.trim_start_matches("../")));
+            text.extend(shared.map(|source| source.text.as_str()));
+        }
         for dependency in &package.dependencies {
             if (package.name.as_str(), dependency.name.as_str()) == FEATURE_PIN {
                 continue;

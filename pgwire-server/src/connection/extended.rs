@@ -169,7 +169,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let Progress::Running(running) = &mut portal.progress else { continue };
             tokio::select! {
                 biased;
-                materialized = running.rows.settle(self.session.memory()) => materialized?,
+                materialized = running.rows.materialize(self.session.memory()) => materialized?,
                 () = cancel.cancelled() => return Err(canceled().into()),
                 () = self.framed.closed() => return Err(canceled().into()),
             }

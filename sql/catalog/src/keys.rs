@@ -5,7 +5,14 @@
 
 use bytes::Bytes;
 
-use super::CatalogPart;
+/// What of the catalog is changed by one transaction at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CatalogPart {
+    /// Which databases there are, and the zones that belong to none.
+    Databases,
+    /// What is in the database with this OID.
+    Database(u32),
+}
 
 const PREFIX: &[u8] = b"\x03q";
 

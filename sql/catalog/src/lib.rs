@@ -47,7 +47,7 @@ pub use descriptor::{
     PartitionDescriptor, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
 };
 pub use index_keys::IndexKeys;
-pub use keys::id_counter_key;
+pub use keys::{CatalogPart, id_counter_key};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, RelationRef};
 pub use table::{Table, index_span};
@@ -56,7 +56,7 @@ pub use descriptor::FIRST_INDEX_ID;
 pub use keys::sequence_key;
 pub use manager::{CatalogManager, CatalogSettings, Pin};
 pub use readable::key_in_words;
-pub use store::{CatalogPart, CatalogWriter};
+pub use store::CatalogWriter;
 pub use zones::NamedZone;
 
 /// `pg_catalog`'s OID.

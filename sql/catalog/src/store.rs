@@ -8,19 +8,12 @@ use clock::mutation::{self, Mutant};
 use sql_error::SqlError;
 use txn::{LockStrength, ScanRequest, Transaction};
 
-use super::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SchemaDescriptor, TableLock, keys, zones};
+use super::{
+    Catalog, CatalogPart, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SchemaDescriptor, TableLock, keys, zones,
+};
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
 const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defaultdb", 2201)];
-
-/// What of the catalog is changed by one transaction at a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CatalogPart {
-    /// Which databases there are, and the zones that belong to none.
-    Databases,
-    /// What is in the database with this OID.
-    Database(u32),
-}
 
 /// Reads the whole catalog at the transaction's snapshot. Tables that have not changed are taken from `known`. `None`
 /// when the cluster has no catalog yet.

@@ -181,7 +181,7 @@ impl RowStream {
     ///
     /// # Errors
     /// As [`RowStream::next`]; 53200.
-    pub async fn settle(&mut self, memory: &ClientMemory) -> Result<(), SqlError> {
+    pub async fn materialize(&mut self, memory: &ClientMemory) -> Result<(), SqlError> {
         if self.is_ready() {
             return Ok(());
         }

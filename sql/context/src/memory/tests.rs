@@ -21,7 +21,7 @@ fn hold(mib: i64) {
 }
 
 #[test]
-fn what_nobody_has_reserved_is_reserved_and_given_back() {
+fn held_is_reserved() {
     hold(1_000);
     let (pool, account) = account();
     hold(50);

@@ -426,9 +426,9 @@ impl Session {
             };
             let missing = matches!(&result, Err(error) if is_missing(error));
             // The past has what it had: a newer catalog is not the one to plan by.
-            let settled =
+            let is_fixed =
                 self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) || self.open.as_of.is_some();
-            if !missing || refreshed || settled {
+            if !missing || refreshed || is_fixed {
                 return result.map(Arc::new);
             }
             // Another node may have created what is missing a moment ago.
