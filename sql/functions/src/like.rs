@@ -23,8 +23,8 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("like_escape", &[Text, Text], Text, |_, a| {
         Ok(Datum::Text(with_backslash(text(&a[0]), escape_of(&a[1])?)))
     });
-    r.strict("similar_to_escape", &[Text], Text, |_, a| Ok(Datum::Text(similar(text(&a[0]), Some('\\')))));
-    r.strict("similar_to_escape", &[Text, Text], Text, |_, a| Ok(Datum::Text(similar(text(&a[0]), escape_of(&a[1])?))));
+    r.strict("similar_to_escape", &[Text], Text, |_, a| similar(text(&a[0]), Some('\\')).map(Datum::Text));
+    r.strict("similar_to_escape", &[Text, Text], Text, |_, a| similar(text(&a[0]), escape_of(&a[1])?).map(Datum::Text));
 }
 
 /// What every text begins with that matches a pattern.
@@ -91,30 +91,36 @@ fn with_backslash(pattern: &str, escape: Option<char>) -> String {
 }
 
 /// The regular expression for a pattern of SIMILAR TO. What stands between escaped double quotes is its one group.
-pub(super) fn similar(pattern: &str, escape: Option<char>) -> String {
-    let (mut parts, mut chars, mut in_class) = (vec![String::new()], pattern.chars(), false);
+pub(super) fn similar(pattern: &str, escape: Option<char>) -> Result<String, SqlError> {
+    // What comes before the group takes as little as it can, the group as much.
+    let mut separators = ["){1,1}?(", "){1,1}(?:"].into_iter();
+    // How deep in brackets, which nest as in `[[:alpha:]]`, and where the members of the outermost begin.
+    let (mut out, mut chars, mut depth, mut members) = (String::from("^(?:"), pattern.chars(), 0, 0);
     while let Some(next) = chars.next() {
-        let last = parts.len() - 1;
         match next {
             _ if Some(next) == escape => match chars.next() {
-                Some('"') if !in_class => parts.push(String::new()),
-                escaped => parts[last].extend(escaped.into_iter().flat_map(|c| ['\\', c])),
+                Some('"') if depth == 0 => out.push_str(separators.next().ok_or_else(|| {
+                    let message = "SQL regular expression may not contain more than two escape-double-quote separators";
+                    SqlError::new("2200C", message)
+                })?),
+                escaped => out.extend(escaped.into_iter().flat_map(|c| ['\\', c])),
             },
-            '\\' => parts[last].push_str(r"\\"),
-            _ if in_class || next == '[' => {
-                in_class = next != ']';
-                parts[last].push(next);
+            '\\' => out.push_str(r"\\"),
+            '[' => {
+                out.push(next);
+                (depth, members) = (depth + 1, if depth == 0 { out.len() } else { members });
             }
-            '%' => parts[last].push_str(".*"),
-            '_' => parts[last].push('.'),
-            '(' => parts[last].push_str("(?:"),
-            '.' | '^' | '$' => parts[last].extend(['\\', next]),
-            other => parts[last].push(other),
+            _ if depth > 0 => {
+                // A closing bracket that comes first is a member.
+                depth -= usize::from(next == ']' && !matches!(&out[members..], "" | "^"));
+                out.push(next);
+            }
+            '%' => out.push_str(".*"),
+            '_' => out.push('.'),
+            '(' => out.push_str("(?:"),
+            '.' | '^' | '$' => out.extend(['\\', next]),
+            other => out.push(other),
         }
     }
-    match &parts[..] {
-        // What comes before the group takes as little as it can.
-        [before, group, after @ ..] => format!("^(?U:{before})({group})(?:{})$", after.concat()),
-        whole => format!("^(?:{})$", whole.concat()),
-    }
+    Ok(out + ")$")
 }
