@@ -96,7 +96,9 @@ impl AggregateFunction {
                 (Some(Float8), Float8.into())
             }
             (Kind::Min | Kind::Max, [_]) if !matches!(name, "min" | "max") => (Some(Bool), Bool.into()),
-            (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => (Some(Text), Text.into()),
+            (Kind::Min | Kind::Max, [PgType::Name]) | (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => {
+                (Some(Text), Text.into())
+            }
             (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'U' | 'P') => (None, args[0].clone()),
             (Kind::AnyValue, [_]) => (None, args[0].clone()),
             (Kind::Strings, [Bytea, _]) => (Some(Bytea), Bytea.into()),

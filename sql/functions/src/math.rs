@@ -39,6 +39,8 @@ pub(super) fn register(r: &mut Registry) {
     powers(r);
     trigonometry(r);
     integers(r);
+    buckets(r);
+    shifts(r);
     extremes(r);
 }
 
@@ -53,7 +55,7 @@ fn magnitudes(r: &mut Registry) {
     }
     r.strict("sign", &[Number], Number, |_, a| numeric(number(&a[0]).signum()));
     r.strict("sign", &[Float8], Float8, |_, a| match float(&a[0]) {
-        0.0 => double(0.0),
+        value if value == 0.0 || value.is_nan() => double(0.0),
         value => double(value.signum()),
     });
 }
@@ -75,9 +77,24 @@ fn rounding(r: &mut Registry) {
     r.strict("trunc", &[Number], Number, |_, a| numeric(number(&a[0]).trunc(0)));
     r.strict("trunc", &[Float8], Float8, |_, a| double(float(&a[0]).trunc()));
     r.strict("trunc", &[Number, Int4], Number, |_, a| numeric(number(&a[0]).trunc(int(&a[1]) as i32)));
-    r.strict("scale", &[Number], Int4, |_, a| Ok(Datum::Int4(number(&a[0]).scale() as i32)));
-    r.strict("min_scale", &[Number], Int4, |_, a| Ok(Datum::Int4(number(&a[0]).trim_scale().scale() as i32)));
+    r.strict("scale", &[Number], Int4, |_, a| Ok(scale(&number(&a[0]))));
+    r.strict("min_scale", &[Number], Int4, |_, a| Ok(scale(&number(&a[0]).trim_scale())));
     r.strict("trim_scale", &[Number], Number, |_, a| numeric(number(&a[0]).trim_scale()));
+}
+
+fn scale(value: &Numeric) -> Datum {
+    if value.is_finite() { Datum::Int4(value.scale() as i32) } else { Datum::Null }
+}
+
+/// The result of a function that is infinite or zero only where its argument is.
+fn scaled(argument: &Datum, function: fn(f64) -> f64) -> Result<Datum, SqlError> {
+    match (float(argument), function(float(argument))) {
+        (from, to) if to.is_infinite() && from.is_finite() => {
+            Err(SqlError::new("22003", "value out of range: overflow"))
+        }
+        (from, 0.0) if from != 0.0 && from.is_finite() => Err(SqlError::new("22003", "value out of range: underflow")),
+        (_, to) => double(to),
+    }
 }
 
 fn powers(r: &mut Registry) {
@@ -91,12 +108,7 @@ fn powers(r: &mut Registry) {
         r.strict(name, &[Float8, Float8], Float8, |_, a| arithmetic(BinaryOperator::Power, &a[0], &a[1]));
         r.strict(name, &[Number, Number], Number, |_, a| arithmetic(BinaryOperator::Power, &a[0], &a[1]));
     }
-    r.strict("exp", &[Float8], Float8, |_, a| match float(&a[0]).exp() {
-        value if value.is_infinite() && float(&a[0]).is_finite() => {
-            Err(SqlError::new("22003", "value out of range: overflow"))
-        }
-        value => double(value),
-    });
+    r.strict("exp", &[Float8], Float8, |_, a| scaled(&a[0], f64::exp));
     r.strict("exp", &[Number], Number, |_, a| number(&a[0]).exp().and_then(numeric));
     r.strict("ln", &[Float8], Float8, |_, a| logarithm(float(&a[0])).and_then(|value| double(value.ln())));
     r.strict("ln", &[Number], Number, |_, a| {
@@ -111,6 +123,9 @@ fn powers(r: &mut Registry) {
         });
     }
     r.strict("log", &[Number, Number], Number, |_, a| {
+        if a.contains(&Datum::Numeric(Numeric::NaN)) {
+            return numeric(Numeric::NaN);
+        }
         positive(&number(&a[0]))?;
         positive(&number(&a[1]))?;
         number(&a[1]).log(&number(&a[0])).and_then(numeric)
@@ -135,23 +150,23 @@ fn logarithm(value: f64) -> Result<f64, SqlError> {
 }
 
 fn trigonometry(r: &mut Registry) {
-    r.strict("sin", &[Float8], Float8, |_, a| double(float(&a[0]).sin()));
-    r.strict("cos", &[Float8], Float8, |_, a| double(float(&a[0]).cos()));
-    r.strict("tan", &[Float8], Float8, |_, a| double(float(&a[0]).tan()));
-    r.strict("cot", &[Float8], Float8, |_, a| double(float(&a[0]).tan().recip()));
-    r.strict("asin", &[Float8], Float8, |_, a| in_range(float(&a[0]).asin()));
-    r.strict("acos", &[Float8], Float8, |_, a| in_range(float(&a[0]).acos()));
+    r.strict("sin", &[Float8], Float8, |_, a| partial(&a[0], f64::sin));
+    r.strict("cos", &[Float8], Float8, |_, a| partial(&a[0], f64::cos));
+    r.strict("tan", &[Float8], Float8, |_, a| partial(&a[0], f64::tan));
+    r.strict("cot", &[Float8], Float8, |_, a| partial(&a[0], |angle| angle.tan().recip()));
+    r.strict("asin", &[Float8], Float8, |_, a| partial(&a[0], f64::asin));
+    r.strict("acos", &[Float8], Float8, |_, a| partial(&a[0], f64::acos));
     r.strict("atan", &[Float8], Float8, |_, a| double(float(&a[0]).atan()));
     r.strict("atan2", &[Float8, Float8], Float8, |_, a| double(float(&a[0]).atan2(float(&a[1]))));
     r.strict("sinh", &[Float8], Float8, |_, a| double(float(&a[0]).sinh()));
     r.strict("cosh", &[Float8], Float8, |_, a| double(float(&a[0]).cosh()));
     r.strict("tanh", &[Float8], Float8, |_, a| double(float(&a[0]).tanh()));
     // The last digit depends on what is divided by what.
-    r.strict("asinh", &[Float8], Float8, |_, a| inverse(&a[0], f64::asinh));
-    r.strict("acosh", &[Float8], Float8, |_, a| inverse(&a[0], f64::acosh));
-    r.strict("atanh", &[Float8], Float8, |_, a| inverse(&a[0], f64::atanh));
-    r.strict("degrees", &[Float8], Float8, |_, a| double(float(&a[0]) / (std::f64::consts::PI / 180.0)));
-    r.strict("radians", &[Float8], Float8, |_, a| double(float(&a[0]).to_radians()));
+    r.strict("asinh", &[Float8], Float8, |_, a| partial(&a[0], asinh));
+    r.strict("acosh", &[Float8], Float8, |_, a| partial(&a[0], acosh));
+    r.strict("atanh", &[Float8], Float8, |_, a| partial(&a[0], f64::atanh));
+    r.strict("degrees", &[Float8], Float8, |_, a| scaled(&a[0], |angle| angle / (std::f64::consts::PI / 180.0)));
+    r.strict("radians", &[Float8], Float8, |_, a| scaled(&a[0], f64::to_radians));
     r.strict("pi", &[], Float8, |_, _| double(std::f64::consts::PI));
     r.strict("random", &[], Float8, |call, _| {
         double((call.context.session.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64)
@@ -159,19 +174,36 @@ fn trigonometry(r: &mut Registry) {
     .volatile();
 }
 
-fn in_range(value: f64) -> Result<Datum, SqlError> {
-    if value.is_nan() { Err(SqlError::new("22003", "input is out of range")) } else { double(value) }
+/// From here on, a number's square is as good as its square and one, and may overflow.
+const HUGE: f64 = (1 << 28) as f64;
+
+/// The standard library's overflows for large numbers.
+fn asinh(value: f64) -> f64 {
+    let (x, square) = (value.abs(), value * value);
+    let magnitude = match x {
+        HUGE.. => x.ln() + std::f64::consts::LN_2,
+        ..=2.0 => (x + square / (1.0 + (1.0 + square).sqrt())).ln_1p(),
+        _ => (2.0 * x + ((square + 1.0).sqrt() + x).recip()).ln(),
+    };
+    magnitude.copysign(value)
+}
+
+/// The standard library's overflows for large numbers, and loses digits near 1.
+fn acosh(x: f64) -> f64 {
+    let above = x - 1.0;
+    match x {
+        HUGE.. => x.ln() + std::f64::consts::LN_2,
+        ..1.0 => f64::NAN,
+        1.0..=2.0 => (above + (2.0 * above + above * above).sqrt()).ln_1p(),
+        _ => (2.0 * x - (x + (x * x - 1.0).sqrt()).recip()).ln(),
+    }
 }
 
 fn integers(r: &mut Registry) {
     for ty in [Int2, Int4, Int8, Number] {
         r.strict("mod", &[ty, ty], ty, |_, a| arithmetic(BinaryOperator::Modulo, &a[0], &a[1]));
     }
-    r.strict("div", &[Number, Number], Number, |_, a| {
-        let (dividend, divisor) = (number(&a[0]), number(&a[1]));
-        let rest = dividend.remainder(&divisor)?;
-        numeric(dividend.subtract(&rest)?.divide(&divisor)?.round(0))
-    });
+    r.strict("div", &[Number, Number], Number, |_, a| number(&a[0]).divide_whole(&number(&a[1])).and_then(numeric));
     r.strict("factorial", &[Int8], Number, |_, a| {
         let overflow = || SqlError::new("22003", "value overflows numeric format");
         match int(&a[0]) {
@@ -187,27 +219,52 @@ fn integers(r: &mut Registry) {
     for ty in [Int4, Int8] {
         r.strict("lcm", &[ty, ty], ty, |call, a| {
             let divisor = gcd(int(&a[0]), int(&a[1])).max(1);
-            fits(i128::from(int(&a[0])) / divisor * i128::from(int(&a[1])), call.result)
+            fits((i128::from(int(&a[0])) / divisor * i128::from(int(&a[1]))).abs(), call.result)
         });
     }
-    for ty in [Int4, Int8] {
+    r.strict("gcd", &[Number, Number], Number, |_, a| numeric_gcd(number(&a[0]), number(&a[1])).and_then(numeric));
+    r.strict("lcm", &[Number, Number], Number, |_, a| match numeric_gcd(number(&a[0]), number(&a[1]))? {
+        divisor if divisor.is_zero() => numeric(divisor),
+        divisor => {
+            numeric(number(&a[0]).divide_whole(&divisor)?.multiply(&number(&a[1]))?.abs().rescale(divisor.scale()))
+        }
+    });
+    for ty in [Int2, Int4, Int8] {
         r.strict("&", &[ty, ty], ty, |call, a| fits(i128::from(int(&a[0]) & int(&a[1])), call.result));
         r.strict("|", &[ty, ty], ty, |call, a| fits(i128::from(int(&a[0]) | int(&a[1])), call.result));
         r.strict("#", &[ty, ty], ty, |call, a| fits(i128::from(int(&a[0]) ^ int(&a[1])), call.result));
         r.strict("~", &[ty], ty, |call, a| fits(i128::from(!int(&a[0])), call.result));
     }
+}
+
+fn buckets(r: &mut Registry) {
     r.strict("width_bucket", &[Number, Number, Number, Int4], Int4, |_, a| {
         // Exact, so that a bound falls where it belongs.
         let (value, low, high) = (number(&a[0]), number(&a[1]), number(&a[2]));
         let inside = if low < high { value >= low && value < high } else { value <= low && value > high };
-        if !inside || !value.is_finite() || !low.is_finite() || !high.is_finite() || int(&a[3]) <= 0 {
+        if !low.is_finite() || !high.is_finite() || low.is_equal(&high) || value == Numeric::NaN || int(&a[3]) <= 0 {
             return bucket(value.to_f64(), low.to_f64(), high.to_f64(), int(&a[3]));
         }
-        let share = value.subtract(&low)?.multiply(&Numeric::from(int(&a[3])))?.divide(&high.subtract(&low)?)?;
-        fits(i128::from(share.floor().to_i64().unwrap_or(0)) + 1, Int4)
+        if !inside {
+            return fits(
+                if (value < low) == (low < high) && !value.is_equal(&high) { 0 } else { i128::from(int(&a[3])) + 1 },
+                Int4,
+            );
+        }
+        let share = value.subtract(&low)?.multiply(&Numeric::from(int(&a[3])))?.divide_whole(&high.subtract(&low)?)?;
+        fits(i128::from(share.to_i64().unwrap_or(0)) + 1, Int4)
     });
     r.strict("width_bucket", &[Float8, Float8, Float8, Int4], Int4, |_, a| {
         bucket(float(&a[0]), float(&a[1]), float(&a[2]), int(&a[3]))
+    });
+}
+
+fn shifts(r: &mut Registry) {
+    r.strict("<<", &[Int2, Int4], Int2, |_, a| {
+        Ok(Datum::Int2((int(&a[0]) as i32).wrapping_shl(int(&a[1]) as u32) as i16))
+    });
+    r.strict(">>", &[Int2, Int4], Int2, |_, a| {
+        Ok(Datum::Int2((int(&a[0]) as i32).wrapping_shr(int(&a[1]) as u32) as i16))
     });
     r.strict("<<", &[Int4, Int4], Int4, |_, a| Ok(Datum::Int4((int(&a[0]) as i32).wrapping_shl(int(&a[1]) as u32))));
     r.strict(">>", &[Int4, Int4], Int4, |_, a| Ok(Datum::Int4((int(&a[0]) as i32).wrapping_shr(int(&a[1]) as u32))));
@@ -235,7 +292,7 @@ fn bucket(value: f64, low: f64, high: f64, count: i64) -> Result<Datum, SqlError
     let place = match (outside_low, outside_high) {
         (true, _) => 0,
         (_, true) => count + 1,
-        _ => ((value - low) / (high - low) * count as f64).floor().min((count - 1) as f64) as i64 + 1,
+        _ => (count as f64 * (value - low) / (high - low)).floor().min((count - 1) as f64) as i64 + 1,
     };
     fits(i128::from(place), Int4)
 }
@@ -248,9 +305,22 @@ fn gcd(a: i64, b: i64) -> i128 {
     a
 }
 
+fn numeric_gcd(mut a: Numeric, mut b: Numeric) -> Result<Numeric, SqlError> {
+    if !a.is_finite() || !b.is_finite() {
+        return Ok(Numeric::NaN);
+    }
+    let scale = a.scale().max(b.scale());
+    while !b.is_zero() {
+        sql_context::interrupt::check()?;
+        (b, a) = (a.remainder(&b)?, b);
+    }
+    Ok(a.abs().rescale(scale))
+}
+
 fn fits(value: i128, ty: PgType) -> Result<Datum, SqlError> {
     let range = |name: &str| SqlError::new("22003", format!("{name} out of range"));
     match ty {
+        Int2 => i16::try_from(value).map(Datum::Int2).map_err(|_| range("smallint")),
         Int4 => i32::try_from(value).map(Datum::Int4).map_err(|_| range("integer")),
         _ => i64::try_from(value).map(Datum::Int8).map_err(|_| range("bigint")),
     }
@@ -258,7 +328,7 @@ fn fits(value: i128, ty: PgType) -> Result<Datum, SqlError> {
 
 fn extremes(r: &mut Registry) {
     r.polymorphic("greatest", &[Arg::Any, Arg::Any], Ret::Same(0), |_, a| {
-        Ok(a.iter().filter(|value| !value.is_null()).max_by(|x, y| compare(x, y)).cloned().unwrap_or_default())
+        Ok(a.iter().filter(|value| !value.is_null()).min_by(|x, y| compare(y, x)).cloned().unwrap_or_default())
     })
     .variadic()
     .called_on_null();
@@ -270,7 +340,7 @@ fn extremes(r: &mut Registry) {
 }
 
 /// A function that not every number is an argument of.
-fn inverse(value: &Datum, function: fn(f64) -> f64) -> Result<Datum, SqlError> {
+fn partial(value: &Datum, function: fn(f64) -> f64) -> Result<Datum, SqlError> {
     match value {
         Datum::Float8(value) if value.is_nan() || !function(*value).is_nan() => double(function(*value)),
         _ => Err(SqlError::new("22003", "input is out of range")),

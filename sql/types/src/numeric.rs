@@ -17,6 +17,7 @@ use bigdecimal::num_traits::{Signed, ToPrimitive, Zero};
 use sql_error::SqlError;
 
 mod arithmetic;
+mod power;
 mod transcendental;
 mod wire;
 
@@ -322,7 +323,7 @@ impl FromStr for Numeric {
     fn from_str(text: &str) -> Result<Numeric, SqlError> {
         let invalid = || SqlError::new("22P02", format!("invalid input syntax for type numeric: \"{text}\""));
         let overflow = || SqlError::new("22003", "value overflows numeric format");
-        let trimmed = text.trim();
+        let trimmed = text.trim_ascii();
         let (negative, body) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),
             Some(b'+') => (false, &trimmed[1..]),
@@ -343,7 +344,10 @@ impl FromStr for Numeric {
         if (whole.is_empty() && fraction.is_empty()) || !all_digits(whole) || !all_digits(fraction) {
             return Err(invalid());
         }
-        if exponent.abs() > i64::from(MAX_SCALE) + MAX_INTEGER_DIGITS as i64 {
+        if exponent.unsigned_abs() > u64::from(MAX_SCALE) + MAX_INTEGER_DIGITS as u64
+            || fraction.len() as i64 - exponent > i64::from(MAX_SCALE)
+            || whole.trim_start_matches('0').len() as i64 + exponent.min(0) > MAX_INTEGER_DIGITS as i64
+        {
             return Err(overflow());
         }
         let digits = format!("{whole}{fraction}");
@@ -355,10 +359,6 @@ impl FromStr for Numeric {
         if scale < 0 {
             unscaled *= pow10(scale.unsigned_abs() as u32);
             scale = 0;
-        }
-        if scale > i64::from(MAX_SCALE) {
-            unscaled = divide_rounding(&unscaled, &pow10((scale - i64::from(MAX_SCALE)) as u32));
-            scale = i64::from(MAX_SCALE);
         }
         // Only a long literal can overflow: counting digits is not free.
         let long = whole.len() as i64 + exponent > MAX_INTEGER_DIGITS as i64;

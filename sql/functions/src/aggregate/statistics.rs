@@ -15,6 +15,8 @@ pub(super) struct Statistics {
     yy: f64,
     xx: f64,
     xy: f64,
+    /// Whether a value was infinite or NaN, so that an infinite sum is no overflow.
+    has_special: bool,
 }
 
 impl Statistics {
@@ -29,9 +31,15 @@ impl Statistics {
                 (self.y, self.x) = (self.y + y, self.x + x);
                 let rows = count as f64;
                 let (dy, dx, pairs) = (y * rows - self.y, x * rows - self.x, (rows * (rows - 1.0)).max(1.0));
-                self.yy += dy * dy / pairs;
-                self.xx += dx * dx / pairs;
-                self.xy += dx * dy / pairs;
+                // The last digit is PostgreSQL's only if this is rounded as there, which differs for one variable and for two.
+                let share = |product: f64| if args.len() == 1 { product / pairs } else { product * pairs.recip() };
+                (self.yy, self.xx, self.xy) =
+                    (self.yy + share(dy * dy), self.xx + share(dx * dx), self.xy + share(dx * dy));
+                self.has_special |= !y.is_finite() || !x.is_finite();
+                if [self.y, self.x, self.yy, self.xx, self.xy].iter().any(|sum| sum.is_infinite()) && !self.has_special
+                {
+                    return Err(SqlError::new("22003", "value out of range: overflow"));
+                }
             }
             _ => return Err(SqlError::internal("statistics of what is no number")),
         }
@@ -48,7 +56,7 @@ impl Statistics {
                 return Ok(Datum::Numeric(Numeric::zero()));
             }
             let variance = above.divide(&count.multiply(&Numeric::from(divisor))?)?;
-            return Ok(Datum::Numeric(if is_root { variance.sqrt()?.rescale(variance.scale()) } else { variance }));
+            return Ok(Datum::Numeric(if is_root { variance.sqrt_at(variance.scale()) } else { variance }));
         }
         let (&Statistics { y, x, yy, xx, xy, .. }, rows) = (self, count as f64);
         let value = match name {

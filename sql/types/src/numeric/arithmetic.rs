@@ -7,7 +7,7 @@
 //! | `/` | at least 16 significant digits, and no fewer than either operand's |
 //! | `%` | the larger of both |
 //!
-//! Sources: `numeric.c` of PostgreSQL 15 for the rules (`select_div_scale`, `power_var`), whose digits come in groups of four.
+//! Sources: `numeric.c` of PostgreSQL 15 for the rules (`select_div_scale`), whose digits come in groups of four.
 
 use bigdecimal::num_traits::{Signed, ToPrimitive, Zero};
 use sql_error::SqlError;
@@ -45,7 +45,7 @@ fn infinity_of(sign: i32) -> Numeric {
     }
 }
 
-fn checked(unscaled: BigInt, scale: u32) -> Result<Numeric, SqlError> {
+pub(super) fn checked(unscaled: BigInt, scale: u32) -> Result<Numeric, SqlError> {
     // bits * log10(2) bounds the digits without printing them.
     let digits_at_most = unscaled.bits() as usize * 31 / 100 + 1;
     if digits_at_most > MAX_INTEGER_DIGITS + scale as usize
@@ -169,7 +169,7 @@ impl Numeric {
 
     fn cut(&self, digits: i32, divide: impl Fn(&BigInt, &BigInt) -> BigInt) -> Numeric {
         let Numeric::Finite { unscaled, scale } = self else { return self.clone() };
-        let digits = digits.clamp(-(MAX_INTEGER_DIGITS as i32), MAX_SCALE as i32);
+        let digits = digits.clamp(-(MAX_INTEGER_DIGITS as i32) - 1, MAX_SCALE as i32);
         let drop = i64::from(*scale) - i64::from(digits);
         if drop <= 0 {
             return self.rescale(digits as u32);
@@ -206,65 +206,24 @@ impl Numeric {
         let (weight, _) = leading_group(unscaled, *scale);
         let result_digits = (weight + 1) * 2 - 1;
         let wanted = (MIN_SIGNIFICANT_DIGITS - result_digits).max(i64::from(*scale)).clamp(0, MAX_DISPLAY_SCALE) as u32;
-        let radicand = rescale(unscaled, *scale, 2 * wanted + 2);
-        Ok(Numeric::Finite { unscaled: divide_rounding(&radicand.sqrt(), &BigInt::from(10)), scale: wanted })
+        Ok(self.sqrt_at(wanted))
     }
 
-    /// `self ^ exponent`.
-    pub fn power(&self, exponent: &Numeric) -> Result<Numeric, SqlError> {
-        let one = || Numeric::from(1);
-        if exponent.is_zero() || self.is_equal(&one()) {
-            return Ok(one().rescale(16));
-        }
-        if matches!(self, Numeric::NaN) || matches!(exponent, Numeric::NaN) {
-            return Ok(Numeric::NaN);
-        }
-        if self.is_zero() && exponent.is_negative() {
-            return Err(SqlError::new("2201F", "zero raised to a negative power is undefined"));
-        }
-        let integer = exponent.to_i64().filter(|whole| Numeric::from(*whole).is_equal(exponent));
-        if self.is_negative() && exponent.is_finite() && integer.is_none() {
-            return Err(SqlError::new(
-                "2201F",
-                "a negative number raised to a non-integer power yields a complex result",
-            ));
-        }
-        let (Numeric::Finite { unscaled, scale }, Some(whole)) = (self, integer) else {
-            if self.is_finite() && exponent.is_finite() {
-                return if self.is_zero() { Ok(Numeric::zero().rescale(16)) } else { self.fractional_power(exponent) };
+    /// The square root with so many digits after the point. REQUIRES: it is not negative.
+    pub fn sqrt_at(&self, wanted: u32) -> Numeric {
+        let Numeric::Finite { unscaled, scale } = self else { return self.clone() };
+        let radicand = unscaled * pow10(2 * wanted + 2) / pow10(*scale);
+        Numeric::Finite { unscaled: divide_rounding(&radicand.sqrt(), &BigInt::from(10)), scale: wanted }
+    }
+
+    /// The quotient cut off toward zero (`div`); 22012 on zero.
+    pub fn divide_whole(&self, other: &Numeric) -> Result<Numeric, SqlError> {
+        match (self, other) {
+            (Numeric::Finite { unscaled: a, scale: s }, Numeric::Finite { unscaled: b, scale: t }) if !b.is_zero() => {
+                checked(a * pow10(*t) / (b * pow10(*s)), 0)
             }
-            return Ok(of_limits(self.to_f64().powf(exponent.to_f64())));
-        };
-        if self.abs().is_equal(&one()) {
-            return Ok(if whole % 2 == 0 { one() } else { self.clone() }.rescale(16.max(*scale)));
+            _ => self.divide(other),
         }
-        // Results of integer exponents have 16 digits after the point, no fewer than the base has.
-        let exact = unscaled.abs().bits() as i64 * whole.abs() < 400_000;
-        if !exact {
-            return if (whole > 0) == (self.to_f64().abs() > 1.0) {
-                Err(overflow())
-            } else {
-                Ok(Numeric::zero().rescale(16))
-            };
-        }
-        let count = whole.unsigned_abs() as u32;
-        let raised = Numeric::Finite { unscaled: unscaled.pow(count), scale: scale * count };
-        let wanted = (MIN_SIGNIFICANT_DIGITS as u32).max(*scale);
-        if whole > 0 {
-            return Ok(raised.rescale(wanted));
-        }
-        let Numeric::Finite { unscaled: divisor, scale: from } = raised else { return Ok(Numeric::zero()) };
-        Ok(Numeric::Finite { unscaled: divide_rounding(&pow10(from + wanted), &divisor), scale: wanted })
-    }
-}
-
-/// A result that follows from an operand that is not finite.
-fn of_limits(value: f64) -> Numeric {
-    match value {
-        _ if value.is_nan() => Numeric::NaN,
-        f64::INFINITY => Numeric::Infinity,
-        f64::NEG_INFINITY => Numeric::NegativeInfinity,
-        _ => Numeric::from_f64(value),
     }
 }
 

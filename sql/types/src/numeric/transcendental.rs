@@ -12,26 +12,25 @@ use bigdecimal::num_traits::{Signed, ToPrimitive, Zero};
 use sql_error::SqlError;
 
 use super::arithmetic::{overflow, result_scale};
-use super::{BigInt, MAX_INTEGER_DIGITS, Numeric, digit_count, divide_rounding, pow10, rescale};
+use super::{BigInt, Numeric, digit_count, divide_rounding, pow10, rescale};
 
 /// A double's digits.
 const FIRST_DIGITS: u32 = 15;
 /// Digits that are computed beyond those that are shown.
 const GUARD_DIGITS: u32 = 12;
-/// The most digits that a result may have before its point.
-const DIGITS_MAX: f64 = 10_000.0;
+/// PostgreSQL takes e to this power for too large, and to its negative for zero.
+const ARGUMENT_MAX: f64 = 6000.0;
 
 impl Numeric {
     /// e to this power.
     ///
     /// # Errors
-    /// 0A000 beyond ten thousand digits.
+    /// 22003 if the result is too large.
     pub fn exp(&self) -> Result<Numeric, SqlError> {
         let Numeric::Finite { unscaled, scale } = self else {
             return Ok(if self.is_negative() { Numeric::zero() } else { self.clone() });
         };
-        let magnitude = self.to_f64() * LOG10_E;
-        exponential(unscaled, *scale, magnitude, *scale)
+        exponential(unscaled, *scale, self.to_f64(), *scale)
     }
 
     /// The natural logarithm. REQUIRES: it is positive.
@@ -44,7 +43,7 @@ impl Numeric {
     /// # Errors
     /// 22012 to the base 1.
     pub fn log(&self, base: &Numeric) -> Result<Numeric, SqlError> {
-        if base.is_equal(&Numeric::from(1)) {
+        if self.is_finite() && base.is_equal(&Numeric::from(1)) {
             return Err(SqlError::new("22012", "division by zero"));
         }
         if !base.is_finite() {
@@ -72,36 +71,40 @@ impl Numeric {
         Numeric::Finite { unscaled: rescale(&exact, places, wanted), scale: wanted }
     }
 
-    /// This to a power that is no integer. REQUIRES: it is positive, and both are finite.
+    /// This to any power. REQUIRES: it is positive, and both are finite.
     ///
     /// # Errors
-    /// 0A000 beyond ten thousand digits.
-    pub(super) fn fractional_power(&self, exponent: &Numeric) -> Result<Numeric, SqlError> {
+    /// 22003 if the result is too large.
+    pub(super) fn power_by_logarithm(&self, exponent: &Numeric) -> Result<Numeric, SqlError> {
         let (Numeric::Finite { unscaled, scale }, Numeric::Finite { unscaled: power, scale: power_scale }) =
             (self, exponent)
         else {
             return Err(overflow());
         };
-        let magnitude = roughly_ln(unscaled, *scale) * LOG10_E * exponent.to_f64();
+        // The scale follows from eight digits of the logarithm, as in PostgreSQL: at powers of ten, more would give another.
+        let first_places = (8 - magnitude_of_ln(unscaled, *scale)).max(0) as u32;
+        let product = Numeric::new(ln(unscaled, *scale, first_places) * power, first_places + power_scale);
+        let estimate = product.rescale(first_places).to_f64();
         let at_least = (*scale).max(*power_scale);
+        if estimate.abs() >= ARGUMENT_MAX {
+            return exponential(&BigInt::zero(), 0, estimate, at_least);
+        }
         // What is wrong with the logarithm is wrong with the result as many times over as the exponent and the result are large.
-        let large = magnitude.abs().min(DIGITS_MAX) as u32 + digit_count(power) as u32;
-        let places = result_scale(-i64::from(large), at_least) + large + GUARD_DIGITS;
-        let argument = ln(unscaled, *scale, places) * power;
-        exponential(&argument, places + power_scale, magnitude, at_least)
+        let magnitude = (estimate * LOG10_E) as i64;
+        let of_exponent = (digit_count(power) as u32).saturating_sub(*power_scale).min(first_places + GUARD_DIGITS);
+        let places = result_scale(magnitude, at_least) + magnitude.max(0) as u32 + of_exponent + GUARD_DIGITS;
+        exponential(&(ln(unscaled, *scale, places) * power), places + power_scale, estimate, at_least)
     }
 }
 
-/// e to the power of a fixed-point number, of about 10 to the power of `magnitude`, with no fewer digits after the point than these.
-fn exponential(argument: &BigInt, scale: u32, magnitude: f64, at_least: u32) -> Result<Numeric, SqlError> {
-    if magnitude > MAX_INTEGER_DIGITS as f64 {
+/// e to the power of a fixed-point number, which is about `estimate`, with no fewer digits after the point than these.
+fn exponential(argument: &BigInt, scale: u32, estimate: f64, at_least: u32) -> Result<Numeric, SqlError> {
+    if estimate >= ARGUMENT_MAX {
         return Err(overflow());
     }
-    if magnitude > DIGITS_MAX {
-        return Err(SqlError::unsupported(format!("a result of more than {DIGITS_MAX} digits")));
-    }
-    let wanted = result_scale(magnitude.max(-DIGITS_MAX) as i64, at_least);
-    if magnitude < -DIGITS_MAX {
+    let magnitude = estimate.max(-ARGUMENT_MAX) * LOG10_E;
+    let wanted = result_scale(magnitude as i64, at_least);
+    if estimate <= -ARGUMENT_MAX {
         return Ok(Numeric::zero().rescale(wanted));
     }
     let places = wanted + GUARD_DIGITS;
@@ -146,7 +149,7 @@ fn magnitude_of_ln(unscaled: &BigInt, scale: u32) -> i64 {
 }
 
 /// The natural logarithm of a positive fixed-point number, as far as a double goes.
-fn roughly_ln(unscaled: &BigInt, scale: u32) -> f64 {
+pub(super) fn roughly_ln(unscaled: &BigInt, scale: u32) -> f64 {
     let digits = digit_count(unscaled) as u32;
     let first = rescale(unscaled, digits - 1, FIRST_DIGITS).to_f64().unwrap_or(1.0) / 1e15;
     first.ln() + (f64::from(digits - 1) - f64::from(scale)) * LN_10
