@@ -15,8 +15,8 @@
 mod aggregate;
 mod arrays;
 mod digest;
+mod extract;
 mod format;
-mod from_char;
 mod json;
 mod json_build;
 mod like;
@@ -30,7 +30,7 @@ mod resolve;
 mod series;
 mod strings;
 mod system;
-mod to_char;
+mod template;
 
 pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
 pub use like::like_prefix;

@@ -2,8 +2,11 @@
 
 use PgType::{Bool, Date, Float8, Int4, Text, Time, Timestamp, TimestampTz};
 use sql_error::SqlError;
-use sql_types::datetime::{days_from_civil, days_in_month, local_to_utc, timestamp};
-use sql_types::{Datum, Interval, PgType, TimeZone, add_interval};
+use sql_types::datetime::{
+    MAX_DATE, MIN_DATE, POSTGRES_EPOCH_DAYS, days_from_civil, days_in_month, local_to_utc, timestamp,
+};
+use sql_types::interval::DAY;
+use sql_types::{Datum, Interval, PgType, TimeZone, add_interval_in_zone, parse_offset};
 
 use super::registry::{Call, Registry};
 
@@ -18,7 +21,7 @@ fn double(datum: &Datum) -> f64 {
 }
 
 fn micros(seconds: f64) -> i64 {
-    (seconds * 1e6).round() as i64
+    (seconds * 1e6).round_ties_even() as i64
 }
 
 /// Days since 1970.
@@ -34,11 +37,11 @@ fn date(year: i64, month: i64, day: i64) -> Result<i64, SqlError> {
 
 /// Microseconds since midnight.
 fn time(hours: i64, minutes: i64, seconds: f64) -> Result<i64, SqlError> {
-    match (0..24).contains(&hours) && (0..60).contains(&minutes) && (0.0..60.0).contains(&seconds) {
-        true => Ok((hours * 60 + minutes) * 60 * SECOND + micros(seconds)),
-        false => {
-            Err(SqlError::new("22008", format!("time field value out of range: {hours}:{minutes:02}:{seconds:02}")))
-        }
+    let is_valid =
+        (0..=24).contains(&hours) && (0..60).contains(&minutes) && (0..=60 * SECOND).contains(&micros(seconds));
+    match (is_valid && !seconds.is_nan()).then(|| (hours * 60 + minutes) * 60 * SECOND + micros(seconds)) {
+        Some(time @ ..=DAY) => Ok(time),
+        _ => Err(SqlError::new("22008", format!("time field value out of range: {hours}:{minutes:02}:{seconds:02}"))),
     }
 }
 
@@ -46,9 +49,25 @@ fn local(a: &[Datum]) -> Result<i64, SqlError> {
     timestamp(date(int(&a[0]), int(&a[1]), int(&a[2]))?, time(int(&a[3]), int(&a[4]), double(&a[5]))?)
 }
 
+/// A zone as `make_timestamptz` reads it: an offset has a sign, and counts eastward.
+fn zone(name: &str) -> Result<TimeZone, SqlError> {
+    match parse_offset(name) {
+        Some(east) => Ok(TimeZone::fixed(east)),
+        None if name.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-')) => {
+            Err(SqlError::new("22023", format!("invalid input syntax for type numeric time zone: \"{name}\"")))
+        }
+        None => TimeZone::parse_in_expression(name),
+    }
+}
+
 pub(super) fn register(r: &mut Registry) {
+    r.strict("to_timestamp", &[Float8], TimestampTz, |_, a| from_seconds(double(&a[0])).map(Datum::TimestampTz));
     r.strict("make_date", &[Int4, Int4, Int4], Date, |_, a| {
-        Ok(Datum::Date(date(int(&a[0]), int(&a[1]), int(&a[2]))? as i32))
+        let (year, month, day) = (int(&a[0]), int(&a[1]), int(&a[2]));
+        match i32::try_from(date(year, month, day)?) {
+            Ok(days @ MIN_DATE..=MAX_DATE) => Ok(Datum::Date(days)),
+            _ => Err(SqlError::new("22008", format!("date out of range: {year}-{month:02}-{day:02}"))),
+        }
     });
     r.strict("make_time", &[Int4, Int4, Float8], Time, |_, a| {
         time(int(&a[0]), int(&a[1]), double(&a[2])).map(Datum::Time)
@@ -61,7 +80,7 @@ pub(super) fn register(r: &mut Registry) {
     })
     .stable();
     r.strict("make_timestamptz", &[Int4, Int4, Int4, Int4, Int4, Float8, Text], TimestampTz, |_, a| {
-        let zone = TimeZone::parse(a[6].as_str().unwrap_or_default())?;
+        let zone = zone(a[6].as_str().unwrap_or_default())?;
         Ok(Datum::TimestampTz(local_to_utc(local(a)?, &zone)))
     });
     // Years, months, weeks, days, hours, minutes, seconds, as many as are given.
@@ -73,10 +92,23 @@ pub(super) fn register(r: &mut Registry) {
         r.strict("overlaps", &[ty; 4], Bool, overlaps).called_on_null();
     }
     for ty in [Timestamp, TimestampTz] {
-        r.strict("overlaps", &[ty, PgType::Interval, ty, PgType::Interval], Bool, overlaps).called_on_null();
-        r.strict("overlaps", &[ty, ty, ty, PgType::Interval], Bool, overlaps).called_on_null();
-        r.strict("overlaps", &[ty, PgType::Interval, ty, ty], Bool, overlaps).called_on_null();
+        r.strict("overlaps", &[ty, PgType::Interval, ty, PgType::Interval], Bool, overlaps).called_on_null().stable();
+        r.strict("overlaps", &[ty, ty, ty, PgType::Interval], Bool, overlaps).called_on_null().stable();
+        r.strict("overlaps", &[ty, PgType::Interval, ty, ty], Bool, overlaps).called_on_null().stable();
     }
+}
+
+/// The instant so many seconds after 1970 began.
+fn from_seconds(seconds: f64) -> Result<i64, SqlError> {
+    if seconds.is_nan() {
+        return Err(SqlError::new("22008", "timestamp cannot be NaN"));
+    }
+    if seconds.is_infinite() {
+        return Ok(if seconds > 0.0 { i64::MAX } else { i64::MIN });
+    }
+    // PostgreSQL rounds what it counts from its own epoch.
+    let since = micros(seconds - f64::from(POSTGRES_EPOCH_DAYS) * 86_400.0);
+    timestamp(POSTGRES_EPOCH_DAYS.into(), since)
 }
 
 fn interval(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
@@ -93,7 +125,8 @@ fn interval(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
 }
 
 /// Whether two periods have a moment in common, each half open and given by its ends in either order, or by a start and a length.
-fn overlaps(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+fn overlaps(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let zone = if call.types[0] == TimestampTz { call.settings().timezone } else { TimeZone::UTC };
     let at = |datum: &Datum| match datum {
         Datum::Timestamp(micros) | Datum::TimestampTz(micros) | Datum::Time(micros) => Some(*micros),
         _ => None,
@@ -101,7 +134,7 @@ fn overlaps(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let period = |start: &Datum, end: &Datum| -> Result<(Option<i64>, Option<i64>), SqlError> {
         let start = at(start);
         let end = match (end, start) {
-            (Datum::Interval(length), Some(start)) => Some(add_interval(start, *length)?),
+            (Datum::Interval(length), Some(start)) => Some(add_interval_in_zone(start, *length, &zone)?),
             (end, _) => at(end),
         };
         // Of one end alone, that is the start.

@@ -9,7 +9,8 @@ use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type, TypeSettings};
 
 use super::{
-    arrays, digest, json, json_build, like, make, math, moments, ordered_set, regexp, series, strings, system,
+    arrays, digest, extract, json, json_build, like, make, math, moments, ordered_set, regexp,
+    series, strings, system, template,
 };
 
 /// What functions know of where they are called.
@@ -189,10 +190,18 @@ const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length cha
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     let mut registry = Registry::default();
-    [moments::register, make::register, system::register].iter().for_each(|register| register(&mut registry));
+    [moments::register, extract::register, make::register, template::register, system::register]
+        .iter()
+        .for_each(|register| register(&mut registry));
     registry.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
-    let of_text =
-        [strings::register, like::register, regexp::register, digest::register, json::register, json_build::register];
+    let of_text = [
+        strings::register,
+        like::register,
+        regexp::register,
+        digest::register,
+        json::register,
+        json_build::register,
+    ];
     let others = [math::register, series::register, arrays::register, ordered_set::register];
     of_text.iter().chain(&others).for_each(|register| register(&mut registry));
     for function in pg_catalog::functions() {

@@ -135,13 +135,7 @@ pub fn arithmetic(operator: BinaryOperator, left: &Datum, right: &Datum) -> Resu
             let (Datum::Float4(a), Datum::Float4(b)) = (left, right) else {
                 return Err(SqlError::internal("not reals"));
             };
-            let value = float(operator, f64::from(*a), f64::from(*b))? as f32;
-            let overflow = value.is_infinite() && a.is_finite() && b.is_finite();
-            if overflow {
-                Err(SqlError::new("22003", "value out of range: overflow"))
-            } else {
-                Ok(Datum::Float4(value))
-            }
+            narrow(float(operator, f64::from(*a), f64::from(*b))?).map(Datum::Float4)
         }
         PgType::Float8 => float(operator, as_f64(left), as_f64(right)).map(Datum::Float8),
         _ => match (temporal(operator, left, right), left, right) {
@@ -237,7 +231,7 @@ fn float(operator: BinaryOperator, a: f64, b: f64) -> Result<f64, SqlError> {
         Power if a == 0.0 && b < 0.0 => {
             return Err(SqlError::new("2201F", "zero raised to a negative power is undefined"));
         }
-        Power if a < 0.0 && b.fract() != 0.0 && b.is_finite() && a.is_finite() => {
+        Power if a < 0.0 && b.fract() != 0.0 && b.is_finite() => {
             let message = "a negative number raised to a non-integer power yields a complex result";
             return Err(SqlError::new("2201F", message));
         }
@@ -253,6 +247,15 @@ fn float(operator: BinaryOperator, a: f64, b: f64) -> Result<f64, SqlError> {
         _ => false,
     };
     if vanished { Err(SqlError::new("22003", "value out of range: underflow")) } else { Ok(value) }
+}
+
+/// A double as a real; 22003 if it is too large or too small for one.
+pub(super) fn narrow(value: f64) -> Result<f32, SqlError> {
+    match value as f32 {
+        real if real.is_infinite() && value.is_finite() => Err(SqlError::new("22003", "value out of range: overflow")),
+        0.0 if value != 0.0 => Err(SqlError::new("22003", "value out of range: underflow")),
+        real => Ok(real),
+    }
 }
 
 fn as_numeric(datum: &Datum) -> Numeric {
@@ -287,10 +290,11 @@ pub fn add_interval_in_zone(micros: i64, interval: Interval, zone: &super::TimeZ
         return Ok(micros);
     }
     let mut at = micros;
-    if interval.months != 0 || interval.days != 0 {
-        let local = datetime::utc_to_local(micros, zone);
-        let moved = add_interval(local, Interval { micros: 0, ..interval })?;
-        at = datetime::local_to_utc(moved, zone);
+    // Each step ends at a time that the zone's clocks show.
+    for step in [Interval::new(interval.months, 0, 0), Interval::new(0, interval.days, 0)] {
+        if step != Interval::default() {
+            at = datetime::local_to_utc(add_interval(datetime::utc_to_local(at, zone), step)?, zone);
+        }
     }
     add_interval(at, Interval::new(0, 0, interval.micros))
 }
@@ -301,7 +305,7 @@ fn difference(left: i64, right: i64) -> Result<Datum, SqlError> {
         return Err(SqlError::new("22008", "cannot subtract infinite timestamps"));
     }
     let micros = left.checked_sub(right).ok_or_else(super::interval::out_of_range)?;
-    Ok(Datum::Interval(Interval::new(0, 0, micros).justify_hours()))
+    Interval::new(0, 0, micros).justify_hours().map(Datum::Interval)
 }
 
 fn temporal(operator: BinaryOperator, left: &Datum, right: &Datum) -> Option<Result<Datum, SqlError>> {
@@ -326,7 +330,9 @@ fn temporal(operator: BinaryOperator, left: &Datum, right: &Datum) -> Option<Res
             Ok(Datum::Int4(a - b))
         }
         (Add, Datum::Date(days), Datum::Time(micros)) | (Add, Datum::Time(micros), Datum::Date(days)) => {
-            date_to_timestamp(*days).map(|start| Datum::Timestamp(start.saturating_add(*micros)))
+            date_to_timestamp(*days)
+                .and_then(|start| add_interval(start, Interval::new(0, 0, *micros)))
+                .map(Datum::Timestamp)
         }
         (Add | Subtract, Datum::Date(days), Datum::Interval(by)) | (Add, Datum::Interval(by), Datum::Date(days)) => {
             date_to_timestamp(*days).and_then(|start| add_interval(start, signed(by)?)).map(Datum::Timestamp)

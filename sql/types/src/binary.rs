@@ -2,8 +2,11 @@
 
 use sql_error::SqlError;
 
-use super::datetime::{POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS};
-use super::text::{fit_string, pad};
+use super::datetime::{
+    MAX_DATE, MIN_DATE, POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS, round_micros, round_timestamp, timestamp,
+};
+use super::interval::{DAY, Qualifier};
+use super::text::{char_byte, char_text, fit_string, pad};
 use super::{ArrayValue, Datum, Interval, Numeric, PgType, TypeSettings, json, parse_text};
 
 fn insufficient() -> SqlError {
@@ -41,24 +44,31 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
         PgType::Float4 => Datum::Float4(f32::from_be_bytes(fixed(bytes)?)),
         PgType::Float8 => Datum::Float8(f64::from_be_bytes(fixed(bytes)?)),
         PgType::Numeric => Datum::Numeric(Numeric::decode_binary(bytes)?.with_typmod(typmod)?),
-        PgType::Text | PgType::Unknown | PgType::QChar => Datum::Text(utf8(bytes)?.to_owned()),
+        PgType::Text | PgType::Unknown => Datum::Text(utf8(bytes)?.to_owned()),
+        PgType::QChar => Datum::Text(char_text(fixed::<1>(bytes)?[0])),
         PgType::Name => Datum::Text(super::text::truncate_name(utf8(bytes)?).to_owned()),
         PgType::Varchar | PgType::Bpchar => Datum::Text(fit_string(utf8(bytes)?, ty, typmod, false)?),
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Date => Datum::Date(match i32::from_be_bytes(fixed(bytes)?) {
             infinite @ (i32::MAX | i32::MIN) => infinite,
-            days => days.checked_add(POSTGRES_EPOCH_DAYS).ok_or_else(|| SqlError::new("22008", "date out of range"))?,
+            days => days
+                .checked_add(POSTGRES_EPOCH_DAYS)
+                .filter(|days| (MIN_DATE..=MAX_DATE).contains(days))
+                .ok_or_else(|| SqlError::new("22008", "date out of range"))?,
         }),
-        PgType::Time => Datum::Time(i64::from_be_bytes(fixed(bytes)?)),
-        PgType::Timestamp => Datum::Timestamp(from_postgres_epoch(i64::from_be_bytes(fixed(bytes)?))?),
-        PgType::TimestampTz => Datum::TimestampTz(from_postgres_epoch(i64::from_be_bytes(fixed(bytes)?))?),
+        PgType::Time => match i64::from_be_bytes(fixed(bytes)?) {
+            micros @ 0..=DAY => Datum::Time(round_micros(micros, typmod)),
+            _ => return Err(SqlError::new("22008", "time out of range")),
+        },
+        PgType::Timestamp => Datum::Timestamp(from_postgres_epoch(i64::from_be_bytes(fixed(bytes)?), typmod)?),
+        PgType::TimestampTz => Datum::TimestampTz(from_postgres_epoch(i64::from_be_bytes(fixed(bytes)?), typmod)?),
         PgType::Interval => {
             let bytes: [u8; 16] = fixed(bytes)?;
-            Datum::Interval(Interval {
+            Datum::Interval(Qualifier::of_typmod(typmod).apply(Interval {
                 micros: i64::from_be_bytes(fixed(&bytes[..8])?),
                 days: i32::from_be_bytes(fixed(&bytes[8..12])?),
                 months: i32::from_be_bytes(fixed(&bytes[12..])?),
-            })
+            })?)
         }
         PgType::Uuid => Datum::Uuid(fixed(bytes)?),
         PgType::Json => {
@@ -82,10 +92,10 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
     })
 }
 
-fn from_postgres_epoch(micros: i64) -> Result<i64, SqlError> {
+fn from_postgres_epoch(micros: i64, typmod: i32) -> Result<i64, SqlError> {
     match micros {
         i64::MAX | i64::MIN => Ok(micros),
-        micros => micros.checked_add(POSTGRES_EPOCH_MICROS).ok_or_else(super::datetime::timestamp_out_of_range),
+        micros => timestamp(i64::from(POSTGRES_EPOCH_DAYS), micros).map(|at| round_timestamp(at, typmod)),
     }
 }
 
@@ -115,6 +125,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
             pad(value, typmod, &mut padded);
             out.extend_from_slice(padded.as_bytes());
         }
+        Datum::Text(value) if ty == PgType::QChar => out.push(char_byte(value)),
         Datum::Text(value) | Datum::Json(value) => out.extend_from_slice(value.as_bytes()),
         Datum::Bytea(value) => out.extend_from_slice(value),
         Datum::Date(days @ (i32::MAX | i32::MIN)) => out.extend_from_slice(&days.to_be_bytes()),

@@ -15,9 +15,13 @@
 
 use sql_error::SqlError;
 
-use super::datetime::{date_to_timestamp, local_to_utc, round_micros, split, timestamp_to_date, utc_to_local};
+use super::arithmetic::narrow;
+use super::datetime::{
+    date_to_timestamp, is_infinite, local_to_utc, round_micros, round_timestamp, split, timestamp_to_date, utc_to_local,
+};
 use super::float::{parse_f32, parse_f64};
-use super::text::{fit_string, truncate_name};
+use super::interval::Qualifier;
+use super::text::{char_byte, char_text, fit_string, truncate_name};
 use super::{Datum, Interval, Numeric, PgType, TypeSettings, format_type, json, parse_text, to_text};
 
 /// Where a cast is applied without being asked for; each level includes those before.
@@ -138,8 +142,10 @@ fn convert(
         return to_number(&datum, from, to, typmod);
     }
     match (&datum, to) {
-        (Datum::Text(text), PgType::Int4) if from == PgType::QChar => {
-            Ok(Datum::Int4(text.bytes().next().map_or(0, i32::from)))
+        (Datum::Text(text), PgType::Int4) if from == PgType::QChar => Ok(Datum::Int4(i32::from(char_byte(text) as i8))),
+        // Only a literal is read in the light of the type's fields.
+        (Datum::Text(text), PgType::Interval) if from != PgType::Unknown => {
+            Qualifier::of_typmod(typmod).apply(super::interval::parse(text, -1)?).map(Datum::Interval)
         }
         (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
@@ -172,13 +178,15 @@ fn to_string(
         Datum::Text(text) => text,
         // A cast writes true and false in full; the text format has t and f.
         Datum::Bool(value) if to != PgType::Name => value.to_string(),
-        Datum::Int4(code) if to == PgType::QChar => char::from(code as u8).to_string(),
+        Datum::Int4(code) if to == PgType::QChar => {
+            char_text(i8::try_from(code).map_err(|_| SqlError::new("22003", "\"char\" out of range"))? as u8)
+        }
         other => to_text(&other, from, -1, settings),
     };
     Ok(match to {
         PgType::Varchar | PgType::Bpchar => fit_string(&text, to, typmod, cut)?,
         PgType::Name => truncate_name(&text).to_owned(),
-        PgType::QChar => text.chars().next().map(String::from).unwrap_or_default(),
+        PgType::QChar => char_text(char_byte(&text)),
         _ => text,
     })
 }
@@ -204,6 +212,7 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
             &parsed
         }
         Datum::Bool(value) => return Ok(Datum::Int4(i32::from(*value))),
+        Datum::Oid(oid) if to == PgType::Int4 => return Ok(Datum::Int4(*oid as i32)),
         other => other,
     };
     let mismatch =
@@ -250,12 +259,12 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
                 Datum::Numeric(value) => value.to_f64(),
                 other => other.as_i64().ok_or_else(mismatch)? as f64,
             };
-            if to == PgType::Float8 {
-                return Ok(Datum::Float8(value));
+            match (to, datum) {
+                (PgType::Float8, _) => Ok(Datum::Float8(value)),
+                // By way of a double it would be rounded twice.
+                (_, Datum::Int8(whole)) => Ok(Datum::Float4(*whole as f32)),
+                _ => narrow(value).map(Datum::Float4),
             }
-            let narrow = value as f32;
-            let lost = (narrow.is_infinite() && value.is_finite()) || (narrow == 0.0 && value != 0.0);
-            if lost { Err(out_of_range()) } else { Ok(Datum::Float4(narrow)) }
         }
         _ => {
             let value = match datum {
@@ -278,28 +287,35 @@ fn float_to_integer(value: f64) -> Option<i64> {
 /// Casts among dates, times, timestamps and intervals; none when this is no such cast.
 fn to_moment(datum: &Datum, to: PgType, typmod: i32, settings: &TypeSettings) -> Option<Result<Datum, SqlError>> {
     let zone = &settings.timezone;
+    let fit = |interval| Qualifier::of_typmod(typmod).apply(interval).map(Datum::Interval);
     Some(match (datum, to) {
         (Datum::Date(days), PgType::Timestamp) => date_to_timestamp(*days).map(Datum::Timestamp),
         (Datum::Date(days), PgType::TimestampTz) => {
             date_to_timestamp(*days).map(|micros| Datum::TimestampTz(local_to_utc(micros, zone)))
         }
-        (Datum::Timestamp(micros), PgType::Timestamp) => Ok(Datum::Timestamp(round_micros(*micros, typmod))),
+        (Datum::Timestamp(micros), PgType::Timestamp) => Ok(Datum::Timestamp(round_timestamp(*micros, typmod))),
         (Datum::Timestamp(micros), PgType::TimestampTz) => {
-            Ok(Datum::TimestampTz(round_micros(local_to_utc(*micros, zone), typmod)))
+            Ok(Datum::TimestampTz(round_timestamp(local_to_utc(*micros, zone), typmod)))
         }
-        (Datum::TimestampTz(micros), PgType::TimestampTz) => Ok(Datum::TimestampTz(round_micros(*micros, typmod))),
+        (Datum::TimestampTz(micros), PgType::TimestampTz) => Ok(Datum::TimestampTz(round_timestamp(*micros, typmod))),
         (Datum::TimestampTz(micros), PgType::Timestamp) => {
-            Ok(Datum::Timestamp(round_micros(utc_to_local(*micros, zone), typmod)))
+            Ok(Datum::Timestamp(round_timestamp(utc_to_local(*micros, zone), typmod)))
         }
         (Datum::Timestamp(micros), PgType::Date) => Ok(Datum::Date(timestamp_to_date(*micros))),
         (Datum::TimestampTz(micros), PgType::Date) => Ok(Datum::Date(timestamp_to_date(utc_to_local(*micros, zone)))),
+        (Datum::Timestamp(micros) | Datum::TimestampTz(micros), PgType::Time) if is_infinite(*micros) => {
+            Ok(Datum::Null)
+        }
         (Datum::Timestamp(micros), PgType::Time) => Ok(Datum::Time(round_micros(split(*micros).1, typmod))),
         (Datum::TimestampTz(micros), PgType::Time) => {
             Ok(Datum::Time(round_micros(split(utc_to_local(*micros, zone)).1, typmod)))
         }
-        (Datum::Time(micros), PgType::Interval) => Ok(Datum::Interval(Interval::new(0, 0, *micros))),
+        (Datum::Time(micros), PgType::Interval) => fit(Interval::new(0, 0, *micros)),
+        (Datum::Interval(interval), PgType::Interval) => fit(*interval),
         (Datum::Time(micros), PgType::Time) => Ok(Datum::Time(round_micros(*micros, typmod))),
-        (Datum::Interval(interval), PgType::Time) => Ok(Datum::Time(interval.micros.rem_euclid(super::interval::DAY))),
+        (Datum::Interval(interval), PgType::Time) => {
+            Ok(Datum::Time(round_micros(interval.micros.rem_euclid(super::interval::DAY), typmod)))
+        }
         _ => return None,
     })
 }

@@ -9,13 +9,12 @@
 
 use sql_error::SqlError;
 
-use super::interval::{DAY, Fraction};
+use super::interval::{DAY, Fraction, Unit};
 use super::{TimeZone, TypeSettings};
 
+mod fields;
 mod parse;
 
-pub use parse::MONTHS;
-pub(super) use parse::zone_abbreviated;
 pub use parse::{parse_date, parse_time, parse_timestamp, parse_timestamptz};
 
 const SECOND: u64 = 1_000_000;
@@ -159,7 +158,15 @@ pub fn add_months(micros: i64, months: i32) -> Result<i64, SqlError> {
     timestamp(days_from_civil(year, month, day), time)
 }
 
-/// Rounds to `typmod` digits of a second (none when negative).
+/// Rounds a timestamp to `typmod` digits of a second (none when negative). Halves go away from PostgreSQL's epoch.
+pub fn round_timestamp(micros: i64, typmod: i32) -> i64 {
+    match is_infinite(micros) {
+        true => micros,
+        false => round_micros(micros - POSTGRES_EPOCH_MICROS, typmod).saturating_add(POSTGRES_EPOCH_MICROS),
+    }
+}
+
+/// Rounds a time of day to `typmod` digits of a second (none when negative).
 pub fn round_micros(micros: i64, typmod: i32) -> i64 {
     if !(0..6).contains(&typmod) || is_infinite(micros) {
         return micros;
@@ -212,35 +219,26 @@ pub fn format_timestamptz(micros: i64, zone: &TimeZone) -> String {
     let offset = zone.offset_at_utc(micros);
     let (days, time) = split(micros.saturating_add(i64::from(offset) * SECOND as i64));
     let (day, era) = write_day(civil(days));
-    format!("{day} {}{}{era}", format_time(time), super::settings::format_offset(offset))
+    format!("{day} {}{}{era}", format_time(time), super::time_zone::format_offset(offset))
 }
 
-/// Start of the field that holds a local timestamp (`date_trunc`).
-pub fn truncate(field: &str, micros: i64) -> Result<i64, SqlError> {
+/// Start of the unit of time that holds a local timestamp (`date_trunc`).
+pub fn truncate(unit: Unit, micros: i64) -> Result<i64, SqlError> {
     if is_infinite(micros) {
         return Ok(micros);
     }
     let (days, time) = split(micros);
     let date = civil(days);
-    let cut = |unit: i64| timestamp(days, time - time % unit);
     let day = |year: i64, month: u32| timestamp(days_from_civil(year, month, 1), 0);
-    match field.to_ascii_lowercase().as_str() {
-        "microseconds" | "microsecond" | "us" => Ok(micros),
-        "milliseconds" | "millisecond" | "ms" => cut(1000),
-        "second" | "seconds" | "s" | "sec" => cut(1_000_000),
-        "minute" | "minutes" | "m" | "min" => cut(60_000_000),
-        "hour" | "hours" | "h" => cut(3_600_000_000),
-        "day" | "days" | "d" => timestamp(days, 0),
-        "week" | "weeks" | "w" => timestamp(days - (days + 3).rem_euclid(7), 0),
-        "month" | "months" | "mon" => day(date.year, date.month),
-        "quarter" => day(date.year, (date.month - 1) / 3 * 3 + 1),
-        "year" | "years" | "y" => day(date.year, 1),
-        "decade" => day(date.year.div_euclid(10) * 10, 1),
-        "century" => day((date.year - 1).div_euclid(100) * 100 + 1, 1),
-        "millennium" => day((date.year - 1).div_euclid(1000) * 1000 + 1, 1),
-        _ => {
-            Err(SqlError::new("22023", format!("unit \"{field}\" not recognized for type timestamp without time zone")))
-        }
+    match unit {
+        Unit::Week => timestamp(days - (days + 3).rem_euclid(7), 0),
+        Unit::Month => day(date.year, date.month),
+        Unit::Quarter => day(date.year, (date.month - 1) / 3 * 3 + 1),
+        Unit::Year => day(date.year, 1),
+        Unit::Decade => day(date.year.div_euclid(10) * 10, 1),
+        Unit::Century => day((date.year - 1).div_euclid(100) * 100 + 1, 1),
+        Unit::Millennium => day((date.year - 1).div_euclid(1000) * 1000 + 1, 1),
+        _ => timestamp(days, time - time % unit.micros().unwrap_or(DAY)),
     }
 }
 

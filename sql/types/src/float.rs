@@ -79,7 +79,7 @@ fn has_nonzero_digit(text: &str) -> bool {
 fn prepare<'a>(text: &'a str, name: &str) -> Result<(&'a str, Option<f64>), SqlError> {
     let trimmed = text.trim();
     let named = match trimmed.to_ascii_lowercase().as_str() {
-        "nan" => Some(f64::NAN),
+        "nan" | "+nan" | "-nan" => Some(f64::NAN),
         "inf" | "infinity" | "+inf" | "+infinity" => Some(f64::INFINITY),
         "-inf" | "-infinity" => Some(f64::NEG_INFINITY),
         _ => None,

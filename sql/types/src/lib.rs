@@ -37,6 +37,7 @@ mod record;
 mod settings;
 mod sql_name;
 mod text;
+mod time_zone;
 
 pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
@@ -49,6 +50,7 @@ pub use datum::{ArrayValue, Datum, Interval};
 pub use numeric::Numeric;
 pub use pg_type::PgType;
 pub use record::{Field, RecordValue, Type, common_type};
-pub use settings::{Names, TimeZone, TypeSettings};
-pub use sql_name::{format_type, from_sql_name, from_sqlparser};
+pub use settings::{Names, TypeSettings};
+pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
 pub use text::{format_text, parse_text, to_text};
+pub use time_zone::{TimeZone, parse_offset};

@@ -4,6 +4,7 @@ use sql_error::SqlError;
 use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
 
 use super::PgType;
+use super::interval::Qualifier;
 use super::numeric::{numeric_typmod, precision_and_scale};
 
 /// A type and its modifier by any of its SQL names without modifiers: `integer`, `_text`, `timestamp with time zone`, `int4[]`.
@@ -66,9 +67,9 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
             let ty = if has_zone(zone) { PgType::TimestampTz } else { PgType::Timestamp };
             Ok((ty, seconds_modifier(precision)?))
         }
-        DataType::Interval { fields: None, precision: None } => plain(PgType::Interval),
-        DataType::Interval { .. } => {
-            Err(SqlError::unsupported(format!("the type {}", data_type.to_string().to_lowercase())))
+        DataType::Interval { fields, precision } => {
+            let fields = fields.as_ref().map(ToString::to_string).unwrap_or_default();
+            Ok((PgType::Interval, interval_modifier(&fields, *precision)?))
         }
         DataType::Uuid => plain(PgType::Uuid),
         DataType::JSON => plain(PgType::Json),
@@ -155,9 +156,6 @@ fn array_type(element: &ArrayElemTypeDef, whole: &DataType) -> Result<(PgType, i
 
 fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlError> {
     let ty = from_sql_name(name).ok_or_else(|| unknown_type(name))?;
-    if ty == PgType::Interval && !modifiers.is_empty() {
-        return Err(SqlError::unsupported(format!("the type {name}({})", modifiers.join(", "))));
-    }
     let numbers: Vec<i64> = modifiers.iter().filter_map(|modifier| modifier.parse().ok()).collect();
     let typmod = match (ty, numbers.as_slice()) {
         (PgType::Varchar | PgType::Bpchar, [length]) => length_modifier(Some(*length), ty.typname())?,
@@ -165,6 +163,7 @@ fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlErr
         (PgType::Numeric, [precision]) => checked_numeric_modifier(*precision, 0)?,
         (PgType::Numeric, [precision, scale]) => checked_numeric_modifier(*precision, *scale)?,
         (PgType::Timestamp | PgType::TimestampTz | PgType::Time, [digits]) => seconds_modifier(&Some(*digits as u64))?,
+        (PgType::Interval, [digits]) => interval_modifier("", Some(*digits as u64))?,
         _ => -1,
     };
     Ok((ty, typmod))
@@ -208,6 +207,17 @@ fn length_modifier(length: Option<i64>, name: &str) -> Result<i32, SqlError> {
     }
 }
 
+/// The typmod of an interval type with these fields (`day to second`; empty for all) and digits of a second.
+///
+/// # Errors
+/// 42601 if SQL has no such type.
+pub fn interval_modifier(fields: &str, digits: Option<u64>) -> Result<i32, SqlError> {
+    let qualifier = Qualifier::new(fields, digits);
+    qualifier
+        .map(Qualifier::typmod)
+        .ok_or_else(|| SqlError::new("42601", format!("syntax error at or near \"{fields}\"")))
+}
+
 fn seconds_modifier(precision: &Option<u64>) -> Result<i32, SqlError> {
     Ok(precision.map_or(-1, |digits| digits.min(6) as i32))
 }
@@ -237,6 +247,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Timestamp => format!("timestamp{seconds} without time zone"),
         PgType::TimestampTz => format!("timestamp{seconds} with time zone"),
         PgType::Time => format!("time{seconds} without time zone"),
+        PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
         other => other.typname().into(),
     }
 }

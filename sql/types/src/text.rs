@@ -24,13 +24,13 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Text | PgType::Unknown => Ok(Datum::Text(text.to_owned())),
         PgType::Varchar | PgType::Bpchar => fit_string(text, ty, typmod, false).map(Datum::Text),
         PgType::Name => Ok(Datum::Text(truncate_name(text).to_owned())),
-        PgType::QChar => Ok(Datum::Text(text.chars().next().map(String::from).unwrap_or_default())),
+        PgType::QChar => Ok(Datum::Text(char_text(char_byte(text)))),
         PgType::Bytea => bytea::parse(text).map(Datum::Bytea),
         PgType::Date => datetime::parse_date(text, settings).map(Datum::Date),
-        PgType::Time => datetime::parse_time(text, typmod).map(Datum::Time),
+        PgType::Time => datetime::parse_time(text, typmod, settings).map(Datum::Time),
         PgType::Timestamp => datetime::parse_timestamp(text, typmod, settings).map(Datum::Timestamp),
         PgType::TimestampTz => datetime::parse_timestamptz(text, typmod, settings).map(Datum::TimestampTz),
-        PgType::Interval => interval::parse(text).map(Datum::Interval),
+        PgType::Interval => interval::parse(text, typmod).map(Datum::Interval),
         PgType::Uuid => parse_uuid(text).map(Datum::Uuid),
         PgType::Json => json::validate(text).map(|()| Datum::Json(text.to_owned())),
         PgType::Jsonb => json::canonical(text).map(Datum::Jsonb),
@@ -130,6 +130,26 @@ pub fn pad(value: &str, typmod: i32, out: &mut String) {
     }
 }
 
+/// The one byte of a `"char"`: the first of a text, or the one that it spells in octal; zero of the empty text.
+pub fn char_byte(text: &str) -> u8 {
+    match *text.as_bytes() {
+        [b'\\', high @ b'0'..=b'7', middle @ b'0'..=b'7', low @ b'0'..=b'7'] => {
+            (high & 7) << 6 | (middle & 7) << 3 | low & 7
+        }
+        [first, ..] => first,
+        [] => 0,
+    }
+}
+
+/// The text of a `"char"`, which is also how it is held.
+pub fn char_text(byte: u8) -> String {
+    match byte {
+        0 => String::new(),
+        0x80.. => format!("\\{byte:03o}"),
+        _ => char::from(byte).to_string(),
+    }
+}
+
 /// At most 63 bytes, at a character's end, as `name` keeps.
 pub fn truncate_name(text: &str) -> &str {
     let mut end = text.len().min(63);
@@ -163,13 +183,12 @@ fn parse_integer<T: TryFrom<i64>>(text: &str, ty: PgType) -> Result<T, SqlError>
 }
 
 fn parse_uuid(text: &str) -> Result<[u8; 16], SqlError> {
-    let trimmed = text.trim();
-    let bare = trimmed.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(trimmed);
+    let bare = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(text);
     let mut digits = Vec::with_capacity(32);
     for (index, byte) in bare.bytes().enumerate() {
         match byte {
             // Hyphens are allowed between groups of four digits.
-            b'-' if index > 0 && digits.len() % 4 == 0 && digits.len() < 32 => {}
+            b'-' if index > 0 && bare.as_bytes()[index - 1] != b'-' && digits.len() % 4 == 0 && digits.len() < 32 => {}
             byte if byte.is_ascii_hexdigit() => {
                 digits.push(char::from(byte).to_digit(16).expect("a hexadecimal digit") as u8)
             }
@@ -186,9 +205,9 @@ fn parse_uuid(text: &str) -> Result<[u8; 16], SqlError> {
 
 fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, SqlError> {
     let trimmed = text.trim();
-    if let Ok(number) = trimmed.parse::<i64>() {
+    if let Ok(number) = trimmed.parse::<i128>() {
         // oid takes negative numbers as their unsigned twins.
-        let fits = (-(1i64 << 31)..1i64 << 32).contains(&number);
+        let fits = (-(1 << 31)..1 << 32).contains(&number);
         let overflow = || SqlError::new("22003", format!("value \"{text}\" is out of range for type {}", ty.typname()));
         return if fits { Ok(number as u32) } else { Err(overflow()) };
     }

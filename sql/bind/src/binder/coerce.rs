@@ -48,7 +48,9 @@ impl Binder<'_> {
                 Op::Param(number) => expr.ty = self.params.infer(*number, to.base).into(),
                 Op::Const(value) => {
                     if let Datum::Text(text) = value {
-                        *value = parse_text(text, to.base, -1, &self.context.session.types)?;
+                        // The fields of an interval type say what a bare number counts.
+                        let typmod = if to.base == PgType::Interval { to.typmod } else { -1 };
+                        *value = parse_text(text, to.base, typmod, &self.context.session.types)?;
                     }
                     expr.ty = Type { typmod: -1, ..to.clone() };
                 }

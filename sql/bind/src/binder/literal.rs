@@ -1,8 +1,8 @@
 //! Literals and parameters.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Interval, PgType, interval};
-use sqlparser::ast::{self, DateTimeField, Value};
+use sql_types::{Datum, PgType, Type, interval, interval_modifier};
+use sqlparser::ast::{self, Value};
 
 use super::{Binder, Result, fail};
 use crate::tree::{Expr, Op};
@@ -76,38 +76,12 @@ pub(super) fn interval_literal(literal: &ast::Interval) -> Result<Expr> {
         ast::Expr::Value(value) => value.value.clone().into_string(),
         _ => None,
     };
-    let Some(mut text) = text else {
+    let Some(text) = text else {
         return fail(code::SYNTAX_ERROR, format!("an interval is written as a string, not as {}", literal.value));
     };
-    let field = literal.last_field.as_ref().or(literal.leading_field.as_ref());
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let is_number = |word: &str| word.parse::<f64>().is_ok();
-    text = match (&words[..], &literal.leading_field, field) {
-        ([days, hours], _, Some(DateTimeField::Hour)) if is_number(days) && is_number(hours) => {
-            format!("{days} days {hours} hours")
-        }
-        ([.., last], _, Some(field)) if is_number(last) => format!("{text} {field}"),
-        ([before @ .., last], Some(DateTimeField::Minute), Some(DateTimeField::Second))
-            if last.matches(':').count() == 1 =>
-        {
-            let (sign, clock) = last.split_at(usize::from(last.starts_with(['-', '+'])));
-            format!("{} {sign}0:{clock}", before.join(" "))
-        }
-        _ => text,
-    };
-    let Interval { months, days, micros } = interval::parse(&text)?;
-    let value = match field {
-        Some(DateTimeField::Year) => Interval::new(months - months % 12, 0, 0),
-        Some(DateTimeField::Month) => Interval::new(months, 0, 0),
-        Some(DateTimeField::Day) => Interval::new(months, days, 0),
-        Some(DateTimeField::Hour) => Interval::new(months, days, micros - micros % 3_600_000_000),
-        Some(DateTimeField::Minute) => Interval::new(months, days, micros - micros % 60_000_000),
-        Some(DateTimeField::Second) | None => {
-            let digits = literal.fractional_seconds_precision.or(literal.leading_precision).unwrap_or(6).min(6);
-            let unit = 10_i64.pow(6 - digits as u32);
-            Interval::new(months, days, micros.saturating_add(micros.signum() * (unit / 2)) / unit * unit)
-        }
-        Some(other) => return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\"")),
-    };
-    Ok(Expr::constant(Datum::Interval(value), PgType::Interval))
+    let fields: Vec<String> =
+        literal.leading_field.iter().chain(&literal.last_field).map(ToString::to_string).collect();
+    let typmod =
+        interval_modifier(&fields.join(" to "), literal.fractional_seconds_precision.or(literal.leading_precision))?;
+    Ok(Expr::constant(Datum::Interval(interval::parse(&text, typmod)?), Type { typmod, ..PgType::Interval.into() }))
 }

@@ -81,7 +81,7 @@ impl Session {
                 if let Ok(Datum::TimestampTz(micros)) = parse_text(&text, PgType::TimestampTz, -1, &view.types) {
                     return of_micros(micros);
                 }
-                match (of_decimal(&text), interval::parse(&text)) {
+                match (of_decimal(&text), interval::parse(&text, -1)) {
                     (Some(timestamp), _) => Ok(timestamp),
                     (None, Ok(back)) => of_micros(back_from(now_micros, back)?),
                     (None, Err(_)) => Err(wrong()),

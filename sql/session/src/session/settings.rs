@@ -359,8 +359,7 @@ impl Settings {
         };
         match name.as_str() {
             "TimeZone" => {
-                base.timezone = TimeZone::parse(&value).map_err(|_| invalid(&value))?;
-                value = base.timezone.name();
+                (base.timezone, value) = TimeZone::parse_setting(&value)?;
             }
             "search_path" => base.search_path = search_path(&value, &base.user),
             // Letters and digits alone make an encoding's name: drivers quote it, or write `utf-8`.

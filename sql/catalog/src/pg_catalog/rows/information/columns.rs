@@ -1,5 +1,6 @@
 //! `information_schema.columns`.
 
+use sql_types::interval::Qualifier;
 use sql_types::numeric::precision_and_scale;
 use sql_types::{PgType, format_type};
 
@@ -7,7 +8,7 @@ use super::{Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, sho
 use crate::pg_catalog::rows::{has_default, optional, shown_default};
 use crate::{ColumnDescriptor, Identity};
 
-const NAMES: [&str; 27] = [
+const NAMES: [&str; 28] = [
     "table_catalog",
     "table_schema",
     "table_name",
@@ -22,6 +23,7 @@ const NAMES: [&str; 27] = [
     "numeric_precision_radix",
     "numeric_scale",
     "datetime_precision",
+    "interval_type",
     "udt_catalog",
     "udt_schema",
     "udt_name",
@@ -101,6 +103,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         sizes.radix,
         sizes.scale,
         sizes.datetime,
+        optional(interval_fields(column)),
         catalog(context),
         text("pg_catalog"),
         text(column.ty.typname()),
@@ -115,6 +118,14 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         text("NEVER"),
         yes_or_no(place.updatable),
     ]
+}
+
+/// The fields that a column of intervals names: `DAY TO SECOND(3)`.
+fn interval_fields(column: &ColumnDescriptor) -> Option<String> {
+    format_type(column.ty, column.typmod)
+        .strip_prefix("interval ")
+        .filter(|_| !column.ty.is_array())
+        .map(str::to_uppercase)
 }
 
 /// How large values of a column can be.
@@ -157,7 +168,8 @@ impl Sizes {
                 }
             }
             PgType::Date => sizes.datetime = int(0),
-            PgType::Time | PgType::Timestamp | PgType::TimestampTz | PgType::Interval => {
+            PgType::Interval => sizes.datetime = int(Qualifier::of_typmod(typmod).digits().unwrap_or(6)),
+            PgType::Time | PgType::Timestamp | PgType::TimestampTz => {
                 sizes.datetime = int(if (0..=6).contains(&typmod) { typmod } else { 6 });
             }
             _ => {}

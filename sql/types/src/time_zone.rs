@@ -1,0 +1,231 @@
+//! Time zones, and the ways in which they are written.
+//!
+//! | written | in `SET TimeZone` | in `AT TIME ZONE` | in a timestamp's text |
+//! |---|---|---|---|
+//! | `Europe/Berlin` | that zone | that zone | that zone |
+//! | `CET` | the zone, with its summer time | one hour east | one hour east |
+//! | `UTC+2` | two hours west, as POSIX counts | west | west |
+//! | `+02:00` | west | west | east, as ISO 8601 counts |
+//! | `+2` | east | west | east |
+//!
+//! Sources: PostgreSQL 15 manual, 8.5.3 and appendices B.4 and B.5.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use chrono::{NaiveDateTime, Offset, TimeZone as _};
+use chrono_tz::Tz;
+use sql_error::{SqlError, code};
+
+use super::Interval;
+
+const DAY_MICROS: i64 = 86_400_000_000;
+/// An offset is less than a week.
+const OFFSET_SECONDS_MAX: i32 = 168 * 3600 - 1;
+/// The longest abbreviation that a fixed zone keeps.
+const ABBREVIATION_BYTES_MAX: usize = 15;
+
+/// A time zone: by name from the tz database, or a fixed offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeZone(Rule);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rule {
+    Named(Tz),
+    /// Seconds east of UTC, and what that time is called, padded with zeros.
+    Fixed(i32, [u8; ABBREVIATION_BYTES_MAX]),
+    /// Moscow's standard time, the one abbreviation in use whose offset has changed.
+    Moscow,
+}
+
+static ABBREVIATIONS: LazyLock<HashMap<&str, TimeZone>> = LazyLock::new(|| {
+    let entry = |line: &'static str| {
+        let (name, meaning) = line.split_once('\t')?;
+        let zone = match meaning.parse() {
+            Ok(east) => TimeZone::fixed(east),
+            Err(_) if name == "msk" => TimeZone(Rule::Moscow),
+            Err(_) => TimeZone(Rule::Named(meaning.parse().ok()?)),
+        };
+        Some((name, zone))
+    };
+    include_str!("time_zone/abbreviations.tsv").lines().filter_map(entry).collect()
+});
+
+impl TimeZone {
+    /// UTC.
+    pub const UTC: TimeZone = TimeZone(Rule::Named(Tz::UTC));
+
+    /// So many seconds east of UTC, all year.
+    pub const fn fixed(east_seconds: i32) -> TimeZone {
+        TimeZone(Rule::Fixed(east_seconds, [0; ABBREVIATION_BYTES_MAX]))
+    }
+
+    /// As far east of UTC as an interval says.
+    ///
+    /// # Errors
+    /// 22023 if it has months or days.
+    pub fn of_interval(east: Interval) -> Result<TimeZone, SqlError> {
+        let invalid =
+            |why| SqlError::new(code::INVALID_PARAMETER_VALUE, format!("interval time zone \"{east}\" {why}"));
+        if east.months != 0 || east.days != 0 {
+            return Err(invalid("must not include months or days"));
+        }
+        i32::try_from(east.micros / 1_000_000).map(TimeZone::fixed).map_err(|_| invalid("is out of range"))
+    }
+
+    /// By its name in the tz database, in any case, or by a POSIX specification such as `UTC+3`.
+    ///
+    /// # Errors
+    /// 22023 for anything else; 0A000 for a POSIX specification with summer time.
+    pub fn parse(name: &str) -> Result<TimeZone, SqlError> {
+        if let Some(zone) = chrono_tz::TZ_VARIANTS.iter().find(|zone| zone.name().eq_ignore_ascii_case(name)) {
+            return Ok(TimeZone(Rule::Named(*zone)));
+        }
+        match posix(name) {
+            Some((abbreviation, west, "")) if abbreviation.len() <= ABBREVIATION_BYTES_MAX => {
+                Ok(TimeZone::called(&abbreviation.to_ascii_uppercase(), -west))
+            }
+            Some((.., summer)) if summer.starts_with(|c: char| c.is_ascii_alphabetic() || c == '<') => {
+                Err(SqlError::unsupported(format!("the POSIX time zone \"{name}\", with rules for summer time,")))
+            }
+            _ => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))),
+        }
+    }
+
+    /// As an expression names it: an abbreviation, which stands for one offset all year, goes before a zone of that name.
+    ///
+    /// # Errors
+    /// As [`TimeZone::parse`].
+    pub fn parse_in_expression(name: &str) -> Result<TimeZone, SqlError> {
+        ABBREVIATIONS.get(name.to_ascii_lowercase().as_str()).map_or_else(|| TimeZone::parse(name), |zone| Ok(*zone))
+    }
+
+    /// The zone that a value of the setting `TimeZone` means, and the value as `SHOW` prints it. Besides what [`TimeZone::parse`]
+    /// takes, it may be a number of hours or `INTERVAL '…'`, which both count eastward.
+    ///
+    /// # Errors
+    /// As [`TimeZone::parse`].
+    pub fn parse_setting(value: &str) -> Result<(TimeZone, String), SqlError> {
+        let invalid = || {
+            let message = format!("invalid value for parameter \"TimeZone\": \"{value}\"");
+            SqlError::new(code::INVALID_PARAMETER_VALUE, message)
+        };
+        let east = if let Some(quoted) = value.to_ascii_lowercase().strip_prefix("interval") {
+            let text = quoted.split('\'').nth(1).ok_or_else(invalid)?;
+            TimeZone::of_interval(super::interval::parse(text, -1)?).map_err(|_| invalid())?.offset_at_utc(0)
+        } else if let Some(hours) = value.trim_start().parse::<f64>().ok().filter(|hours| hours.is_finite()) {
+            (hours * 3600.0) as i32
+        } else {
+            return match TimeZone::parse(value) {
+                Ok(zone @ TimeZone(Rule::Named(named))) => Ok((zone, named.name().to_owned())),
+                Ok(zone) if zone.offset_at_utc(0) % 60 == 0 => Ok((zone, value.to_ascii_uppercase())),
+                Err(error) if error.code == code::FEATURE_NOT_SUPPORTED => Err(error),
+                _ => Err(invalid()),
+            };
+        };
+        if !(-OFFSET_SECONDS_MAX..=OFFSET_SECONDS_MAX).contains(&east) {
+            return Err(invalid().detail("UTC timezone offset is out of range."));
+        }
+        let (offset, westward) = (format_offset(east), if east < 0 { '+' } else { '-' });
+        Ok((TimeZone::called(&offset, east), format!("<{offset}>{westward}{}", &offset[1..])))
+    }
+
+    fn called(abbreviation: &str, east_seconds: i32) -> TimeZone {
+        let mut bytes = [0; ABBREVIATION_BYTES_MAX];
+        bytes.iter_mut().zip(abbreviation.bytes()).for_each(|(place, byte)| *place = byte);
+        TimeZone(Rule::Fixed(east_seconds, bytes))
+    }
+
+    /// Seconds east of UTC in force at an instant.
+    pub fn offset_at_utc(&self, micros: i64) -> i32 {
+        /// From 2011-03-26 23:00 to 2014-10-25 22:00 UTC, in seconds.
+        const MOSCOW_AHEAD: std::ops::Range<i64> = 1_301_180_400..1_414_274_400;
+        match self.0 {
+            Rule::Fixed(seconds, _) => seconds,
+            Rule::Named(Tz::UTC) => 0,
+            Rule::Named(zone) => zone.offset_from_utc_datetime(&tabulated(micros)).fix().local_minus_utc(),
+            Rule::Moscow => 3600 * (3 + i32::from(MOSCOW_AHEAD.contains(&(micros / 1_000_000)))),
+        }
+    }
+
+    /// What the time in force at an instant is called: `EST`, `EDT`, `+03`.
+    pub fn abbreviation_at_utc(&self, micros: i64) -> String {
+        match self.0 {
+            Rule::Named(zone) => zone.offset_from_utc_datetime(&tabulated(micros)).to_string(),
+            Rule::Fixed(_, name) => String::from_utf8_lossy(&name).trim_end_matches('\0').to_owned(),
+            Rule::Moscow => "MSK".to_owned(),
+        }
+    }
+
+    /// Seconds east of UTC in force at a local time. In a gap the offset before it, in a fold the one after it, as PostgreSQL does.
+    pub fn offset_at_local(&self, micros: i64) -> i32 {
+        let before = self.offset_at_utc(micros.saturating_sub(DAY_MICROS));
+        let after = self.offset_at_utc(micros.saturating_add(DAY_MICROS));
+        let is_after =
+            before == after || self.offset_at_utc(micros.saturating_sub(i64::from(after) * 1_000_000)) == after;
+        if is_after { after } else { before }
+    }
+}
+
+/// A moment within the tables of the zones, which end with 2099, at which the clocks are as at this one. Later years follow the last
+/// rule, which names days by their month and weekday: so any year will do whose March begins on the same weekday.
+fn tabulated(micros: i64) -> NaiveDateTime {
+    /// 2099-01-01.
+    const END_DAYS: i64 = 47_117;
+    /// Long before any zone left its local mean time.
+    const START_DAYS: i64 = -200_000;
+    let mut days = micros.div_euclid(DAY_MICROS).max(START_DAYS);
+    if days >= END_DAYS {
+        // The calendar repeats itself after 400 years, and within a century after 28.
+        days = END_DAYS + (days - END_DAYS) % 146_097;
+        let march = |year| chrono::NaiveDate::from_ymd_opt(year, 3, 1).map_or(0, |day| i64::from(day.to_epoch_days()));
+        let year = chrono::NaiveDate::from_epoch_days(days as i32).map_or(0, |day| chrono::Datelike::year(&day));
+        days -= (2088..2099).map(|twin| march(year) - march(twin)).find(|apart| apart % 7 == 0).unwrap_or(0);
+    }
+    let micros = days * DAY_MICROS + micros.rem_euclid(DAY_MICROS);
+    chrono::DateTime::from_timestamp_micros(micros).unwrap_or_default().naive_utc()
+}
+
+/// The abbreviation, the seconds west of UTC, and what follows them in a POSIX specification.
+fn posix(text: &str) -> Option<(&str, i32, &str)> {
+    let (abbreviation, rest) = match text.strip_prefix('<') {
+        Some(quoted) => quoted.split_once('>')?,
+        None => text.split_at(text.find(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | ','))?),
+    };
+    let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
+    let end = unsigned.find(|c: char| !c.is_ascii_digit() && c != ':').unwrap_or(unsigned.len());
+    let seconds = clock_seconds(&unsigned[..end]).filter(|seconds| *seconds <= OFFSET_SECONDS_MAX)?;
+    Some((abbreviation, if rest.starts_with('-') { -seconds } else { seconds }, &unsigned[end..]))
+}
+
+/// `h[:m[:s]]` in seconds.
+fn clock_seconds(text: &str) -> Option<i32> {
+    let mut parts = [0u8; 3];
+    for (place, part) in text.split(':').enumerate() {
+        *parts.get_mut(place)? = part.parse().ok().filter(|value| place == 0 || *value < 60)?;
+    }
+    Some(parts.iter().fold(0, |sum, part| sum * 60 + i32::from(*part)))
+}
+
+/// `+02`, `-0330`, `+05:45:30` → seconds east; none unless it has a sign and is less than 16 hours.
+pub fn parse_offset(text: &str) -> Option<i32> {
+    let digits = text.strip_prefix(['+', '-']).filter(|digits| digits.is_ascii())?;
+    let seconds = match digits.len() {
+        length @ 3.. if !digits.contains(':') => {
+            clock_seconds(&format!("{}:{}", &digits[..length - 2], &digits[length - 2..]))
+        }
+        _ => clock_seconds(digits),
+    };
+    seconds.filter(|seconds| *seconds < 16 * 3600).map(|seconds| if text.starts_with('-') { -seconds } else { seconds })
+}
+
+/// Seconds east → `+02`, `-03:30`.
+pub(super) fn format_offset(seconds: i32) -> String {
+    let (sign, all) = if seconds < 0 { ('-', -seconds) } else { ('+', seconds) };
+    let (hours, minutes, rest) = (all / 3600, all / 60 % 60, all % 60);
+    match (minutes, rest) {
+        (0, 0) => format!("{sign}{hours:02}"),
+        (_, 0) => format!("{sign}{hours:02}:{minutes:02}"),
+        _ => format!("{sign}{hours:02}:{minutes:02}:{rest:02}"),
+    }
+}
