@@ -23,7 +23,7 @@ mod functions;
 mod layout;
 mod rows;
 
-pub use context::{Context, ROLES, SUPERUSER_OID, role_id};
+pub use context::{Context, ROLES, SUPERUSER_OID, quote_identifier, role_id};
 pub use functions::functions;
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
 

@@ -1,10 +1,11 @@
 //! `format`: text by template.
 
+use sql_catalog::pg_catalog::quote_identifier;
 use sql_error::SqlError;
-use sql_types::Datum;
+use sql_types::{Datum, PgType, parse_text};
 
 use super::registry::Call;
-use super::strings::{quote_identifier, quote_literal};
+use super::strings::{bounded, quote_literal};
 
 fn wrong(message: impl Into<std::borrow::Cow<'static, str>>) -> SqlError {
     SqlError::new("22023", message.into().into_owned())
@@ -25,41 +26,7 @@ pub(super) fn format(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
             out.push('%');
             continue;
         }
-        let number = |rest: &mut std::iter::Peekable<std::str::Chars<'_>>| {
-            let mut digits = String::new();
-            while let Some(digit) = rest.next_if(char::is_ascii_digit) {
-                digits.push(digit);
-            }
-            digits.parse::<usize>().ok()
-        };
-        // `n$`, `-`, then a width; a number without a dollar is the width already.
-        let mut width = number(&mut rest);
-        let mut place = None;
-        if width.is_some() && rest.next_if_eq(&'$').is_some() {
-            place = width.take();
-            if place == Some(0) {
-                return Err(wrong("format specifies argument 0, but arguments are numbered from 1"));
-            }
-        }
-        let mut left = false;
-        if width.is_none() {
-            left = rest.next_if_eq(&'-').is_some();
-            if rest.next_if_eq(&'*').is_some() {
-                let at = match number(&mut rest) {
-                    Some(at) if rest.next_if_eq(&'$').is_some() => at,
-                    Some(_) => return Err(wrong("width argument position must be ended by \"$\"")),
-                    None => {
-                        next += 1;
-                        next - 1
-                    }
-                };
-                let given = a.get(at).ok_or_else(|| wrong("too few arguments for format()"))?.as_i64().unwrap_or(0);
-                left |= given < 0;
-                width = usize::try_from(given.unsigned_abs()).ok();
-            } else {
-                width = number(&mut rest);
-            }
-        }
+        let (place, is_left, width) = specifier(&mut rest)?;
         let kind = rest
             .next()
             .ok_or_else(|| wrong("unterminated format() type specifier").hint("For a single \"%\" use \"%%\"."))?;
@@ -67,6 +34,17 @@ pub(super) fn format(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
             let message = format!("unrecognized format() type specifier \"{kind}\"");
             return Err(wrong(message).hint("For a single \"%\" use \"%%\"."));
         }
+        let width = match width {
+            Width::Fixed(width) => width as i64,
+            Width::Argument(at) => {
+                let at = at.unwrap_or(next);
+                next = at + 1;
+                match a.get(at).ok_or_else(|| wrong("too few arguments for format()"))? {
+                    Datum::Null => 0,
+                    _ => parse_text(&call.text(a, at), PgType::Int4, -1, call.settings())?.as_i64().unwrap_or(0),
+                }
+            }
+        };
         let place = place.unwrap_or(next);
         next = place + 1;
         let value = a.get(place).ok_or_else(|| wrong("too few arguments for format()"))?;
@@ -78,8 +56,47 @@ pub(super) fn format(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
             ('L', _) => quote_literal(&call.text(a, place)),
             _ => call.text(a, place),
         };
-        let width = width.unwrap_or(0);
-        out.push_str(&if left { format!("{text:<width$}") } else { format!("{text:>width$}") });
+        let missing = (width.unsigned_abs() as usize).saturating_sub(text.chars().count());
+        bounded(out.len() + text.len() + missing)?;
+        let padding = " ".repeat(missing);
+        out.extend(if is_left || width < 0 { [text, padding] } else { [padding, text] });
     }
     Ok(Datum::Text(out))
+}
+
+type Characters<'a> = std::iter::Peekable<std::str::Chars<'a>>;
+
+enum Width {
+    Fixed(usize),
+    /// `*` for the next argument, `*n$` for that one.
+    Argument(Option<usize>),
+}
+
+/// What stands between the percent sign and the type: the argument's place, whether it is set flush left, and the width.
+fn specifier(rest: &mut Characters<'_>) -> Result<(Option<usize>, bool, Width), SqlError> {
+    let place = match number(rest)? {
+        Some(width) if rest.peek() != Some(&'$') => return Ok((None, false, Width::Fixed(width))),
+        number => position(number, rest)?,
+    };
+    let is_left = std::iter::from_fn(|| rest.next_if_eq(&'-')).count() > 0;
+    let width = match rest.next_if_eq(&'*') {
+        Some(_) => Width::Argument(position(number(rest)?, rest)?),
+        None => Width::Fixed(number(rest)?.unwrap_or(0)),
+    };
+    Ok((place, is_left, width))
+}
+
+fn number(rest: &mut Characters<'_>) -> Result<Option<usize>, SqlError> {
+    let digits: String = std::iter::from_fn(|| rest.next_if(char::is_ascii_digit)).collect();
+    let number = (!digits.is_empty()).then(|| digits.parse::<i32>().map(|number| number as usize));
+    number.transpose().map_err(|_| SqlError::new("22003", "number is out of range"))
+}
+
+/// A number as the place of an argument, with the dollar sign that must follow it.
+fn position(number: Option<usize>, rest: &mut Characters<'_>) -> Result<Option<usize>, SqlError> {
+    match number {
+        Some(_) if rest.next_if_eq(&'$').is_none() => Err(wrong("width argument position must be ended by \"$\"")),
+        Some(0) => Err(wrong("format specifies argument 0, but arguments are numbered from 1")),
+        _ => Ok(number),
+    }
 }

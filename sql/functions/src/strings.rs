@@ -52,7 +52,9 @@ pub(super) fn register(r: &mut Registry) {
     pieces(r);
     searches(r);
     joins(r);
+    quotes(r);
     codes(r);
+    binary(r);
 }
 
 fn measures(r: &mut Registry) {
@@ -63,24 +65,29 @@ fn measures(r: &mut Registry) {
     r.strict("octet_length", &[Text], Int4, |_, a| count(text(&a[0]).len()));
     // With the blanks that its length asks for.
     r.strict("octet_length", &[PgType::Bpchar], Int4, |call, a| count(call.text(a, 0).len()));
-    r.strict("bit_length", &[PgType::Bpchar], Int4, |call, a| count(call.text(a, 0).len() * 8));
     r.strict("bit_length", &[Bytea], Int4, |_, a| count(bytes(&a[0]).len() * 8));
     r.strict("octet_length", &[Bytea], Int4, |_, a| count(bytes(&a[0]).len()));
     r.strict("bit_length", &[Text], Int4, |_, a| count(text(&a[0]).len() * 8));
 }
 
+/// One character for one, as PostgreSQL changes case: `ß` stays what it is.
+fn upper(c: char) -> char {
+    let mut mapped = c.to_uppercase();
+    mapped.next().filter(|_| mapped.len() == 0).unwrap_or(c)
+}
+
+fn lower(c: char) -> char {
+    c.to_lowercase().next().unwrap_or(c)
+}
+
 fn cases(r: &mut Registry) {
-    r.strict("upper", &[Text], Text, |_, a| string(text(&a[0]).to_uppercase()));
-    r.strict("lower", &[Text], Text, |_, a| string(text(&a[0]).to_lowercase()));
+    r.strict("upper", &[Text], Text, |_, a| string(text(&a[0]).chars().map(upper).collect::<String>()));
+    r.strict("lower", &[Text], Text, |_, a| string(text(&a[0]).chars().map(lower).collect::<String>()));
     r.strict("initcap", &[Text], Text, |_, a| {
         let mut within = false;
         let mut out = String::new();
         for c in text(&a[0]).chars() {
-            if within {
-                out.extend(c.to_lowercase())
-            } else {
-                out.extend(c.to_uppercase())
-            }
+            out.push(if within { lower(c) } else { upper(c) });
             within = c.is_alphanumeric();
         }
         string(out)
@@ -179,6 +186,9 @@ fn overlay(value: &str, with: &str, start: i64, length: i64) -> Result<Datum, Sq
     if start < 1 {
         return Err(SqlError::new("22011", "negative substring length not allowed"));
     }
+    if i32::try_from(start + length).is_err() {
+        return Err(SqlError::new("22003", "integer out of range"));
+    }
     let head: String = value.chars().take(start as usize - 1).collect();
     let tail: String = value.chars().skip((start - 1 + length).max(0) as usize).collect();
     string(head + with + &tail)
@@ -250,7 +260,7 @@ fn joins(r: &mut Registry) {
     });
     // text || anything, through the anything's text.
     let join = |call: &Call<'_>, a: &[Datum]| {
-        let (left, right) = (call.text(a, 0), call.text(a, 1));
+        let (left, right) = (cast_to_text(call, a, 0)?, cast_to_text(call, a, 1)?);
         bounded(left.len() + right.len())?;
         string(left + &right)
     };
@@ -277,27 +287,39 @@ fn joins(r: &mut Registry) {
     .called_on_null()
     .stable();
     r.polymorphic("format", &[Arg::Is(Text), Arg::Any], Ret::Is(Text), format).variadic().called_on_null().stable();
+}
+
+fn quotes(r: &mut Registry) {
     r.strict("quote_literal", &[Text], Text, |_, a| string(quote_literal(text(&a[0]))));
     r.strict("quote_nullable", &[Text], Text, |_, a| match &a[0] {
         Datum::Null => string("NULL"),
         value => string(quote_literal(text(value))),
     })
     .called_on_null();
-    r.strict("name", &[Text], Name, |_, a| Ok(a[0].clone()));
+    r.polymorphic("quote_literal", &[Arg::Any], Ret::Is(Text), |call, a| {
+        string(quote_literal(&cast_to_text(call, a, 0)?))
+    })
+    .stable();
+    r.polymorphic("quote_nullable", &[Arg::Any], Ret::Is(Text), |call, a| match &a[0] {
+        Datum::Null => string("NULL"),
+        _ => string(quote_literal(&cast_to_text(call, a, 0)?)),
+    })
+    .called_on_null()
+    .stable();
+    r.strict("name", &[Text], Name, |call, a| sql_types::parse_text(text(&a[0]), Name, -1, call.settings()));
 }
 
-/// An identifier, in quotes if it needs them.
-pub(super) fn quote_identifier(name: &str) -> String {
-    let plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
-        && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_');
-    const RESERVED: [&str; 18] = [
-        "all", "and", "as", "case", "default", "desc", "from", "group", "in", "limit", "not", "null", "order",
-        "select", "table", "user", "where", "with",
-    ];
-    match plain && !RESERVED.contains(&name) {
-        true => name.to_owned(),
-        false => format!("\"{}\"", name.replace('"', "\"\"")),
-    }
+/// An argument as a cast writes it, which is not always its text form: `true`, and `char(n)` without padding.
+fn cast_to_text(call: &Call<'_>, a: &[Datum], place: usize) -> Result<String, SqlError> {
+    let cast = sql_types::cast(
+        a[place].clone(),
+        call.types[place],
+        Text,
+        -1,
+        sql_types::CastContext::Explicit,
+        call.settings(),
+    )?;
+    Ok(if let Datum::Text(text) = cast { text } else { String::new() })
 }
 
 pub(super) fn quote_literal(value: &str) -> String {
@@ -313,17 +335,18 @@ fn codes(r: &mut Registry) {
     r.strict("chr", &[Int4], Text, |_, a| match u32::try_from(int(&a[0])).ok().and_then(char::from_u32) {
         Some('\0') => Err(SqlError::new("54000", "null character not permitted")),
         Some(c) => string(c),
+        None if int(&a[0]) < 0 => Err(SqlError::new("22023", "character number must be positive")),
         None => Err(SqlError::new("54000", format!("requested character too large for encoding: {}", int(&a[0])))),
     });
     r.strict("to_hex", &[Int4], Text, |_, a| string(format!("{:x}", int(&a[0]) as i32)));
     r.strict("to_hex", &[Int8], Text, |_, a| string(format!("{:x}", int(&a[0]))));
-    r.strict("encode", &[Bytea, Text], Text, |_, a| match text(&a[1]) {
+    r.strict("encode", &[Bytea, Text], Text, |_, a| match text(&a[1]).to_ascii_lowercase().as_str() {
         "hex" => string(bytes(&a[0]).iter().map(|byte| format!("{byte:02x}")).collect::<String>()),
         "base64" => string(base64(bytes(&a[0]))),
         "escape" => string(escaped(bytes(&a[0]))),
         other => Err(SqlError::new("22023", format!("unrecognized encoding: \"{other}\""))),
     });
-    r.strict("decode", &[Text, Text], Bytea, |call, a| match text(&a[1]) {
+    r.strict("decode", &[Text, Text], Bytea, |call, a| match text(&a[1]).to_ascii_lowercase().as_str() {
         "hex" => sql_types::parse_text(&format!("\\x{}", text(&a[0])), Bytea, -1, call.settings()),
         "base64" => unbase64(text(&a[0])).map(Datum::Bytea),
         "escape" => unescaped(text(&a[0])).map(Datum::Bytea),
@@ -354,7 +377,11 @@ fn unescaped(value: &str) -> Result<Vec<u8>, SqlError> {
             out.push(b'\\');
             rest = after;
         } else {
-            let digits = rest.get(..3).and_then(|digits| std::str::from_utf8(digits).ok()).ok_or_else(invalid)?;
+            let digits = rest
+                .get(..3)
+                .filter(|digits| digits[0] != b'+')
+                .and_then(|digits| std::str::from_utf8(digits).ok())
+                .ok_or_else(invalid)?;
             out.push(u8::from_str_radix(digits, 8).map_err(|_| invalid())?);
             rest = &rest[3..];
         }
@@ -368,29 +395,79 @@ const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 fn base64(bytes: &[u8]) -> String {
     let mut out = String::new();
     for (index, chunk) in bytes.chunks(3).enumerate() {
-        if index > 0 && index % 19 == 0 {
-            out.push('\n');
-        }
         let word = chunk.iter().fold(0u32, |word, byte| word << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
         for place in 0..4 {
             let digit = BASE64[(word >> (18 - 6 * place) & 63) as usize];
             out.push(if place <= chunk.len() { char::from(digit) } else { '=' });
+        }
+        if index % 19 == 18 && chunk.len() == 3 {
+            out.push('\n');
         }
     }
     out
 }
 
 fn unbase64(value: &str) -> Result<Vec<u8>, SqlError> {
-    let invalid = || SqlError::new("22023", "invalid base64 end sequence");
-    let (mut out, mut word, mut bits) = (Vec::new(), 0u32, 0);
-    for byte in value.bytes().filter(|byte| !byte.is_ascii_whitespace() && *byte != b'=') {
-        let digit = BASE64.iter().position(|candidate| *candidate == byte).ok_or_else(invalid)?;
-        word = (word << 6 | digit as u32) & 0xff_ffff;
-        bits += 6;
-        if bits >= 8 {
-            bits -= 8;
-            out.push((word >> bits) as u8);
+    let invalid = |message: &str| SqlError::new("22023", message);
+    // Once padding was seen, each group of four gives only so many bytes.
+    let (mut out, mut word, mut count, mut length) = (Vec::new(), 0u32, 0, 3);
+    for c in value.chars().filter(|c| !matches!(c, ' ' | '\t' | '\n' | '\r')) {
+        let digit = match BASE64.iter().position(|digit| char::from(*digit) == c) {
+            Some(digit) => digit as u32,
+            None if c != '=' => {
+                return Err(invalid(&format!("invalid symbol \"{c}\" found while decoding base64 sequence")));
+            }
+            None if length == 3 && count < 2 => return Err(invalid("unexpected \"=\" while decoding base64 sequence")),
+            None => {
+                length = if length == 3 { count - 1 } else { length };
+                0
+            }
+        };
+        (word, count) = (word << 6 | digit, (count + 1) % 4);
+        if count == 0 {
+            out.extend(&word.to_be_bytes()[1..=length]);
         }
     }
-    Ok(out)
+    if count == 0 { Ok(out) } else { Err(invalid("invalid base64 end sequence")) }
+}
+
+/// What bytea has besides the functions that it shares a body with text.
+fn binary(r: &mut Registry) {
+    fn trimmed(a: &[Datum], at_start: bool, at_end: bool) -> Result<Datum, SqlError> {
+        let (value, is_cut) = (bytes(&a[0]), |byte: &&u8| bytes(&a[1]).contains(byte));
+        let value = &value[if at_start { value.iter().take_while(is_cut).count() } else { 0 }..];
+        Ok(Datum::Bytea(
+            value[..value.len() - if at_end { value.iter().rev().take_while(is_cut).count() } else { 0 }].to_vec(),
+        ))
+    }
+    r.strict("btrim", &[Bytea, Bytea], Bytea, |_, a| trimmed(a, true, true));
+    r.strict("ltrim", &[Bytea, Bytea], Bytea, |_, a| trimmed(a, true, false));
+    r.strict("rtrim", &[Bytea, Bytea], Bytea, |_, a| trimmed(a, false, true));
+    r.strict("position", &[Bytea, Bytea], Int4, |_, a| match bytes(&a[1]) {
+        [] => count(1),
+        part => count(bytes(&a[0]).windows(part.len()).position(|window| window == part).map_or(0, |at| at + 1)),
+    });
+    r.strict("bit_count", &[Bytea], Int8, |_, a| {
+        Ok(Datum::Int8(bytes(&a[0]).iter().map(|byte| i64::from(byte.count_ones())).sum()))
+    });
+    r.strict("get_bit", &[Bytea, Int8], Int4, |_, a| {
+        bit_at(a).map(|(byte, mask)| Datum::Int4((bytes(&a[0])[byte] & mask != 0).into()))
+    });
+    r.strict("set_bit", &[Bytea, Int8, Int4], Bytea, |_, a| {
+        let ((byte, mask), mut changed) = (bit_at(a)?, bytes(&a[0]).to_vec());
+        match int(&a[2]) {
+            0 => changed[byte] &= !mask,
+            1 => changed[byte] |= mask,
+            _ => return Err(SqlError::new("22023", "new bit must be 0 or 1")),
+        }
+        Ok(Datum::Bytea(changed))
+    });
+}
+
+/// The byte of the first argument that holds the bit which the second names, and that bit as a mask.
+fn bit_at(a: &[Datum]) -> Result<(usize, u8), SqlError> {
+    match (int(&a[1]), bytes(&a[0]).len() as i64 * 8) {
+        (place, end) if (0..end).contains(&place) => Ok((place as usize / 8, 1 << (place % 8))),
+        (place, end) => Err(SqlError::new("2202E", format!("index {place} out of valid range, 0..{}", end - 1))),
+    }
 }

@@ -296,7 +296,7 @@ pub(super) fn split_name(text: &str) -> Option<Vec<String>> {
 }
 
 /// PostgreSQL's `quote_ident`: quoted only where needed.
-pub(super) fn quote_identifier(name: &str) -> String {
+pub fn quote_identifier(name: &str) -> String {
     let plain = name.chars().enumerate().all(|(at, c)| match c {
         'a'..='z' | '_' => true,
         '0'..='9' => at > 0,
