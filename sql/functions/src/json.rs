@@ -1,50 +1,23 @@
-//! Functions and operators of json and jsonb.
+//! Functions and operators that compare and change jsonb.
 
-use PgType::{Bool, Int4, Json, Jsonb, Text, TextArray};
+use PgType::{Bool, Int4, Jsonb, Text, TextArray};
 use serde_json::Value;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, json, to_text};
 
-use super::registry::{Call, Registry};
+use super::registry::Registry;
 
 fn text(datum: &Datum) -> &str {
     datum.as_str().unwrap_or_default()
 }
 
-pub(super) fn parse(datum: &Datum) -> Result<Value, SqlError> {
+fn parse(datum: &Datum) -> Result<Value, SqlError> {
     json::parse(text(datum))
 }
 
-/// A value as the call's result type: jsonb canonical, json as it stands.
-pub(super) fn give(call: &Call<'_>, value: &Value) -> Result<Datum, SqlError> {
-    match call.result {
-        Json => Ok(Datum::Json(value.to_string())),
-        Text => Ok(as_text(value)?.map_or(Datum::Null, Datum::Text)),
-        _ => json::to_canonical(value).map(Datum::Jsonb),
-    }
-}
-
-/// What `->>` gives: strings bare, null as NULL.
-pub(super) fn as_text(value: &Value) -> Result<Option<String>, SqlError> {
-    match value {
-        Value::Null => Ok(None),
-        Value::String(text) => Ok(Some(text.clone())),
-        other => json::to_canonical(other).map(Some),
-    }
-}
-
-/// The member or element that a path's step names.
-fn step<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
-    match value {
-        Value::Object(members) => members.get(key),
-        Value::Array(items) => element(items, key.parse().ok()?),
-        _ => None,
-    }
-}
-
-fn element(items: &[Value], index: i64) -> Option<&Value> {
-    let index = if index < 0 { items.len() as i64 + index } else { index };
-    items.get(usize::try_from(index).ok()?)
+/// A value as jsonb.
+pub(super) fn give(value: &Value) -> Result<Datum, SqlError> {
+    json::to_canonical(value).map(Datum::Jsonb)
 }
 
 fn path(datums: &[Datum]) -> Vec<String> {
@@ -58,67 +31,10 @@ fn items(datum: &Datum) -> &[Datum] {
     }
 }
 
-fn dig<'a>(value: &'a Value, path: &[String]) -> Option<&'a Value> {
-    path.iter().try_fold(value, |value, key| step(value, key))
-}
-
 pub(super) fn register(r: &mut Registry) {
-    for ty in [Json, Jsonb] {
-        access(r, ty);
-    }
     containment(r);
     changes(r);
     describing(r);
-}
-
-fn access(r: &mut Registry, ty: PgType) {
-    for (name, result) in [("->", ty), ("->>", Text)] {
-        r.strict(name, &[ty, Text], result, |call, a| match parse(&a[0])? {
-            Value::Object(members) => members.get(text(&a[1])).map_or(Ok(Datum::Null), |value| give(call, value)),
-            _ => Ok(Datum::Null),
-        });
-        r.strict(name, &[ty, Int4], result, |call, a| match parse(&a[0])? {
-            Value::Array(items) => {
-                element(&items, a[1].as_i64().unwrap_or(0)).map_or(Ok(Datum::Null), |value| give(call, value))
-            }
-            _ => Ok(Datum::Null),
-        });
-    }
-    for (name, result) in [("#>", ty), ("#>>", Text)] {
-        r.strict(name, &[ty, TextArray], result, |call, a| {
-            dig(&parse(&a[0])?, &path(items(&a[1]))).map_or(Ok(Datum::Null), |value| give(call, value))
-        });
-    }
-    let by_path = |call: &Call<'_>, a: &[Datum]| {
-        dig(&parse(&a[0])?, &path(&a[1..])).map_or(Ok(Datum::Null), |value| give(call, value))
-    };
-    let (plain, texts) = match ty {
-        Json => ("json_extract_path", "json_extract_path_text"),
-        _ => ("jsonb_extract_path", "jsonb_extract_path_text"),
-    };
-    r.strict(plain, &[ty, Text], ty, by_path).variadic();
-    r.strict(texts, &[ty, Text], Text, by_path).variadic();
-    let (kind, length) = match ty {
-        Json => ("json_typeof", "json_array_length"),
-        _ => ("jsonb_typeof", "jsonb_array_length"),
-    };
-    r.strict(kind, &[ty], Text, |_, a| Ok(Datum::from(kind_of(&parse(&a[0])?))));
-    r.strict(length, &[ty], Int4, |_, a| match parse(&a[0])? {
-        Value::Array(items) => Ok(Datum::Int4(items.len() as i32)),
-        Value::Object(_) => Err(SqlError::new("22023", "cannot get array length of a non-array")),
-        _ => Err(SqlError::new("22023", "cannot get array length of a scalar")),
-    });
-}
-
-fn kind_of(value: &Value) -> &'static str {
-    match value {
-        Value::Null => "null",
-        Value::Bool(_) => "boolean",
-        Value::Number(_) => "number",
-        Value::String(_) => "string",
-        Value::Array(_) => "array",
-        Value::Object(_) => "object",
-    }
 }
 
 fn same(left: &Value, right: &Value) -> bool {
@@ -167,7 +83,7 @@ fn containment(r: &mut Registry) {
 }
 
 fn changes(r: &mut Registry) {
-    r.strict("||", &[Jsonb, Jsonb], Jsonb, |call, a| {
+    r.strict("||", &[Jsonb, Jsonb], Jsonb, |_, a| {
         let joined = match (parse(&a[0])?, parse(&a[1])?) {
             (Value::Object(mut left), Value::Object(right)) => {
                 left.extend(right);
@@ -178,19 +94,19 @@ fn changes(r: &mut Registry) {
                 Value::Array(list(left).into_iter().chain(list(right)).collect())
             }
         };
-        give(call, &joined)
+        give(&joined)
     });
-    r.strict("-", &[Jsonb, Text], Jsonb, |call, a| {
+    r.strict("-", &[Jsonb, Text], Jsonb, |_, a| {
         let mut value = parse(&a[0])?;
         remove(&mut value, text(&a[1]))?;
-        give(call, &value)
+        give(&value)
     });
-    r.strict("-", &[Jsonb, TextArray], Jsonb, |call, a| {
+    r.strict("-", &[Jsonb, TextArray], Jsonb, |_, a| {
         let mut value = parse(&a[0])?;
         path(items(&a[1])).iter().try_for_each(|key| remove(&mut value, key))?;
-        give(call, &value)
+        give(&value)
     });
-    r.strict("-", &[Jsonb, Int4], Jsonb, |call, a| {
+    r.strict("-", &[Jsonb, Int4], Jsonb, |_, a| {
         let Value::Array(mut items) = parse(&a[0])? else {
             return Err(SqlError::new("22023", "cannot delete from object using integer index"));
         };
@@ -199,19 +115,22 @@ fn changes(r: &mut Registry) {
         if let Some(index) = usize::try_from(index).ok().filter(|index| *index < items.len()) {
             items.remove(index);
         }
-        give(call, &Value::Array(items))
+        give(&Value::Array(items))
     });
-    r.strict("#-", &[Jsonb, TextArray], Jsonb, |call, a| {
-        let mut value = parse(&a[0])?;
-        cut(&mut value, &path(items(&a[1])))?;
-        give(call, &value)
-    });
-    r.strict("jsonb_set", &[Jsonb, TextArray, Jsonb], Jsonb, |call, a| put(call, a, true));
-    r.strict("jsonb_set", &[Jsonb, TextArray, Jsonb, Bool], Jsonb, |call, a| put(call, a, a[3] == Datum::Bool(true)));
-    r.strict("jsonb_strip_nulls", &[Jsonb], Jsonb, |call, a| {
+    r.strict("#-", &[Jsonb, TextArray], Jsonb, |_, a| edit(a, Edit::Delete));
+    for count in [3, 4] {
+        let args = &[Jsonb, TextArray, Jsonb, Bool][..count];
+        r.strict("jsonb_set", args, Jsonb, |_, a| {
+            edit(a, Edit::Set { creates: a.get(3) != Some(&Datum::Bool(false)) })
+        });
+        r.strict("jsonb_insert", args, Jsonb, |_, a| {
+            edit(a, Edit::Insert { is_after: a.get(3) == Some(&Datum::Bool(true)) })
+        });
+    }
+    r.strict("jsonb_strip_nulls", &[Jsonb], Jsonb, |_, a| {
         let mut value = parse(&a[0])?;
         strip_nulls(&mut value);
-        give(call, &value)
+        give(&value)
     });
 }
 
@@ -224,63 +143,61 @@ fn remove(value: &mut Value, key: &str) -> Result<(), SqlError> {
     Ok(())
 }
 
-/// Removes what a path leads to, if it leads anywhere.
-fn cut(value: &mut Value, path: &[String]) -> Result<(), SqlError> {
-    let Some((key, rest)) = path.split_first() else { return Ok(()) };
-    match value {
-        Value::Object(members) if rest.is_empty() => drop(members.shift_remove(key)),
-        Value::Object(members) => members.get_mut(key).map_or(Ok(()), |member| cut(member, rest))?,
-        Value::Array(items) => {
-            let index: i64 = key.parse().map_err(|_| {
-                SqlError::new("22P02", format!("path element at position 1 is not an integer: \"{key}\""))
-            })?;
-            let index = if index < 0 { items.len() as i64 + index } else { index };
-            match usize::try_from(index).ok().filter(|index| *index < items.len()) {
-                Some(index) if rest.is_empty() => drop(items.remove(index)),
-                Some(index) => cut(&mut items[index], rest)?,
-                None => {}
-            }
-        }
-        _ => return Err(SqlError::new("22023", "cannot delete path in scalar")),
-    }
-    Ok(())
+/// What is done at the end of a path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Edit {
+    Delete,
+    Set { creates: bool },
+    Insert { is_after: bool },
 }
 
-fn put(call: &Call<'_>, a: &[Datum], create: bool) -> Result<Datum, SqlError> {
-    let (mut value, new) = (parse(&a[0])?, parse(&a[2])?);
-    let keys = path(items(&a[1]));
-    let Some((last, front)) = keys.split_last() else { return Ok(a[0].clone()) };
-    let mut at = Some(&mut value);
-    for key in front {
-        at = at.and_then(|value| match value {
-            Value::Object(members) => members.get_mut(key),
+/// The first argument, changed where the second leads; the third is the new value. A path that leads nowhere changes nothing.
+fn edit(a: &[Datum], edit: Edit) -> Result<Datum, SqlError> {
+    let (mut whole, path) = (parse(&a[0])?, items(&a[1]));
+    let adds = !matches!(edit, Edit::Delete | Edit::Set { creates: false });
+    match &whole {
+        Value::Array(items) if items.is_empty() && !adds => return Ok(a[0].clone()),
+        Value::Object(members) if members.is_empty() && !adds => return Ok(a[0].clone()),
+        Value::Array(_) | Value::Object(_) => {}
+        _ if edit == Edit::Delete => return Err(SqlError::new("22023", "cannot delete path in scalar")),
+        _ => return Err(SqlError::new("22023", "cannot set path in scalar")),
+    }
+    let mut at = Some(&mut whole);
+    for (number, step) in (1..).zip(path) {
+        let Some(value) = at.take() else { break };
+        let wrong = |code, what: &str| SqlError::new(code, format!("path element at position {number} is {what}"));
+        let key = step.as_str().ok_or_else(|| wrong("22004", "null"))?;
+        let new = || a.get(2).map_or(Ok(Value::Null), parse);
+        match value {
+            Value::Object(members) => match (edit, members.contains_key(key)) {
+                _ if number < path.len() => at = members.get_mut(key),
+                (Edit::Delete, _) => drop(members.shift_remove(key)),
+                (Edit::Insert { .. }, true) => {
+                    return Err(SqlError::new("22023", "cannot replace existing key")
+                        .hint("Try using the function jsonb_set to replace key value."));
+                }
+                (_, false) if !adds => {}
+                _ => drop(members.insert(key.to_owned(), new()?)),
+            },
             Value::Array(items) => {
-                let index: i64 = key.parse().ok()?;
-                let index = if index < 0 { items.len() as i64 + index } else { index };
-                items.get_mut(usize::try_from(index).ok()?)
+                let index: i32 = key
+                    .trim_ascii_start()
+                    .parse()
+                    .map_err(|_| wrong("22P02", &format!("not an integer: \"{key}\"")))?;
+                let place = i64::from(index) + if index < 0 { items.len() as i64 } else { 0 };
+                match (edit, usize::try_from(place).ok().filter(|place| *place < items.len())) {
+                    (_, place) if number < path.len() => at = place.map(|place| &mut items[place]),
+                    (Edit::Delete, Some(place)) => drop(items.remove(place)),
+                    (Edit::Set { .. }, Some(place)) => items[place] = new()?,
+                    (Edit::Insert { is_after }, Some(place)) => items.insert(place + usize::from(is_after), new()?),
+                    (_, None) if adds => items.insert(if place < 0 { 0 } else { items.len() }, new()?),
+                    (_, None) => {}
+                }
             }
-            _ => None,
-        });
-    }
-    match at {
-        Some(Value::Object(members)) if create || members.contains_key(last) => {
-            members.insert(last.clone(), new);
+            _ => {}
         }
-        Some(Value::Array(items)) => {
-            let index: i64 = last.parse().map_err(|_| {
-                SqlError::new("22P02", format!("path element at position {} is not an integer: \"{last}\"", keys.len()))
-            })?;
-            let place = if index < 0 { items.len() as i64 + index } else { index };
-            match usize::try_from(place) {
-                Ok(place) if place < items.len() => items[place] = new,
-                Ok(_) if create => items.push(new),
-                Err(_) if create => items.insert(0, new),
-                _ => {}
-            }
-        }
-        _ => {}
     }
-    give(call, &value)
+    give(&whole)
 }
 
 fn strip_nulls(value: &mut Value) {
@@ -318,9 +235,9 @@ pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &sql_types::TypeSetti
         Datum::Timestamp(_) | Datum::TimestampTz(_) => {
             // ISO 8601, with a T and minutes in the offset.
             let text = to_text(datum, ty, -1, settings).replacen(' ', "T", 1);
-            let short =
-                matches!(datum, Datum::TimestampTz(_)) && text.len() > 3 && text.as_bytes()[text.len() - 3] != b':';
-            Value::String(if short { text + ":00" } else { text })
+            let (moment, era) = text.split_at(text.find(' ').unwrap_or(text.len()));
+            let is_short = matches!((datum, moment.as_bytes()), (Datum::TimestampTz(_), [.., b'+' | b'-', _, _]));
+            Value::String([moment, if is_short { ":00" } else { "" }, era].concat())
         }
         other => Value::String(to_text(other, ty, -1, settings)),
     })

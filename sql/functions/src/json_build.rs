@@ -1,17 +1,16 @@
-//! JSON made of values, and taken apart into rows.
+//! JSON made of values.
 
-use PgType::{Json, Jsonb, Text};
+use PgType::{Json, Jsonb};
 use serde_json::Value;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, TypeSettings, json};
 
-use super::json::{as_text, give, parse, to_json};
-use super::registry::{Arg, Registry, Ret, Rows};
-use super::resolve::fields_of;
+use super::json::{give, to_json};
+use super::registry::{Arg, Registry, Ret};
 
 pub(super) fn register(r: &mut Registry) {
     r.polymorphic("to_jsonb", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
-        give(call, &to_json(&a[0], call.types[0], call.settings())?)
+        give(&to_json(&a[0], call.types[0], call.settings())?)
     })
     .stable();
     for (name, arg) in
@@ -24,7 +23,7 @@ pub(super) fn register(r: &mut Registry) {
     }
     r.polymorphic("jsonb_build_array", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
         let values = a.iter().zip(call.types).map(|(value, ty)| to_json(value, *ty, call.settings()));
-        give(call, &Value::Array(values.collect::<Result<_, _>>()?))
+        give(&Value::Array(values.collect::<Result<_, _>>()?))
     })
     .variadic()
     .called_on_null()
@@ -39,9 +38,12 @@ pub(super) fn register(r: &mut Registry) {
     r.polymorphic("jsonb_build_object", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
         let mut members = serde_json::Map::new();
         for place in keys(a)? {
-            members.insert(call.text(a, place), to_json(&a[place + 1], call.types[place + 1], call.settings())?);
+            members.insert(
+                key(&a[place], call.types[place], call.settings())?,
+                to_json(&a[place + 1], call.types[place + 1], call.settings())?,
+            );
         }
-        give(call, &Value::Object(members))
+        give(&Value::Object(members))
     })
     .variadic()
     .called_on_null()
@@ -50,7 +52,7 @@ pub(super) fn register(r: &mut Registry) {
         let mut members = Vec::new();
         for place in keys(a)? {
             let mut member = String::new();
-            json::write_string(&call.text(a, place), &mut member);
+            json::write_string(&key(&a[place], call.types[place], call.settings())?, &mut member);
             members.push(format!("{member} : {}", written(&a[place + 1], call.types[place + 1], call.settings())?));
         }
         Ok(Datum::Json(format!("{{{}}}", members.join(", "))))
@@ -58,7 +60,6 @@ pub(super) fn register(r: &mut Registry) {
     .variadic()
     .called_on_null()
     .stable();
-    rows(r);
 }
 
 /// The places of the keys among the arguments.
@@ -69,6 +70,17 @@ fn keys(a: &[Datum]) -> Result<impl Iterator<Item = usize>, SqlError> {
     match (0..a.len()).step_by(2).find(|place| a[*place].is_null()) {
         Some(place) => Err(SqlError::new("22023", format!("argument {} cannot be null", place + 1))),
         None => Ok((0..a.len()).step_by(2)),
+    }
+}
+
+/// A value as the key of an object: a scalar as JSON writes it, without quotes.
+pub(super) fn key(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<String, SqlError> {
+    match (datum, to_json(datum, ty, settings)?) {
+        (Datum::Array(_) | Datum::Record(_) | Datum::Json(_) | Datum::Jsonb(_), _) => {
+            Err(SqlError::new("22023", "key value must be scalar, not array, composite, or json"))
+        }
+        (_, Value::String(text)) => Ok(text),
+        _ => written(datum, ty, settings),
     }
 }
 
@@ -100,58 +112,5 @@ pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Res
             Value::Number(_) => Ok(sql_types::to_text(other, ty, -1, settings)),
             value => Ok(value.to_string()),
         },
-    }
-}
-
-const MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];
-const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
-
-/// Functions that give rows.
-fn rows(r: &mut Registry) {
-    let jsonb = &[Arg::Is(Jsonb)];
-    r.set("jsonb_object_keys", jsonb, Ret::Is(Text), |_, a| keys_of("jsonb_object_keys", &a[0]));
-    r.set("json_object_keys", &[Arg::Is(Json)], Ret::Is(Text), |_, a| keys_of("json_object_keys", &a[0]));
-    for (name, member) in [("jsonb_array_elements", MEMBER), ("jsonb_array_elements_text", TEXT_MEMBER)] {
-        r.set(name, jsonb, Ret::Columns(&member[1..]), |call, a| {
-            let ty = call.result;
-            Ok(Box::new(elements_of(&a[0])?.into_iter().map(move |value| part(&value, ty))))
-        });
-    }
-    r.set("jsonb_each", jsonb, Ret::Columns(MEMBER), |_, a| each("jsonb_each", &a[0], MEMBER));
-    r.set("jsonb_each_text", jsonb, Ret::Columns(TEXT_MEMBER), |_, a| each("jsonb_each_text", &a[0], TEXT_MEMBER));
-}
-
-fn members_of(function: &str, datum: &Datum) -> Result<serde_json::Map<String, Value>, SqlError> {
-    match parse(datum)? {
-        Value::Object(members) => Ok(members),
-        Value::Array(_) => Err(SqlError::new("22023", format!("cannot call {function} on an array"))),
-        _ => Err(SqlError::new("22023", format!("cannot call {function} on a scalar"))),
-    }
-}
-
-fn keys_of(function: &str, datum: &Datum) -> Result<Rows, SqlError> {
-    Ok(Box::new(members_of(function, datum)?.into_iter().map(|(key, _)| Ok(Datum::Text(key)))))
-}
-
-fn each(function: &str, datum: &Datum, columns: &[(&str, PgType)]) -> Result<Rows, SqlError> {
-    let (fields, ty) = (fields_of(columns), columns[1].1);
-    let row = move |(key, value)| Datum::record(fields.clone(), vec![Datum::Text(key), part(&value, ty)?]);
-    Ok(Box::new(members_of(function, datum)?.into_iter().map(row)))
-}
-
-fn elements_of(datum: &Datum) -> Result<Vec<Value>, SqlError> {
-    match parse(datum)? {
-        Value::Array(items) => Ok(items),
-        Value::Object(_) => Err(SqlError::new("22023", "cannot extract elements from an object")),
-        _ => Err(SqlError::new("22023", "cannot extract elements from a scalar")),
-    }
-}
-
-/// A part of a document as jsonb, or as text.
-fn part(value: &Value, ty: PgType) -> Result<Datum, SqlError> {
-    if ty == Jsonb {
-        json::to_canonical(value).map(Datum::Jsonb)
-    } else {
-        Ok(as_text(value)?.map_or(Datum::Null, Datum::Text))
     }
 }

@@ -19,6 +19,8 @@ mod extract;
 mod format;
 mod json;
 mod json_build;
+mod json_parts;
+mod json_path;
 mod like;
 mod make;
 mod math;

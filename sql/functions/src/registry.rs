@@ -9,7 +9,7 @@ use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type, TypeSettings};
 
 use super::{
-    arrays, digest, extract, json, json_build, like, make, math, moments, ordered_set, regexp,
+    arrays, digest, extract, json, json_build, json_parts, json_path, like, make, math, moments, ordered_set, regexp,
     series, strings, system, template,
 };
 
@@ -201,6 +201,8 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         digest::register,
         json::register,
         json_build::register,
+        json_parts::register,
+        json_path::register,
     ];
     let others = [math::register, series::register, arrays::register, ordered_set::register];
     of_text.iter().chain(&others).for_each(|register| register(&mut registry));

@@ -2,11 +2,11 @@
 
 use sql_error::{SqlError, code};
 use sql_storage::integer_datum;
-use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json, to_text};
+use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json};
 
 use super::statistics::Statistics;
 use super::{AggregateFunction, Kind};
-use crate::json_build::written;
+use crate::json_build::{self, written};
 use crate::strings::bounded;
 
 /// An aggregate at work.
@@ -122,7 +122,7 @@ fn add_json(
         if key.is_null() {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "field name must not be null"));
         }
-        json::write_string(&to_text(key, function.args[0].base, -1, settings), all);
+        json::write_string(&json_build::key(key, function.args[0].base, settings)?, all);
         all.push_str(" : ");
     }
     all.push_str(&written(&args[args.len() - 1], function.args[args.len() - 1].base, settings)?);

@@ -1,0 +1,187 @@
+//! The members and elements of json and jsonb, as slices of their text.
+//!
+//! A part of json keeps its blanks, its order and its repeated keys; a part of jsonb's canonical text is canonical itself. So nothing is
+//! parsed but what is asked for. The text is valid JSON, as that of every value is.
+
+use PgType::{Int4, Json, Jsonb, Text, TextArray};
+use sql_error::{SqlError, code};
+use sql_types::{Datum, PgType, json};
+
+use super::registry::{Arg, Call, Registry, Ret, Rows};
+use super::resolve::fields_of;
+
+const JSON_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Json)];
+const JSONB_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];
+const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
+
+pub(super) fn register(r: &mut Registry) {
+    for (ty, by_path) in [
+        (Json, ["json_extract_path", "json_extract_path_text"]),
+        (Jsonb, ["jsonb_extract_path", "jsonb_extract_path_text"]),
+    ] {
+        for (result, one, many, function) in [(ty, "->", "#>", by_path[0]), (Text, "->>", "#>>", by_path[1])] {
+            r.strict(one, &[ty, Text], result, |call, a| give(member(document(a), text(&a[1]))?, call.result));
+            r.strict(one, &[ty, Int4], result, by_index);
+            r.strict(many, &[ty, TextArray], result, |call, a| give(follow(&a[0], a[1].elements())?, call.result));
+            r.strict(function, &[ty, Text], result, |call, a| give(follow(&a[0], &a[1..])?, call.result)).variadic();
+        }
+    }
+    for (ty, kind, length, keys) in [
+        (Json, "json_typeof", "json_array_length", "json_object_keys"),
+        (Jsonb, "jsonb_typeof", "jsonb_array_length", "jsonb_object_keys"),
+    ] {
+        r.strict(kind, &[ty], Text, |_, a| Ok(kind_of(document(a)).into()));
+        r.strict(length, &[ty], Int4, |_, a| match kind_of(document(a)) {
+            "array" => Ok(Datum::Int4(parts(document(a)).count() as i32)),
+            "object" => Err(wrong_kind("cannot get array length of a non-array")),
+            _ => Err(wrong_kind("cannot get array length of a scalar")),
+        });
+        r.set(keys, &[Arg::Is(ty)], Ret::Is(Text), |_, a| rows(object(a)?.map(|(key, _)| give(Some(key), Text))));
+    }
+    for (ty, elements, each, columns) in [
+        (Json, "json_array_elements", "json_each", JSON_MEMBER),
+        (Json, "json_array_elements_text", "json_each_text", TEXT_MEMBER),
+        (Jsonb, "jsonb_array_elements", "jsonb_each", JSONB_MEMBER),
+        (Jsonb, "jsonb_array_elements_text", "jsonb_each_text", TEXT_MEMBER),
+    ] {
+        r.set(elements, &[Arg::Is(ty)], Ret::Columns(&columns[1..]), |call, a| match kind_of(document(a)) {
+            "array" => rows(parts(document(a)).map(|part| give(Some(part), call.result))),
+            "object" => Err(wrong_kind("cannot extract elements from an object")),
+            _ => Err(wrong_kind("cannot extract elements from a scalar")),
+        });
+        let body = match columns[1].1 {
+            Json => |_: &Call<'_>, a: &[Datum]| each_member(a, JSON_MEMBER),
+            Jsonb => |_: &Call<'_>, a: &[Datum]| each_member(a, JSONB_MEMBER),
+            _ => |_: &Call<'_>, a: &[Datum]| each_member(a, TEXT_MEMBER),
+        };
+        r.set(each, &[Arg::Is(ty)], Ret::Columns(columns), body);
+    }
+}
+
+fn text(datum: &Datum) -> &str {
+    datum.as_str().unwrap_or_default()
+}
+
+/// The first argument, without the blanks around it.
+fn document(a: &[Datum]) -> &str {
+    text(&a[0]).trim_ascii()
+}
+
+fn wrong_kind(message: &str) -> SqlError {
+    SqlError::new(code::INVALID_PARAMETER_VALUE, message)
+}
+
+fn kind_of(value: &str) -> &'static str {
+    match value.as_bytes().first() {
+        Some(b'{') => "object",
+        Some(b'[') => "array",
+        Some(b'"') => "string",
+        Some(b't' | b'f') => "boolean",
+        Some(b'n') => "null",
+        _ => "number",
+    }
+}
+
+/// The elements of an array, or the keys and values of an object in turn.
+fn parts(value: &str) -> impl Iterator<Item = &str> {
+    let mut rest = value.get(1..value.len().saturating_sub(1)).unwrap_or_default().trim_ascii();
+    std::iter::from_fn(move || {
+        let (mut depth, mut is_quoted, mut is_escaped) = (0_isize, false, false);
+        let is_end = |byte| {
+            match byte {
+                _ if is_escaped => is_escaped = false,
+                b'\\' => is_escaped = true,
+                b'"' => is_quoted = !is_quoted,
+                b'[' | b'{' if !is_quoted => depth += 1,
+                b']' | b'}' if !is_quoted => depth -= 1,
+                b',' | b':' => return depth == 0 && !is_quoted,
+                _ => {}
+            }
+            false
+        };
+        let (part, after) = rest.split_at(rest.bytes().position(is_end).unwrap_or(rest.len()));
+        rest = after.get(1..).unwrap_or_default();
+        (!part.is_empty()).then(|| part.trim_ascii())
+    })
+}
+
+/// The keys, still in quotes, and the values of an object; none of anything else.
+fn members(value: &str) -> impl Iterator<Item = (&str, &str)> {
+    let mut parts = parts(if value.starts_with('{') { value } else { "" });
+    std::iter::from_fn(move || parts.next().zip(parts.next()))
+}
+
+/// The members of the first argument, which must be an object.
+fn object(a: &[Datum]) -> Result<impl Iterator<Item = (&str, &str)>, SqlError> {
+    match kind_of(document(a)) {
+        "object" => Ok(members(document(a))),
+        "array" => Err(wrong_kind("cannot deconstruct an array as an object")),
+        _ => Err(wrong_kind("cannot deconstruct a scalar")),
+    }
+}
+
+/// The text of a string.
+fn unquoted(string: &str) -> Result<std::borrow::Cow<'_, str>, SqlError> {
+    if !string.contains('\\') {
+        return Ok(string.trim_matches('"').into());
+    }
+    // What jsonb refuses cannot be text either.
+    let value = json::parse(string)?;
+    json::to_canonical(&value).map(|_| value.as_str().unwrap_or_default().to_owned().into())
+}
+
+/// The value of the last member with this key.
+fn member<'a>(value: &'a str, key: &str) -> Result<Option<&'a str>, SqlError> {
+    members(value).try_fold(None, |found, (name, value)| Ok(if unquoted(name)? == key { Some(value) } else { found }))
+}
+
+/// An element of an array; negative places count from the end.
+fn element(array: &str, place: i64) -> Option<&str> {
+    let place = if place < 0 { parts(array).count() as i64 + place } else { place };
+    parts(array).nth(usize::try_from(place).ok()?)
+}
+
+fn by_index(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let (value, place) = (document(a), a[1].as_i64().unwrap_or(0));
+    let found = match kind_of(value) {
+        "array" => element(value, place),
+        "object" => None,
+        // A scalar of jsonb is an array of itself.
+        _ => (call.types[0] == Jsonb && matches!(place, 0 | -1)).then_some(value),
+    };
+    give(found, call.result)
+}
+
+/// What a path leads to; nowhere if a step is NULL.
+fn follow<'a>(value: &'a Datum, path: &[Datum]) -> Result<Option<&'a str>, SqlError> {
+    path.iter().try_fold(Some(text(value).trim_ascii()), |value, step| match value.zip(step.as_str()) {
+        Some((array, step)) if array.starts_with('[') => {
+            Ok(step.trim_ascii_start().parse::<i32>().ok().and_then(|place| element(array, place.into())))
+        }
+        Some((other, step)) => member(other, step),
+        None => Ok(None),
+    })
+}
+
+/// A part as json, as jsonb, or as text: then a string is bare and null is NULL.
+fn give(part: Option<&str>, ty: PgType) -> Result<Datum, SqlError> {
+    Ok(match (part, ty) {
+        (Some(part), Json) => Datum::Json(part.to_owned()),
+        (Some(part), Jsonb) => Datum::Jsonb(part.to_owned()),
+        (None | Some("null"), _) => Datum::Null,
+        (Some(string), _) if string.starts_with('"') => Datum::Text(unquoted(string)?.into_owned()),
+        (Some(part), _) => part.into(),
+    })
+}
+
+fn rows(values: impl Iterator<Item = Result<Datum, SqlError>>) -> Result<Rows, SqlError> {
+    let checked = values.enumerate().map(|(count, value)| sql_context::interrupt::check_at(count).and(value));
+    Ok(Box::new(checked.collect::<Result<Vec<_>, _>>()?.into_iter().map(Ok)))
+}
+
+fn each_member(a: &[Datum], columns: &[(&str, PgType)]) -> Result<Rows, SqlError> {
+    let fields = fields_of(columns);
+    let row =
+        |(key, value)| Datum::record(fields.clone(), vec![give(Some(key), Text)?, give(Some(value), columns[1].1)?]);
+    rows(object(a)?.map(row))
+}

@@ -1,0 +1,319 @@
+//! A JSON path applied to a document.
+//!
+//! A lax path takes an array for its elements where it wants something else, anything else for an array of itself, and what is missing
+//! for nothing. Within a predicate, what goes wrong makes it unknown.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use serde_json::{Map, Value};
+use sql_context::interrupt;
+use sql_error::{SqlError, code};
+use sql_types::{Datum, Numeric, PgType, TypeSettings, arithmetic, json, parse_text};
+
+use super::syntax::{Expression, Predicate, Step};
+
+/// A part of the document, or a scalar that was computed.
+type Item<'a> = Cow<'a, Value>;
+/// Unknown is none.
+type Truth = Option<bool>;
+
+/// Whether an error comes from the data, so that a predicate or a silent query passes over it.
+pub fn is_suppressible(error: &SqlError) -> bool {
+    error.code.starts_with("22")
+}
+
+pub struct Evaluator<'a> {
+    pub root: &'a Value,
+    /// None where there is no way to give any, and each is null.
+    pub variables: Option<&'a Map<String, Value>>,
+    pub is_lax: bool,
+}
+
+/// Where in a path an expression stands.
+#[derive(Clone, Copy)]
+struct Place<'a, 'b> {
+    current: &'b Item<'a>,
+    /// The last subscript of the innermost array.
+    last: i64,
+    /// Whether what has not the structure that a step expects gives nothing, rather than an error.
+    is_lenient: bool,
+}
+
+fn number_of(value: &Value) -> Option<Numeric> {
+    value.as_number()?.to_string().parse().ok()
+}
+
+fn of_number(number: &Numeric) -> Result<Item<'static>, SqlError> {
+    json::parse(&number.to_string()).map(Cow::Owned)
+}
+
+/// The elements or the members' values.
+fn children<'a>(item: &Item<'a>) -> Vec<Item<'a>> {
+    match item {
+        Cow::Borrowed(Value::Array(elements)) => elements.iter().map(Cow::Borrowed).collect(),
+        Cow::Borrowed(Value::Object(members)) => members.values().map(Cow::Borrowed).collect(),
+        _ => Vec::new(),
+    }
+}
+
+impl<'a> Evaluator<'a> {
+    /// The items that are found before an error, and that error.
+    pub fn run(&self, expression: &'a Expression) -> (Vec<Item<'a>>, Option<SqlError>) {
+        let (mut items, root) = (Vec::new(), Cow::Borrowed(self.root));
+        let error =
+            self.collect(expression, Place { current: &root, last: 0, is_lenient: self.is_lax }, &mut items).err();
+        (items, error)
+    }
+
+    fn collect(
+        &self,
+        expression: &'a Expression,
+        place: Place<'a, '_>,
+        out: &mut Vec<Item<'a>>,
+    ) -> Result<(), SqlError> {
+        interrupt::check()?;
+        let only = match expression {
+            Expression::Literal(value) => Cow::Borrowed(value),
+            Expression::Root => Cow::Borrowed(self.root),
+            Expression::Current => place.current.clone(),
+            Expression::Last => Cow::Owned(place.last.into()),
+            Expression::Variable(name) => match self.variables.map(|variables| variables.get(name)) {
+                Some(Some(value)) => Cow::Borrowed(value),
+                Some(None) => {
+                    return Err(SqlError::new(
+                        code::UNDEFINED_OBJECT,
+                        format!("could not find jsonpath variable \"{name}\""),
+                    ));
+                }
+                None => Cow::Owned(Value::Null),
+            },
+            Expression::Predicate(predicate) => Cow::Owned(self.test(predicate, place)?.into()),
+            Expression::Steps(start, steps) => return self.follow(start, steps, place, out),
+            Expression::Signed(is_minus, operand) => {
+                for item in self.operands(operand, place)? {
+                    let message = format!(
+                        "operand of unary jsonpath operator {} is not a numeric value",
+                        if *is_minus { '-' } else { '+' }
+                    );
+                    let number = number_of(&item).ok_or_else(|| SqlError::new("2203B", message))?;
+                    out.push(of_number(&if *is_minus { number.negate() } else { number })?);
+                }
+                return Ok(());
+            }
+            Expression::Arithmetic(operator, both) => {
+                let (left, right) = (self.operands(&both[0], place)?, self.operands(&both[1], place)?);
+                let single = |items: &[Item<'_>], side: &str| {
+                    let message = || {
+                        format!(
+                            "{side} operand of jsonpath operator {} is not a single numeric value",
+                            operator.symbol()
+                        )
+                    };
+                    let number = items.first().filter(|_| items.len() == 1).and_then(|item| number_of(item));
+                    number.map(Datum::Numeric).ok_or_else(|| SqlError::new("22038", message()))
+                };
+                match arithmetic(*operator, &single(&left, "left")?, &single(&right, "right")?)? {
+                    Datum::Numeric(number) => of_number(&number)?,
+                    _ => return Err(SqlError::internal("arithmetic on numerics gives another type")),
+                }
+            }
+        };
+        out.push(only);
+        Ok(())
+    }
+
+    /// An item, or its elements if it is an array and the path is lax.
+    fn unwrapped(&self, item: Item<'a>) -> Vec<Item<'a>> {
+        if self.is_lax && item.is_array() { children(&item) } else { vec![item] }
+    }
+
+    fn operands(&self, expression: &'a Expression, place: Place<'a, '_>) -> Result<Vec<Item<'a>>, SqlError> {
+        let mut items = Vec::new();
+        self.collect(expression, place, &mut items)?;
+        Ok(items.into_iter().flat_map(|item| self.unwrapped(item)).collect())
+    }
+
+    /// Each step is taken by all items before the next one is. Those before an error go on, and an error that they meet comes first.
+    fn follow(
+        &self,
+        start: &'a Expression,
+        steps: &'a [Step],
+        mut place: Place<'a, '_>,
+        out: &mut Vec<Item<'a>>,
+    ) -> Result<(), SqlError> {
+        let mut items = Vec::new();
+        let mut outcome = self.collect(start, place, &mut items);
+        for step in steps {
+            let unwraps = !matches!(
+                step,
+                Step::AllElements | Step::Elements(_) | Step::Descendants(..) | Step::Method("type" | "size")
+            );
+            let before = std::mem::take(&mut items).into_iter();
+            let mut before = before.flat_map(|item| if unwraps { self.unwrapped(item) } else { vec![item] });
+            outcome = before.try_for_each(|item| self.step(step, item, place, &mut items)).and(outcome);
+            place.is_lenient |= matches!(step, Step::Descendants(..));
+        }
+        out.append(&mut items);
+        outcome
+    }
+
+    fn step(
+        &self,
+        step: &'a Step,
+        item: Item<'a>,
+        place: Place<'a, '_>,
+        out: &mut Vec<Item<'a>>,
+    ) -> Result<(), SqlError> {
+        interrupt::check()?;
+        let misfit = |code, message: String| if place.is_lenient { Ok(()) } else { Err(SqlError::new(code, message)) };
+        let only_for =
+            |code, what: &str, kind: &str| misfit(code, format!("jsonpath {what} can only be applied to an {kind}"));
+        let is_array = item.is_array() || self.is_lax;
+        match (step, &item) {
+            (Step::Member(key), Cow::Borrowed(Value::Object(members))) => match members.get(key) {
+                Some(value) => out.push(Cow::Borrowed(value)),
+                None => return misfit("2203A", format!("JSON object does not contain key \"{key}\"")),
+            },
+            (Step::Member(_), _) => return only_for("2203A", "member accessor", "object"),
+            (Step::AllMembers, _) if !item.is_object() => {
+                return only_for("2203C", "wildcard member accessor", "object");
+            }
+            (Step::AllElements, _) if !is_array => return only_for("22039", "wildcard array accessor", "array"),
+            (Step::Elements(_), _) if !is_array => return only_for("22039", "array accessor", "array"),
+            (Step::Method("size"), _) if !is_array => return only_for("22039", "item method .size()", "array"),
+            (Step::AllElements, _) if !item.is_array() => out.push(item),
+            (Step::AllMembers | Step::AllElements, _) => out.extend(children(&item)),
+            (Step::Elements(subscripts), _) => {
+                let elements = if item.is_array() { children(&item) } else { vec![item] };
+                let place = Place { last: elements.len() as i64 - 1, ..place };
+                for (from, to) in subscripts {
+                    let from = self.subscript(from, place)?;
+                    let to = to.as_ref().map_or(Ok(from), |to| self.subscript(to, place))?;
+                    if from < 0 || from > to || to > place.last {
+                        misfit("22033", "jsonpath array subscript is out of bounds".into())?;
+                    }
+                    out.extend((from.max(0)..=to.min(place.last)).map(|at| elements[at as usize].clone()));
+                }
+            }
+            (&Step::Descendants(first, last), _) => {
+                let mut pending = vec![(item, 0)];
+                while let Some((item, level)) = pending.pop() {
+                    pending.extend(
+                        children(&item).into_iter().rev().filter(|_| level < last).map(|child| (child, level + 1)),
+                    );
+                    let is_leaf = level > 0 && !item.is_array() && !item.is_object();
+                    out.extend((level >= first || (first == u32::MAX && last == first && is_leaf)).then_some(item));
+                }
+            }
+            (Step::Filter(condition), _) => {
+                out.extend((self.test(condition, Place { current: &item, ..place })? == Some(true)).then_some(item));
+            }
+            (Step::Method(name), _) => out.push(method(name, &item)?),
+        }
+        Ok(())
+    }
+
+    fn subscript(&self, expression: &'a Expression, place: Place<'a, '_>) -> Result<i64, SqlError> {
+        let (mut items, wrong) =
+            (Vec::new(), |what: &str| SqlError::new("22033", format!("jsonpath array subscript is {what}")));
+        self.collect(expression, place, &mut items)?;
+        let number = items.first().filter(|_| items.len() == 1).and_then(|item| number_of(item));
+        let whole = number.ok_or_else(|| wrong("not a single numeric value"))?.trunc(0).to_i64();
+        whole.filter(|whole| i32::try_from(*whole).is_ok()).ok_or_else(|| wrong("out of integer range"))
+    }
+
+    fn test(&self, predicate: &'a Predicate, place: Place<'a, '_>) -> Result<Truth, SqlError> {
+        match self.try_test(predicate, place) {
+            Err(error) if is_suppressible(&error) => Ok(None),
+            outcome => outcome,
+        }
+    }
+
+    fn try_test(&self, predicate: &'a Predicate, place: Place<'a, '_>) -> Result<Truth, SqlError> {
+        let mut items = Vec::new();
+        match predicate {
+            Predicate::Not(inner) => Ok(self.test(inner, place)?.map(|truth| !truth)),
+            Predicate::IsUnknown(inner) => Ok(Some(self.test(inner, place)?.is_none())),
+            Predicate::And(all) | Predicate::Or(all) => {
+                let decisive = matches!(predicate, Predicate::Or(_));
+                all.iter().try_fold(Some(!decisive), |so_far, next| {
+                    let next = if so_far == Some(decisive) { so_far } else { self.test(next, place)? };
+                    Ok(if next == Some(!decisive) { so_far } else { next })
+                })
+            }
+            Predicate::Exists(path) => match self.collect(path, place, &mut items) {
+                Err(error) if !self.is_lax || items.is_empty() => Err(error),
+                _ => Ok(Some(!items.is_empty())),
+            },
+            Predicate::Compare(orders, left, right) => {
+                let (left, right) = (self.operands(left, place)?, self.operands(right, place)?);
+                self.any(left.iter().flat_map(|left| right.iter().map(move |right| Ok(compare(orders, left, right)))))
+            }
+            Predicate::StartsWith(whole, start) => {
+                let wholes = self.operands(whole, place)?;
+                self.collect(start, place, &mut items)?;
+                self.any(wholes.iter().map(|whole| {
+                    Ok(whole.as_str().zip(items[0].as_str()).map(|(whole, start)| whole.starts_with(start)))
+                }))
+            }
+            Predicate::Like(text, pattern, flags) => {
+                let texts = self.operands(text, place)?;
+                self.any(
+                    texts.iter().map(|text| {
+                        text.as_str().map(|text| crate::regexp::is_match(text, pattern, flags)).transpose()
+                    }),
+                )
+            }
+        }
+    }
+
+    /// Whether one is true. For a strict path, one that is unknown makes all unknown.
+    fn any(&self, truths: impl Iterator<Item = Result<Truth, SqlError>>) -> Result<Truth, SqlError> {
+        let (mut has_true, mut has_unknown) = (false, false);
+        for (count, truth) in truths.enumerate() {
+            let truth = interrupt::check_at(count).and(truth)?;
+            (has_true, has_unknown) = (has_true || truth == Some(true), has_unknown || truth.is_none());
+        }
+        Ok((!has_unknown || (has_true && self.is_lax)).then_some(has_true))
+    }
+}
+
+/// Scalars of one kind compare; null is unequal to all else, and neither less nor greater.
+fn compare(orders: &[Ordering], left: &Value, right: &Value) -> Truth {
+    let order = match (left, right) {
+        (Value::Null, Value::Null) => Ordering::Equal,
+        (Value::Null, _) | (_, Value::Null) => return Some(orders == [Ordering::Less, Ordering::Greater]),
+        (Value::Bool(left), Value::Bool(right)) => left.cmp(right),
+        (Value::String(left), Value::String(right)) => left.cmp(right),
+        _ => number_of(left)?.cmp(&number_of(right)?),
+    };
+    Some(orders.contains(&order))
+}
+
+fn method(name: &str, value: &Value) -> Result<Item<'static>, SqlError> {
+    let wrong =
+        || SqlError::new("22036", format!("jsonpath item method .{name}() can only be applied to a numeric value"));
+    let number = || number_of(value).ok_or_else(wrong);
+    of_number(&match (name, value) {
+        ("type", _) => {
+            return Ok(Cow::Owned(Value::from(match value {
+                Value::Null => "null",
+                Value::Bool(_) => "boolean",
+                Value::Number(_) => "number",
+                Value::String(_) => "string",
+                Value::Array(_) => "array",
+                Value::Object(_) => "object",
+            })));
+        }
+        ("size", _) => Numeric::from(value.as_array().map_or(1, Vec::len) as i64),
+        ("abs", _) => number()?.abs(),
+        ("floor", _) => number()?.floor(),
+        ("ceiling", _) => number()?.ceil(),
+        (_, Value::String(text)) => match parse_text(text, PgType::Float8, -1, &TypeSettings::default()) {
+            Ok(Datum::Float8(double)) if double.is_finite() => Numeric::from_f64(double),
+            _ => return Err(wrong()),
+        },
+        _ => Some(number()?).filter(|number| number.to_f64().is_finite()).ok_or_else(wrong)?,
+    })
+}

@@ -1,0 +1,395 @@
+//! A JSON path, read into a tree.
+
+use std::cmp::Ordering;
+
+use serde_json::Value;
+use sql_error::{SqlError, code};
+use sql_types::{BinaryOperator, Numeric, json};
+
+/// How deep the tree may be, since it is walked on the stack.
+const DEPTH_MAX: usize = 64;
+
+pub struct Path {
+    pub is_lax: bool,
+    pub expression: Expression,
+}
+
+/// What gives a sequence of items.
+pub enum Expression {
+    Literal(Value),
+    Root,
+    /// `@`.
+    Current,
+    Last,
+    Variable(String),
+    Steps(Box<Expression>, Vec<Step>),
+    /// Whether it is a minus.
+    Signed(bool, Box<Expression>),
+    Arithmetic(BinaryOperator, Box<[Expression; 2]>),
+    Predicate(Box<Predicate>),
+}
+
+pub enum Step {
+    Member(String),
+    AllMembers,
+    AllElements,
+    /// Places, or ranges of them.
+    Elements(Vec<(Expression, Option<Expression>)>),
+    /// `.**`, between two levels; `last` is the greatest number.
+    Descendants(u32, u32),
+    Filter(Predicate),
+    Method(&'static str),
+}
+
+/// What is true, false or unknown.
+pub enum Predicate {
+    /// It holds for these orders.
+    Compare(&'static [Ordering], Expression, Expression),
+    StartsWith(Expression, Expression),
+    /// With the pattern and the flags of `regexp_like`.
+    Like(Expression, String, String),
+    Exists(Expression),
+    IsUnknown(Box<Predicate>),
+    Not(Box<Predicate>),
+    And(Vec<Predicate>),
+    Or(Vec<Predicate>),
+}
+
+/// # Errors
+/// 42601 for what is no path.
+pub fn parse(text: &str) -> Result<Path, SqlError> {
+    if text.trim_ascii().is_empty() {
+        let message = format!("invalid input syntax for type jsonpath: \"{text}\"");
+        return Err(SqlError::new(code::INVALID_TEXT_REPRESENTATION, message));
+    }
+    let mut parser = Parser { rest: text, depth: 0, filters: 0, subscripts: 0 };
+    let is_lax = parser.eat("lax") || !parser.eat("strict");
+    let expression = parser.disjunction()?;
+    if parser.rest.trim_ascii().is_empty() { Ok(Path { is_lax, expression }) } else { Err(parser.unexpected()) }
+}
+
+fn is_of_name(c: char) -> bool {
+    !c.is_ascii_whitespace() && !"?%$.[]{}()|&!=<>@#,*:-+/\\\"".contains(c)
+}
+
+fn of_predicate(predicate: Predicate) -> Expression {
+    Expression::Predicate(Box::new(predicate))
+}
+
+struct Parser<'a> {
+    rest: &'a str,
+    depth: usize,
+    /// How many filters and subscripts are around this place.
+    filters: usize,
+    subscripts: usize,
+}
+
+impl<'a> Parser<'a> {
+    fn unexpected(&self) -> SqlError {
+        let place =
+            self.rest.split_ascii_whitespace().next().map_or("end".to_owned(), |near| format!("or near \"{near}\""));
+        SqlError::new(code::SYNTAX_ERROR, format!("syntax error at {place} of jsonpath input"))
+    }
+
+    /// Takes a symbol, or a whole word in any case.
+    fn eat(&mut self, token: &str) -> bool {
+        let found = self.rest.trim_ascii_start().split_at_checked(token.len()).filter(|(head, rest)| {
+            head.eq_ignore_ascii_case(token) && !(token.ends_with(is_of_name) && rest.starts_with(is_of_name))
+        });
+        found.map(|(_, rest)| self.rest = rest).is_some()
+    }
+
+    fn expect(&mut self, token: &str) -> Result<(), SqlError> {
+        if self.eat(token) { Ok(()) } else { Err(self.unexpected()) }
+    }
+
+    fn take_while(&mut self, belongs: impl Fn(char) -> bool) -> &'a str {
+        let (taken, rest) = self.rest.split_at(self.rest.find(|c| !belongs(c)).unwrap_or(self.rest.len()));
+        self.rest = rest;
+        taken
+    }
+
+    fn deepen(&mut self) -> Result<(), SqlError> {
+        self.depth += 1;
+        if self.depth > DEPTH_MAX {
+            Err(SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn predicate(&self, expression: Expression) -> Result<Predicate, SqlError> {
+        if let Expression::Predicate(predicate) = expression { Ok(*predicate) } else { Err(self.unexpected()) }
+    }
+
+    /// An operand, which a predicate cannot be.
+    fn value(&self, expression: Expression) -> Result<Expression, SqlError> {
+        if matches!(expression, Expression::Predicate(_)) { Err(self.unexpected()) } else { Ok(expression) }
+    }
+
+    fn disjunction(&mut self) -> Result<Expression, SqlError> {
+        self.joined("||", Predicate::Or, |parser| parser.joined("&&", Predicate::And, Parser::comparison))
+    }
+
+    fn joined(
+        &mut self,
+        symbol: &str,
+        join: fn(Vec<Predicate>) -> Predicate,
+        operand: fn(&mut Self) -> Result<Expression, SqlError>,
+    ) -> Result<Expression, SqlError> {
+        let mut all = vec![operand(self)?];
+        while self.eat(symbol) {
+            all.push(operand(self)?);
+        }
+        if all.len() == 1 {
+            return Ok(all.remove(0));
+        }
+        all.into_iter().map(|one| self.predicate(one)).collect::<Result<_, _>>().map(join).map(of_predicate)
+    }
+
+    fn comparison(&mut self) -> Result<Expression, SqlError> {
+        use Ordering::{Equal, Greater, Less};
+        const OPERATORS: [(&str, &[Ordering]); 7] = [
+            ("==", &[Equal]),
+            ("!=", &[Less, Greater]),
+            ("<>", &[Less, Greater]),
+            ("<=", &[Less, Equal]),
+            (">=", &[Greater, Equal]),
+            ("<", &[Less]),
+            (">", &[Greater]),
+        ];
+        if self.eat("!") {
+            let operand = self.primary()?;
+            return Ok(of_predicate(Predicate::Not(Box::new(self.predicate(operand)?))));
+        }
+        let left = self.sum()?;
+        Ok(of_predicate(if let Some((_, orders)) = OPERATORS.into_iter().find(|(symbol, _)| self.eat(symbol)) {
+            let right = self.sum()?;
+            Predicate::Compare(orders, self.value(left)?, self.value(right)?)
+        } else if self.eat("starts") {
+            self.expect("with")?;
+            match self.primary()? {
+                start @ (Expression::Literal(Value::String(_)) | Expression::Variable(_)) => {
+                    Predicate::StartsWith(self.value(left)?, start)
+                }
+                _ => return Err(self.unexpected()),
+            }
+        } else if self.eat("like_regex") {
+            let pattern = self.string()?;
+            let flags = regexp_flags(&if self.eat("flag") { self.string()? } else { String::new() })?;
+            crate::regexp::is_match("", &pattern, &flags)?;
+            Predicate::Like(self.value(left)?, pattern, flags)
+        } else {
+            return Ok(left);
+        }))
+    }
+
+    fn sum(&mut self) -> Result<Expression, SqlError> {
+        use BinaryOperator::{Add, Divide, Modulo, Multiply, Subtract};
+        self.chain(&[Add, Subtract], |parser| parser.chain(&[Multiply, Divide, Modulo], Parser::signed))
+    }
+
+    fn chain(
+        &mut self,
+        operators: &[BinaryOperator],
+        operand: fn(&mut Self) -> Result<Expression, SqlError>,
+    ) -> Result<Expression, SqlError> {
+        let (depth, mut left) = (self.depth, operand(self)?);
+        while let Some(operator) = operators.iter().find(|operator| self.eat(operator.symbol())) {
+            self.deepen()?;
+            let right = operand(self)?;
+            left = Expression::Arithmetic(*operator, Box::new([self.value(left)?, self.value(right)?]));
+        }
+        self.depth = depth;
+        Ok(left)
+    }
+
+    fn signed(&mut self) -> Result<Expression, SqlError> {
+        self.deepen()?;
+        let is_minus = self.eat("-");
+        let expression = if is_minus || self.eat("+") {
+            let operand = self.signed()?;
+            Expression::Signed(is_minus, Box::new(self.value(operand)?))
+        } else {
+            let start = self.primary()?;
+            let steps = std::iter::from_fn(|| self.step().transpose()).collect::<Result<Vec<_>, _>>()?;
+            if steps.is_empty() { start } else { Expression::Steps(Box::new(start), steps) }
+        };
+        self.depth -= 1;
+        Ok(expression)
+    }
+
+    /// What follows an opening parenthesis.
+    fn parenthesized(&mut self) -> Result<Expression, SqlError> {
+        self.deepen()?;
+        let inner = self.disjunction()?;
+        self.depth -= 1;
+        self.expect(")").map(|()| inner)
+    }
+
+    fn primary(&mut self) -> Result<Expression, SqlError> {
+        let misplaced = |message| Err(SqlError::new(code::SYNTAX_ERROR, message));
+        self.rest = self.rest.trim_ascii_start();
+        Ok(if self.eat("(") {
+            let inner = self.parenthesized()?;
+            if !self.eat("is") {
+                return Ok(inner);
+            }
+            self.expect("unknown")?;
+            of_predicate(Predicate::IsUnknown(Box::new(self.predicate(inner)?)))
+        } else if self.eat("exists") {
+            self.expect("(")?;
+            let inner = self.parenthesized()?;
+            of_predicate(Predicate::Exists(self.value(inner)?))
+        } else if self.eat("$") {
+            match self.take_while(is_of_name) {
+                "" if self.rest.starts_with('"') => Expression::Variable(self.string()?),
+                "" => Expression::Root,
+                name => Expression::Variable(name.to_owned()),
+            }
+        } else if self.eat("@") {
+            return if self.filters > 0 {
+                Ok(Expression::Current)
+            } else {
+                misplaced("@ is not allowed in root expressions")
+            };
+        } else if self.eat("last") {
+            return if self.subscripts > 0 {
+                Ok(Expression::Last)
+            } else {
+                misplaced("LAST is allowed only in array subscripts")
+            };
+        } else if self.rest.starts_with('"') {
+            Expression::Literal(Value::String(self.string()?))
+        } else if self.rest.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
+            Expression::Literal(self.number()?)
+        } else {
+            Expression::Literal(match self.take_while(is_of_name) {
+                "null" => Value::Null,
+                word => Value::Bool(word.parse().map_err(|_| self.unexpected())?),
+            })
+        })
+    }
+
+    fn number(&mut self) -> Result<Value, SqlError> {
+        let before = self.rest;
+        let has_leading_zero = self.take_while(|c| c.is_ascii_digit()).len() > 1 && before.starts_with('0');
+        for marks in [&['.'][..], &['e', 'E']] {
+            if let Some(rest) = self.rest.strip_prefix(marks) {
+                self.rest = rest.strip_prefix(['+', '-']).filter(|_| marks.len() > 1).unwrap_or(rest);
+                self.take_while(|c| c.is_ascii_digit());
+            }
+        }
+        match before[..before.len() - self.rest.len()].parse::<Numeric>() {
+            Ok(number) if !has_leading_zero && !self.rest.starts_with(is_of_name) => json::parse(&number.to_string()),
+            _ => Err(self.unexpected()),
+        }
+    }
+
+    fn string(&mut self) -> Result<String, SqlError> {
+        self.expect("\"")?;
+        // It is rewritten as JSON writes strings, which has fewer escapes.
+        let (mut quoted, mut chars) = (String::from('"'), self.rest.chars());
+        loop {
+            match chars.next().ok_or_else(|| self.unexpected())? {
+                '"' => break,
+                '\\' => match chars.next().ok_or_else(|| self.unexpected())? {
+                    'u' if chars.as_str().starts_with('{') => {
+                        return Err(SqlError::unsupported("the escape \\u{…} in a JSON path"));
+                    }
+                    'v' => quoted.push_str("\\u000b"),
+                    'x' => quoted.push_str("\\u00"),
+                    known @ ('"' | '\\' | 'b' | 'f' | 'n' | 'r' | 't' | 'u') => quoted.extend(['\\', known]),
+                    other => quoted.push(other),
+                },
+                control @ ..' ' => quoted += &format!("\\u{:04x}", u32::from(control)),
+                other => quoted.push(other),
+            }
+        }
+        let value = json::parse(&(quoted + "\"")).map_err(|_| self.unexpected())?;
+        self.rest = chars.as_str();
+        json::to_canonical(&value).map(|_| value.as_str().unwrap_or_default().to_owned())
+    }
+
+    fn step(&mut self) -> Result<Option<Step>, SqlError> {
+        Ok(Some(if self.eat(".") {
+            self.behind_dot()?
+        } else if self.eat("[") {
+            let step = if self.eat("*") { Step::AllElements } else { self.subscripts()? };
+            self.expect("]")?;
+            step
+        } else if self.eat("?") {
+            self.expect("(")?;
+            self.filters += 1;
+            let condition = self.parenthesized()?;
+            self.filters -= 1;
+            Step::Filter(self.predicate(condition)?)
+        } else {
+            return Ok(None);
+        }))
+    }
+
+    fn subscripts(&mut self) -> Result<Step, SqlError> {
+        let mut all = Vec::new();
+        self.subscripts += 1;
+        while all.is_empty() || self.eat(",") {
+            all.push((self.sum()?, if self.eat("to") { Some(self.sum()?) } else { None }));
+        }
+        self.subscripts -= 1;
+        Ok(Step::Elements(all))
+    }
+
+    fn behind_dot(&mut self) -> Result<Step, SqlError> {
+        if self.eat("**") {
+            if !self.eat("{") {
+                return Ok(Step::Descendants(0, u32::MAX));
+            }
+            let first = self.level()?;
+            let last = if self.eat("to") { self.level()? } else { first };
+            return self.expect("}").map(|()| Step::Descendants(first, last));
+        }
+        if self.eat("*") {
+            return Ok(Step::AllMembers);
+        }
+        self.rest = self.rest.trim_ascii_start();
+        let name = self.take_while(is_of_name);
+        if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
+            return if name.is_empty() { self.string().map(Step::Member) } else { Err(self.unexpected()) };
+        }
+        if !self.eat("(") {
+            return Ok(Step::Member(name.to_owned()));
+        }
+        let methods = ["type", "size", "double", "abs", "floor", "ceiling", "datetime", "keyvalue"];
+        match methods.into_iter().find(|method| name.eq_ignore_ascii_case(method)).ok_or_else(|| self.unexpected())? {
+            method @ ("datetime" | "keyvalue") => {
+                Err(SqlError::unsupported(format!("the JSON path method {method}()")))
+            }
+            method => self.expect(")").map(|()| Step::Method(method)),
+        }
+    }
+
+    fn level(&mut self) -> Result<u32, SqlError> {
+        self.rest = self.rest.trim_ascii_start();
+        if self.eat("last") {
+            Ok(u32::MAX)
+        } else {
+            self.take_while(|c| c.is_ascii_digit()).parse().map_err(|_| self.unexpected())
+        }
+    }
+}
+
+/// XQuery's flags of a regular expression as PostgreSQL's own.
+fn regexp_flags(flags: &str) -> Result<String, SqlError> {
+    if flags.contains(|flag| !"ismxq".contains(flag)) {
+        return Err(SqlError::new(code::SYNTAX_ERROR, "invalid input syntax for type jsonpath"));
+    }
+    let mode = match (flags.contains('s'), flags.contains('m')) {
+        _ if flags.contains('q') => 'q',
+        _ if flags.contains('x') => return Err(SqlError::unsupported("the flag \"x\" of like_regex")),
+        (true, true) => 'w',
+        (true, false) => 's',
+        (false, true) => 'n',
+        (false, false) => 'p',
+    };
+    Ok([mode, if flags.contains('i') { 'i' } else { 'c' }].into_iter().collect())
+}
