@@ -15,10 +15,12 @@
 mod aggregate;
 mod arrays;
 mod digest;
+mod extract;
 mod format;
-mod from_char;
 mod json;
 mod json_build;
+mod json_parts;
+mod json_path;
 mod like;
 mod make;
 mod math;
@@ -30,7 +32,7 @@ mod resolve;
 mod series;
 mod strings;
 mod system;
-mod to_char;
+mod template;
 
 pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
 pub use like::like_prefix;
