@@ -86,7 +86,6 @@ SELECT ARRAY[1, 2] || 3, 0 || ARRAY[1], ARRAY[1] || ARRAY[2, 3], (ARRAY['a', 'b'
 SELECT ARRAY[1, 2] @> ARRAY[1], ARRAY[1] <@ ARRAY[1, 2], ARRAY[1, 2] && ARRAY[2, 3], 1 = ANY (ARRAY[1, 2]), 3 <> ALL (ARRAY[1, 2]), ARRAY[1, 2] = ARRAY[1, 2], ARRAY[1, 2] < ARRAY[1, 3];
 SELECT array_append(ARRAY[1], 2), array_prepend(0, ARRAY[1]), array_cat(ARRAY[1], ARRAY[2]), array_remove(ARRAY[1, 2, 1], 1), array_replace(ARRAY[1, 2], 1, 9), array_position(ARRAY['a', 'b'], 'b'), array_to_string(ARRAY[1, 2], '-');
 SELECT (ARRAY[1, 2, 3, 4])[2:3];
--- refused: arrays are of one dimension
 SELECT ARRAY[[1, 2], [3, 4]];
 SELECT ARRAY[1, 'x'];
 SELECT '{1,x}'::int[];

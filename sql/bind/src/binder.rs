@@ -1,6 +1,7 @@
 //! The state of one statement while it is bound.
 
 mod aggregate;
+mod array;
 mod call;
 mod coerce;
 mod column_name;

@@ -104,6 +104,7 @@ impl AggregateFunction {
             (Kind::OrderedSet, [ty]) if name == "percentile_cont" && *ty != Interval => {
                 (Some(Float8), PgType::Float8Array.into())
             }
+            (Kind::Array, [_]) if args[0].is_nested_in_arrays() => (None, args[0].clone()),
             (Kind::Array | Kind::OrderedSet, [_]) => (None, args[0].array()?),
             (Kind::JsonArray, [_]) | (Kind::JsonObject, [_, _]) => {
                 (None, if name.starts_with("jsonb") { Jsonb } else { Json }.into())

@@ -1,11 +1,17 @@
 //! Functions of arrays.
+//!
+//! Source: PostgreSQL 15 manual, 9.19 (array functions and operators).
 
-use PgType::{Bool, Int4, Text, TextArray};
+mod subscripts;
+
+use std::borrow::Cow;
+
+use PgType::{Bool, Int4, Int4Array, Text, TextArray};
 use sql_context::interrupt;
-use sql_error::SqlError;
-use sql_types::{Datum, PgType, compare, to_text};
+use sql_error::{SqlError, code};
+use sql_types::{Datum, Dimension, PgType, compare, row_bytes, to_text};
 
-use super::registry::{Arg, Call, Registry, Ret, elements};
+use super::registry::{Arg, Body, Call, Registry, Ret, Rows, elements};
 use super::strings::bounded;
 
 fn int(datum: &Datum) -> i64 {
@@ -21,6 +27,26 @@ fn array(call: &Call<'_>, values: Vec<Datum>) -> Result<Datum, SqlError> {
     Ok(Datum::array(call.result.element().unwrap_or(Text), values))
 }
 
+/// The result's array of these values and dimensions.
+fn shaped(call: &Call<'_>, values: Vec<Datum>, dimensions: &[Dimension]) -> Result<Datum, SqlError> {
+    Datum::shaped_array(call.result.element().unwrap_or(Text), values, dimensions)
+}
+
+/// The values of an array of these dimensions that has one value everywhere.
+fn filled(value: &Datum, dimensions: &[Dimension]) -> Result<Vec<Datum>, SqlError> {
+    let count = Dimension::count_elements(dimensions)?;
+    bounded(count.saturating_mul(size_of::<Datum>() + value.heap_bytes()))?;
+    Ok(vec![value.clone(); count])
+}
+
+fn subscript_error(message: impl Into<String>) -> SqlError {
+    SqlError::new(code::ARRAY_SUBSCRIPT_ERROR, message)
+}
+
+fn wrong_subscripts() -> SqlError {
+    subscript_error("wrong number of array subscripts")
+}
+
 fn equal(left: &Datum, right: &Datum) -> bool {
     !left.is_null() && !right.is_null() && compare(left, right).is_eq()
 }
@@ -31,66 +57,89 @@ fn within(needle: &Datum, values: &[Datum]) -> bool {
 
 pub(super) fn register(r: &mut Registry) {
     measures(r);
-    parts(r);
+    subscripts::register(r);
+    searches(r);
     comparisons(r);
+    concatenations(r);
     changes(r);
     strings(r);
 }
 
+/// The dimensions of the first argument. A vector has its one even if it is empty.
+fn dimensions<'a>(call: &Call<'_>, a: &'a [Datum]) -> Cow<'a, [Dimension]> {
+    let is_empty_vector = call.types[0].is_vector() && a[0].elements().is_empty();
+    if is_empty_vector { Cow::Borrowed(&[Dimension { lower: 0, length: 0 }]) } else { a[0].dimensions() }
+}
+
+/// The dimension of the first argument that the second one numbers.
+fn numbered(call: &Call<'_>, a: &[Datum]) -> Option<Dimension> {
+    dimensions(call, a).get(usize::try_from(int(&a[1]) - 1).ok()?).copied()
+}
+
 fn measures(r: &mut Registry) {
-    fn extent(a: &[Datum], of_length: impl Fn(i64) -> i64) -> Result<Datum, SqlError> {
-        let length = a[0].elements().len() as i64;
-        Ok(if length == 0 || int(&a[1]) != 1 { Datum::Null } else { Datum::Int4(of_length(length) as i32) })
+    fn measure(call: &Call<'_>, a: &[Datum], of: fn(Dimension) -> i32) -> Result<Datum, SqlError> {
+        Ok(numbered(call, a).map_or(Datum::Null, |dimension| Datum::Int4(of(dimension))))
     }
     let dimension = [Arg::AnyArray, Arg::Is(Int4)];
-    r.polymorphic("array_length", &dimension, Ret::Is(Int4), |_, a| extent(a, |length| length));
-    r.polymorphic("array_lower", &dimension, Ret::Is(Int4), |call, a| extent(a, |_| lower_bound(call)));
-    r.polymorphic("array_upper", &dimension, Ret::Is(Int4), |call, a| {
-        extent(a, |length| lower_bound(call) + length - 1)
-    });
+    r.polymorphic("array_length", &dimension, Ret::Is(Int4), |call, a| measure(call, a, |one| one.length));
+    r.polymorphic("array_lower", &dimension, Ret::Is(Int4), |call, a| measure(call, a, |one| one.lower));
+    r.polymorphic("array_upper", &dimension, Ret::Is(Int4), |call, a| measure(call, a, Dimension::upper));
     r.polymorphic("cardinality", &[Arg::AnyArray], Ret::Is(Int4), |_, a| Ok(Datum::Int4(a[0].elements().len() as i32)));
-    r.polymorphic("array_ndims", &[Arg::AnyArray], Ret::Is(Int4), |_, a| {
-        Ok(if a[0].elements().is_empty() { Datum::Null } else { Datum::Int4(1) })
-    });
-    r.polymorphic("array_dims", &[Arg::AnyArray], Ret::Is(Text), |_, a| match a[0].elements().len() {
+    r.polymorphic("array_ndims", &[Arg::AnyArray], Ret::Is(Int4), |call, a| match dimensions(call, a).len() {
         0 => Ok(Datum::Null),
-        length => Ok(Datum::Text(format!("[1:{length}]"))),
+        count => Ok(Datum::Int4(count as i32)),
     });
-    r.polymorphic("array_position", &[Arg::AnyArray, Arg::Element], Ret::Is(Int4), |call, a| {
-        let same = |value: &Datum| compare(value, &a[1]).is_eq();
-        let place = a[0].elements().iter().position(same);
-        Ok(place.map_or(Datum::Null, |place| Datum::Int4(place as i32 + lower_bound(call) as i32)))
-    })
-    .called_on_null();
-}
-
-/// The subscript of the first element of the first argument: the vectors of the system tables count from 0.
-fn lower_bound(call: &Call<'_>) -> i64 {
-    i64::from(!matches!(call.types[0], PgType::Int2Vector | PgType::OidVector))
-}
-
-fn parts(r: &mut Registry) {
-    r.polymorphic("[]", &[Arg::AnyArray, Arg::Is(Int4)], Ret::ElementOf(0), |call, a| {
-        Ok(usize::try_from(int(&a[1]) - lower_bound(call))
-            .ok()
-            .and_then(|place| a[0].elements().get(place))
-            .cloned()
-            .unwrap_or_default())
-    });
-    r.polymorphic("[]", &[Arg::AnyArray, Arg::Is(Int4), Arg::Is(Int4)], Ret::Same(0), |call, a| {
-        let within =
-            (lower_bound(call)..).zip(a[0].elements()).filter(|(at, _)| (int(&a[1])..=int(&a[2])).contains(at));
-        array(call, within.map(|(_, value)| value.clone()).collect())
+    r.polymorphic("array_dims", &[Arg::AnyArray], Ret::Is(Text), |call, a| match &*dimensions(call, a) {
+        [] => Ok(Datum::Null),
+        all => Ok(Datum::Text(all.iter().map(Dimension::to_string).collect())),
     });
     r.set("unnest", &[Arg::AnyArray], Ret::ElementOf(0), |_, a| Ok(elements(a[0].clone())));
-    r.set("generate_subscripts", &[Arg::AnyArray, Arg::Is(Int4)], Ret::Is(Int4), |call, a| {
-        let count = if int(&a[1]) == 1 { a[0].elements().len() } else { 0 };
-        Ok(Box::new((lower_bound(call) as i32..).take(count).map(|at| Ok(Datum::Int4(at)))))
-    });
-    r.polymorphic("array_positions", &[Arg::AnyArray, Arg::Element], Ret::Is(PgType::Int4Array), |call, a| {
-        let found =
-            (lower_bound(call) as i32..).zip(a[0].elements()).filter(|(_, value)| compare(value, &a[1]).is_eq());
-        if a[0].is_null() { Ok(Datum::Null) } else { array(call, found.map(|(at, _)| Datum::Int4(at)).collect()) }
+    let subscripts: Body<Rows> = |call, a| {
+        let all = numbered(call, a).into_iter().flat_map(|one| one.lower..=one.upper()).map(|at| Ok(Datum::Int4(at)));
+        Ok(if a.get(2) == Some(&Datum::Bool(true)) { Box::new(all.rev()) } else { Box::new(all) })
+    };
+    r.set("generate_subscripts", &dimension, Ret::Is(Int4), subscripts);
+    r.set("generate_subscripts", &[Arg::AnyArray, Arg::Is(Int4), Arg::Is(Bool)], Ret::Is(Int4), subscripts);
+}
+
+/// The subscript of the first element of a list; `None` for an array of several dimensions.
+fn first_subscript(array: &Datum) -> Option<i32> {
+    match *array.dimensions() {
+        [] => Some(1),
+        [only] => Some(only.lower),
+        _ => None,
+    }
+}
+
+/// The result's array of one dimension.
+fn list(call: &Call<'_>, lower: i32, values: Vec<Datum>) -> Result<Datum, SqlError> {
+    let length = values.len() as i32;
+    shaped(call, values, &[Dimension { lower, length }])
+}
+
+fn searches(r: &mut Registry) {
+    /// The subscripts at which the first argument has the second.
+    fn positions(a: &[Datum]) -> Result<impl Iterator<Item = i32>, SqlError> {
+        let refusal = "searching for elements in multidimensional arrays is not supported";
+        let first = first_subscript(&a[0]).ok_or_else(|| SqlError::new(code::FEATURE_NOT_SUPPORTED, refusal))?;
+        Ok(a[0].elements().iter().zip(first..).filter(|(value, _)| compare(value, &a[1]).is_eq()).map(|(_, at)| at))
+    }
+    let args = [Arg::AnyArray, Arg::Element, Arg::Is(Int4)];
+    for args in [&args[..2], &args] {
+        r.polymorphic("array_position", args, Ret::Is(Int4), |_, a| {
+            let mut found = positions(a)?;
+            let start = match a.get(2) {
+                Some(Datum::Null) if !a[0].elements().is_empty() => {
+                    return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "initial position must not be null"));
+                }
+                start => start.map_or(i64::MIN, int),
+            };
+            Ok(found.find(|at| i64::from(*at) >= start).map_or(Datum::Null, Datum::Int4))
+        })
+        .called_on_null();
+    }
+    r.polymorphic("array_positions", &args[..2], Ret::Is(Int4Array), |call, a| {
+        if a[0].is_null() { Ok(Datum::Null) } else { array(call, positions(a)?.map(Datum::Int4).collect()) }
     })
     .called_on_null();
 }
@@ -108,39 +157,107 @@ fn comparisons(r: &mut Registry) {
     });
 }
 
-fn changes(r: &mut Registry) {
+fn concatenations(r: &mut Registry) {
+    fn first_of_list(array: &Datum) -> Result<i32, SqlError> {
+        first_subscript(array)
+            .ok_or_else(|| SqlError::new(code::DATA_EXCEPTION, "argument must be empty or one-dimensional array"))
+    }
     for name in ["array_append", "||"] {
         r.polymorphic(name, &[Arg::AnyArray, Arg::Element], Ret::Same(0), |call, a| {
-            array(call, a[0].elements().iter().chain([&a[1]]).cloned().collect())
+            list(call, first_of_list(&a[0])?, [a[0].elements(), &a[1..]].concat())
         })
         .called_on_null();
     }
     for name in ["array_prepend", "||"] {
         r.polymorphic(name, &[Arg::Element, Arg::AnyArray], Ret::Same(1), |call, a| {
-            array(call, [&a[0]].into_iter().chain(a[1].elements()).cloned().collect())
+            list(call, first_of_list(&a[1])?, [&a[..1], a[1].elements()].concat())
         })
         .called_on_null();
     }
     for name in ["array_cat", "||"] {
-        r.polymorphic(name, &[Arg::AnyArray, Arg::AnyArray], Ret::Same(0), |call, a| match (&a[0], &a[1]) {
-            (Datum::Null, Datum::Null) => Ok(Datum::Null),
-            _ => array(call, a[0].elements().iter().chain(a[1].elements()).cloned().collect()),
-        })
-        .called_on_null();
+        r.polymorphic(name, &[Arg::AnyArray, Arg::AnyArray], Ret::Same(0), concatenate).called_on_null();
     }
-    r.polymorphic("array_remove", &[Arg::AnyArray, Arg::Element], Ret::Same(0), |call, a| match &a[0] {
-        Datum::Null => Ok(Datum::Null),
-        list => array(call, list.elements().iter().filter(|value| compare(value, &a[1]).is_ne()).cloned().collect()),
-    })
-    .called_on_null();
-    r.polymorphic("array_replace", &[Arg::AnyArray, Arg::Element, Arg::Element], Ret::Same(0), |call, a| {
-        let replaced = |value: &Datum| if compare(value, &a[1]).is_eq() { a[2].clone() } else { value.clone() };
-        match &a[0] {
-            Datum::Null => Ok(Datum::Null),
-            list => array(call, list.elements().iter().map(replaced).collect()),
+}
+
+/// Joins arrays along their outermost dimension. One that has a dimension less than the other counts as an element of that.
+fn concatenate(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let (left, right) = (a[0].dimensions(), a[1].dimensions());
+    let longer = |outer: &Dimension, by: i32, inner: &[Dimension]| {
+        [&[Dimension { lower: outer.lower, length: outer.length + by }], inner].concat()
+    };
+    let dimensions = match (&*left, &*right) {
+        _ if a.iter().all(Datum::is_null) => return Ok(Datum::Null),
+        ([], only) | (only, []) => only.to_vec(),
+        ([outer, inner @ ..], [other, others @ ..]) if inner == others => longer(outer, other.length, inner),
+        ([outer, inner @ ..], element) | (element, [outer, inner @ ..]) if inner == element => longer(outer, 1, inner),
+        _ => {
+            let detail = match left.len().abs_diff(right.len()) {
+                0 => "Arrays with differing element dimensions".to_owned(),
+                1 => "Arrays with differing dimensions".to_owned(),
+                _ => format!("Arrays of {} and {} dimensions", left.len(), right.len()),
+            };
+            return Err(subscript_error("cannot concatenate incompatible arrays")
+                .detail(format!("{detail} are not compatible for concatenation.")));
         }
+    };
+    interrupt::room_for(row_bytes(a))?;
+    shaped(call, [a[0].elements(), a[1].elements()].concat(), &dimensions)
+}
+
+fn changes(r: &mut Registry) {
+    r.polymorphic("array_remove", &[Arg::AnyArray, Arg::Element], Ret::Same(0), |call, a| {
+        let refusal = "removing elements from multidimensional arrays is not supported";
+        let first = first_subscript(&a[0]).ok_or_else(|| SqlError::new(code::FEATURE_NOT_SUPPORTED, refusal))?;
+        let kept = a[0].elements().iter().filter(|value| compare(value, &a[1]).is_ne());
+        if a[0].is_null() { Ok(Datum::Null) } else { list(call, first, kept.cloned().collect()) }
     })
     .called_on_null();
+    r.polymorphic("array_replace", &[Arg::AnyArray, Arg::Element, Arg::Element], Ret::Same(0), |_, a| {
+        let Datum::Array(array) = &a[0] else { return Ok(Datum::Null) };
+        array.map(array.element, |value| Ok(if compare(value, &a[1]).is_eq() { &a[2] } else { value }.clone()))
+    })
+    .called_on_null();
+    r.polymorphic("trim_array", &[Arg::AnyArray, Arg::Is(Int4)], Ret::Same(0), |call, a| {
+        let outermost = a[0].dimensions().first().copied().unwrap_or(Dimension { lower: 1, length: 0 });
+        if !(0..=i64::from(outermost.length)).contains(&int(&a[1])) {
+            return Err(subscript_error(format!(
+                "number of elements to trim must be between 0 and {}",
+                outermost.length
+            )));
+        }
+        match outermost.upper().checked_sub(int(&a[1]) as i32) {
+            Some(upper) => subscripts::slice(call, &a[0], &[(None, Some(upper))]),
+            None => array(call, Vec::new()),
+        }
+    });
+    let args = [Arg::Element, Arg::Is(Int4Array), Arg::Is(Int4Array)];
+    for args in [&args[..2], &args] {
+        r.polymorphic("array_fill", args, Ret::ArrayOf(0), fill).called_on_null();
+    }
+}
+
+/// An array of one value, of the given lengths and perhaps lower bounds.
+fn fill(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let null = |message| Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, message));
+    for numbers in &a[1..] {
+        match numbers.elements() {
+            _ if numbers.is_null() => return null("dimension array or low bound array cannot be null"),
+            _ if numbers.dimensions().len() > 1 => {
+                return Err(wrong_subscripts().detail("Dimension array must be one dimensional."));
+            }
+            numbers if numbers.contains(&Datum::Null) => return null("dimension values cannot be null"),
+            numbers if numbers.len() != a[1].elements().len() => {
+                return Err(wrong_subscripts().detail("Low bound array has different size than dimensions array."));
+            }
+            _ => {}
+        }
+    }
+    let dimension = |(at, length): (usize, &Datum)| Dimension {
+        lower: a.get(2).map_or(1, |lowers| int(&lowers.elements()[at]) as i32),
+        length: int(length) as i32,
+    };
+    let dimensions: Vec<Dimension> = a[1].elements().iter().enumerate().map(dimension).collect();
+    shaped(call, filled(&a[0], &dimensions)?, &dimensions)
 }
 
 fn strings(r: &mut Registry) {

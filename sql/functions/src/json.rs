@@ -302,7 +302,7 @@ pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &sql_types::TypeSetti
         Datum::Json(text) | Datum::Jsonb(text) => json::parse(text)?,
         Datum::Array(array) => {
             let values = array.values.iter().map(|value| to_json(value, array.element, settings));
-            Value::Array(values.collect::<Result<_, _>>()?)
+            Value::Array(array.nest(values.collect::<Result<_, _>>()?, Value::Array))
         }
         Datum::Record(record) => {
             let members = record.fields.iter().zip(&record.values);

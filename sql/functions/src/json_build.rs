@@ -3,7 +3,7 @@
 use PgType::{Json, Jsonb, Text};
 use serde_json::Value;
 use sql_error::SqlError;
-use sql_types::{Datum, PgType, TypeSettings, json};
+use sql_types::{ArrayValue, Datum, PgType, TypeSettings, json};
 
 use super::json::{as_text, give, parse, to_json};
 use super::registry::{Arg, Registry, Ret, Rows};
@@ -22,6 +22,11 @@ pub(super) fn register(r: &mut Registry) {
         })
         .stable();
     }
+    r.polymorphic("array_to_json", &[Arg::AnyArray, Arg::Is(PgType::Bool)], Ret::Is(Json), |call, a| {
+        let Datum::Array(array) = &a[0] else { return Ok(Datum::Null) };
+        written_array(array, if a[1] == Datum::Bool(true) { ",\n " } else { "," }, call.settings()).map(Datum::Json)
+    })
+    .stable();
     r.polymorphic("jsonb_build_array", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
         let values = a.iter().zip(call.types).map(|(value, ty)| to_json(value, *ty, call.settings()));
         give(call, &Value::Array(values.collect::<Result<_, _>>()?))
@@ -77,10 +82,7 @@ pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Res
     match datum {
         Datum::Json(text) => Ok(text.clone()),
         Datum::Jsonb(text) => json::canonical(text),
-        Datum::Array(array) => {
-            let values = array.values.iter().map(|value| written(value, array.element, settings));
-            Ok(format!("[{}]", values.collect::<Result<Vec<_>, _>>()?.join(",")))
-        }
+        Datum::Array(array) => written_array(array, ",", settings),
         Datum::Record(record) => {
             let mut out = String::from("{");
             for (field, value) in record.fields.iter().zip(&record.values) {
@@ -101,6 +103,13 @@ pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Res
             value => Ok(value.to_string()),
         },
     }
+}
+
+/// With this between the items of its outermost dimension.
+fn written_array(array: &ArrayValue, separator: &str, settings: &TypeSettings) -> Result<String, SqlError> {
+    let values = array.values.iter().map(|value| written(value, array.element, settings));
+    let items = array.nest(values.collect::<Result<_, _>>()?, |inner| format!("[{}]", inner.join(",")));
+    Ok(format!("[{}]", items.join(separator)))
 }
 
 const MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];

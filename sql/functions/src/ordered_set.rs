@@ -33,8 +33,7 @@ fn percentiles(
             format!("percentile value {part} is not between 0 and 1"),
         )),
         Datum::Array(parts) => {
-            let values = parts.values.iter().map(|part| percentiles(call, part, sorted, pick));
-            Ok(Datum::array(call.result.element().unwrap_or(PgType::Text), values.collect::<Result<_, _>>()?))
+            parts.map(call.result.element().unwrap_or(PgType::Text), |part| percentiles(call, part, sorted, pick))
         }
         _ => Ok(Datum::Null),
     }

@@ -81,6 +81,8 @@ pub(super) enum Ret {
     /// The type of an argument, and that of its elements.
     Same(usize),
     ElementOf(usize),
+    /// That of an array of an argument.
+    ArrayOf(usize),
     /// A value under this name, or a row if there are several.
     Columns(&'static [(&'static str, PgType)]),
 }
@@ -184,7 +186,7 @@ impl Overload {
 
 /// The functions that may run on a thread that serves clients, besides those of dates and of the session.
 const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
-    right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] cardinality array_length array_append unnest \
+    right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
     generate_series";
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -207,7 +209,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
 
 /// The elements of an array; none of NULL.
 pub(super) fn elements(array: Datum) -> Rows {
-    Box::new(if let Datum::Array(array) = array { array.values } else { Vec::new() }.into_iter().map(Ok))
+    Box::new(array.into_elements().into_iter().map(Ok))
 }
 
 /// The function of one call site.

@@ -47,6 +47,11 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         |place: usize| args[place].fields.clone().filter(|_| args.iter().all(|arg| arg.has_fields_like(&args[place])));
     let result = match overload.result {
         Ret::Is(ty) | Ret::Columns(&[(_, ty)]) => ty.into(),
+        // What is made of a vector is a plain array.
+        Ret::Same(place) if declared(overload, place) == Arg::AnyArray && types[place].is_vector() => {
+            Type::from(types[place].element().unwrap_or(PgType::Int2)).array()?
+        }
+        Ret::ArrayOf(place) => Type { base: types[place], typmod: typmods[place], fields: fields(place) }.array()?,
         Ret::Same(place) => Type { base: types[place].or_text(), typmod: -1, fields: fields(place) },
         Ret::ElementOf(place) => {
             Type { base: types[place].element().unwrap_or(PgType::Text), typmod: typmods[place], fields: fields(place) }

@@ -7,15 +7,22 @@
 //!   other index     prefix · columns · primary key columns    value: empty
 //! ```
 //!
-//! An array is `2 element 2 element … 1`, so that a shorter one sorts first.
+//! An array is `2 element 2 element … end`, so that a shorter one sorts first. Its end orders arrays of the same elements:
+//!
+//! ```text
+//!   0 shape      one dimension, from below 1
+//!   1            one dimension, from 1; or none
+//!   2 0 shape    any other; no element begins with 0      shape: the number of dimensions, their lengths, their lower bounds
+//! ```
 
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Interval, Numeric, PgType};
+use sql_types::{Datum, Dimension, Interval, Numeric, PgType};
 use txn::encoding::{self, Decimal};
 
 mod jsonb;
 
+const ARRAY_SHAPE: u8 = 0;
 const ARRAY_END: u8 = 1;
 const ARRAY_ITEM: u8 = 2;
 
@@ -60,10 +67,15 @@ pub fn key_keeps_value(ty: PgType) -> bool {
 
 /// Appends a value as a key column. REQUIRES: a value of the column's type, which [`is_key_type`] admits; a jsonb where it is not decoded.
 pub fn encode_key(out: &mut Vec<u8>, datum: &Datum, column: &KeyColumn) {
+    // All vectors count from 0, so their keys do not say it.
+    let put = |out: &mut Vec<u8>| match column.ty.is_vector() {
+        true => put_list(out, datum.elements(), &[]),
+        false => put_value(out, datum),
+    };
     match (datum, column.descending) {
         (Datum::Null, _) => out.push(if column.nulls_first { encoding::NULL_FIRST } else { encoding::NULL_LAST }),
-        (datum, false) => put_value(out, datum),
-        (datum, true) => encoding::descending(out, |out| put_value(out, datum)),
+        (_, false) => put(out),
+        (_, true) => encoding::descending(out, put),
     }
 }
 
@@ -102,21 +114,50 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
             encoding::put_i64(out, all.div_euclid(day) as i64);
             encoding::put_i64(out, all.rem_euclid(day) as i64);
         }
-        Datum::Array(array) => put_list(out, &array.values),
-        Datum::Record(record) => put_list(out, &record.values),
+        Datum::Array(array) => put_list(out, &array.values, array.shape()),
+        Datum::Record(record) => put_list(out, &record.values, &[]),
     }
 }
 
-fn put_list(out: &mut Vec<u8>, values: &[Datum]) {
+fn put_list(out: &mut Vec<u8>, values: &[Datum], shape: &[Dimension]) {
     for value in values {
         out.push(ARRAY_ITEM);
         put_value(out, value);
     }
-    out.push(ARRAY_END);
+    match shape {
+        [] => return out.push(ARRAY_END),
+        [only] if only.lower < 1 => out.push(ARRAY_SHAPE),
+        _ => out.extend([ARRAY_ITEM, ARRAY_SHAPE]),
+    }
+    encoding::put_i64(out, shape.len() as i64);
+    shape.iter().for_each(|dimension| encoding::put_i64(out, dimension.length.into()));
+    shape.iter().for_each(|dimension| encoding::put_i64(out, dimension.lower.into()));
+}
+
+fn wrong() -> encoding::DecodeError {
+    encoding::DecodeError { expected: "a key of the column's type" }
+}
+
+fn take_array(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeError> {
+    let (element, mut values) = (ty.element().ok_or_else(wrong)?, Vec::new());
+    loop {
+        match *input.split_off_first().ok_or_else(wrong)? {
+            ARRAY_END if ty.is_vector() => return Ok(Datum::vector(element, values)),
+            ARRAY_END => return Ok(Datum::array(element, values)),
+            ARRAY_SHAPE => break,
+            ARRAY_ITEM if input.first() == Some(&ARRAY_SHAPE) => {}
+            ARRAY_ITEM if encoding::take_null(input) => values.push(Datum::Null),
+            ARRAY_ITEM => values.push(take_value(input, element)?),
+            _ => return Err(wrong()),
+        }
+    }
+    let mut number = || i32::try_from(encoding::take_i64(input)?).map_err(|_| wrong());
+    let lengths = (0..number()?).map(|_| number()).collect::<Result<Vec<_>, _>>()?;
+    let shape = lengths.into_iter().map(|length| number().map(|lower| Dimension { lower, length }));
+    Datum::shaped_array(element, values, &shape.collect::<Result<Vec<_>, _>>()?).map_err(|_| wrong())
 }
 
 fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeError> {
-    let wrong = || encoding::DecodeError { expected: "a key of the column's type" };
     Ok(match ty {
         PgType::Bool => Datum::Bool(encoding::take_bool(input)?),
         PgType::Int2 => Datum::Int2(encoding::take_i64(input)?.try_into().map_err(|_| wrong())?),
@@ -137,20 +178,7 @@ fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeEr
         }
         ty if ty.is_string() => Datum::Text(encoding::take_str(input)?),
         ty if ty.is_oid() => Datum::Oid(encoding::take_i64(input)?.try_into().map_err(|_| wrong())?),
-        ty => {
-            let element = ty.element().ok_or_else(wrong)?;
-            let mut values = Vec::new();
-            loop {
-                let (mark, rest) = input.split_first().ok_or_else(wrong)?;
-                *input = rest;
-                match *mark {
-                    ARRAY_END => return Ok(Datum::array(element, values)),
-                    ARRAY_ITEM if encoding::take_null(input) => values.push(Datum::Null),
-                    ARRAY_ITEM => values.push(take_value(input, element)?),
-                    _ => return Err(wrong()),
-                }
-            }
-        }
+        ty => take_array(input, ty)?,
     })
 }
 

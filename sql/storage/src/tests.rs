@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Interval, Numeric, PgType, compare};
+use sql_types::{Datum, Dimension, Interval, Numeric, PgType, compare};
 
 use super::*;
 
@@ -60,13 +60,31 @@ fn datum(ty: PgType) -> BoxedStrategy<Datum> {
         PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".into())).boxed(),
         PgType::Oid => any::<u32>().prop_map(Datum::Oid).boxed(),
         ty => match ty.element() {
-            Some(element) => proptest::collection::vec(datum(element), 0..4)
-                .prop_map(move |values| Datum::array(element, values))
-                .boxed(),
+            Some(element) => array(element).boxed(),
             None => "\\PC{0,8}".prop_map(Datum::Text).boxed(),
         },
     };
     prop_oneof![1 => Just(Datum::Null), 6 => value].boxed()
+}
+
+/// Arrays of many shapes; often of NULLs alone, so that the shapes decide their order.
+fn array(element: PgType) -> impl Strategy<Value = Datum> {
+    let dimension = (-1..3, 0..4).prop_map(|(lower, length)| Dimension { lower, length });
+    let values = prop_oneof![proptest::collection::vec(datum(element), 9), Just(vec![Datum::Null; 9])];
+    (proptest::collection::vec(dimension, 1..3), values).prop_map(move |(dimensions, mut values)| {
+        values.truncate(Dimension::count_elements(&dimensions).expect("a small array"));
+        Datum::shaped_array(element, values, &dimensions).expect("as many values as it has")
+    })
+}
+
+#[test]
+fn arrays_from_1_have_no_shape_in_their_bytes() {
+    let (ty, array) = (PgType::BoolArray, Datum::array(PgType::Bool, vec![Datum::Bool(true), Datum::Null]));
+    let codec = RowCodec::new([column(1, ty, Datum::Null)]);
+    assert_eq!(codec.encode(std::slice::from_ref(&array)), [12, 3, 2, 6, 0]);
+    let mut key = Vec::new();
+    encode_key(&mut key, &array, &KeyColumn::ascending(ty));
+    assert_eq!(key, [2, 0x11, 2, 0xff, 1]);
 }
 
 fn column(id: u32, ty: PgType, missing: Datum) -> StoredColumn {

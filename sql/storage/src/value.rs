@@ -9,10 +9,13 @@
 //! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays |
 //! | 5, 6 | none: false, true |
 //! | 7 | 16 bytes: uuid |
+//!
+//! An array's bytes are the number of its elements, then those. If it is not of one dimension that counts from 1, the lower bound and
+//! the length of each dimension follow.
 
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Field, Interval, Numeric, PgType, Type};
+use sql_types::{Datum, Dimension, Field, Interval, Numeric, PgType, Type};
 
 const NULL: u64 = 0;
 const VARINT: u64 = 1;
@@ -223,6 +226,9 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
             let mut inner = Vec::with_capacity(2 + array.values.len() * 4);
             put_varint(&mut inner, array.values.len() as u64);
             array.values.iter().for_each(|value| put_datum(&mut inner, 0, value));
+            for number in array.shape().iter().flat_map(|dimension| [dimension.lower, dimension.length]) {
+                put_varint(&mut inner, zigzag(number.into()));
+            }
             bytes(out, &inner);
         }
     }
@@ -319,16 +325,25 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
             let mut field = || Ok::<i64, SqlError>(unzigzag(take_varint(&mut input)?));
             Datum::Interval(Interval { months: field()? as i32, days: field()? as i32, micros: field()? })
         }
-        ty => {
-            let element = ty.element().ok_or_else(corrupt)?;
-            let mut input = bytes;
-            let count = take_varint(&mut input)? as usize;
-            let mut values = Vec::with_capacity(count.min(bytes.len()));
-            for _ in 0..count {
-                let kind = take_varint(&mut input)? & 7;
-                values.push(take_datum(&mut input, kind, element)?);
-            }
-            Datum::array(element, values)
-        }
+        ty => array_from(bytes, ty)?,
     })
+}
+
+fn array_from(mut input: &[u8], ty: PgType) -> Result<Datum, SqlError> {
+    let element = ty.element().ok_or_else(corrupt)?;
+    let count = take_varint(&mut input)? as usize;
+    let (mut values, mut shape) = (Vec::with_capacity(count.min(input.len())), Vec::new());
+    for _ in 0..count {
+        let kind = take_varint(&mut input)? & 7;
+        values.push(take_datum(&mut input, kind, element)?);
+    }
+    while !input.is_empty() {
+        let mut number = || take_varint(&mut input).map(|number| unzigzag(number) as i32);
+        shape.push(Dimension { lower: number()?, length: number()? });
+    }
+    match shape[..] {
+        _ if ty.is_vector() => Ok(Datum::vector(element, values)),
+        [] => Ok(Datum::array(element, values)),
+        _ => Datum::shaped_array(element, values, &shape).map_err(|_| corrupt()),
+    }
 }

@@ -1,155 +1,192 @@
-//! Arrays in text: `{1,2,NULL,"a b"}`; and the vectors of the catalogs: `1 2 3`.
-//!
-//! One dimension is what Meridian stores; a literal of more is refused by name.
+//! Arrays in text: `{1,2,NULL,"a b"}`, `[0:1][1:1]={{1},{2}}`; and the vectors of the catalogs: `1 2 3`.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 
 use super::text::{format_text, parse_text};
-use super::{ArrayValue, Datum, PgType, TypeSettings};
-
-fn malformed(text: &str, detail: &str) -> SqlError {
-    SqlError::new("22P02", format!("malformed array literal: \"{text}\"")).detail(detail)
-}
+use super::{ArrayValue, Datum, Dimension, PgType, TypeSettings};
 
 /// Reads an array literal.
 pub fn parse(text: &str, element: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
-    let mut body = text.trim();
-    if body.starts_with('[') {
-        // Explicit bounds are read and dropped: arrays count from 1.
-        let (_, rest) = body.split_once('=').ok_or_else(|| malformed(text, "Missing \"=\" after array dimensions."))?;
-        body = rest.trim_start();
+    let mut reader = Reader { text, rest: text, items: Vec::new() };
+    let declared = reader.dimensions()?;
+    if !reader.take('{') {
+        return Err(reader.malformed(match declared.is_empty() {
+            true => "Array value must start with \"{\" or dimension information.",
+            false => "Array contents must start with \"{\".",
+        }));
     }
-    let Some(inner) = body.strip_prefix('{') else {
-        return Err(malformed(text, "Array value must start with \"{\" or dimension information."));
-    };
-    let mut reader = Reader { text, rest: inner };
-    let mut values = Vec::new();
-    reader.skip_blanks();
-    if reader.rest.starts_with('}') {
-        reader.rest = &reader.rest[1..];
-    } else {
-        loop {
-            values.push(match reader.item()? {
-                None => Datum::Null,
-                Some(item) => parse_text(&item, element, typmod, settings)?,
-            });
-            if reader.after_item()? {
-                break;
-            }
-        }
+    let lengths = reader.level(1)?;
+    if !reader.rest.chars().all(is_blank) {
+        return Err(reader.malformed("Junk after closing right brace."));
     }
-    match reader.rest.trim().is_empty() {
-        true => Ok(Datum::array(element, values)),
-        false => Err(malformed(text, "Junk after closing right brace.")),
+    if !declared.is_empty() && !declared.iter().map(|dimension| &dimension.length).eq(&lengths) {
+        return Err(reader.malformed("Specified array dimensions do not match array contents."));
     }
+    let counted = || lengths.iter().map(|&length| Dimension { lower: 1, length }).collect();
+    let dimensions = if declared.is_empty() { counted() } else { declared };
+    let value =
+        |item: Option<String>| item.map_or(Ok(Datum::Null), |item| parse_text(&item, element, typmod, settings));
+    Datum::shaped_array(element, reader.items.into_iter().map(value).collect::<Result<_, _>>()?, &dimensions)
+}
+
+fn is_blank(character: char) -> bool {
+    character.is_ascii_whitespace() || character == '\x0b'
 }
 
 struct Reader<'a> {
     text: &'a str,
     rest: &'a str,
+    /// The texts of the elements so far; none for NULL.
+    items: Vec<Option<String>>,
 }
 
 impl Reader<'_> {
-    fn skip_blanks(&mut self) {
-        self.rest = self.rest.trim_start_matches(|c: char| c.is_ascii_whitespace());
+    fn malformed(&self, detail: impl Into<String>) -> SqlError {
+        SqlError::new(code::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{}\"", self.text))
+            .detail(detail.into())
     }
 
-    /// The next element's text; none for an unquoted NULL.
-    fn item(&mut self) -> Result<Option<String>, SqlError> {
-        self.skip_blanks();
-        let mut item = String::new();
-        let mut quoted = false;
-        let mut kept = 0;
+    /// The error for what comes next.
+    fn unexpected(&self) -> SqlError {
+        match self.rest.chars().next() {
+            None => self.malformed("Unexpected end of input."),
+            Some(mark @ ('{' | '}' | ',' | '\\')) => self.malformed(format!("Unexpected \"{mark}\" character.")),
+            Some(_) => self.malformed("Unexpected array element."),
+        }
+    }
+
+    /// Moves past blanks, and past this character if it is the next.
+    fn take(&mut self, wanted: char) -> bool {
+        self.rest = self.rest.trim_start_matches(is_blank);
+        self.rest.strip_prefix(wanted).map(|rest| self.rest = rest).is_some()
+    }
+
+    /// `[0:1][3]=`, if the literal begins so.
+    fn dimensions(&mut self) -> Result<Vec<Dimension>, SqlError> {
+        let mut dimensions = Vec::new();
+        while self.take('[') {
+            Dimension::check_count(dimensions.len() + 1)?;
+            let first = self.bound("\"[\" must introduce explicitly-specified array dimensions.")?;
+            let (lower, upper) =
+                if self.take(':') { (first, self.bound("Missing array dimension value.")?) } else { (1, first) };
+            if !self.take(']') {
+                return Err(self.malformed("Missing \"]\" after array dimensions."));
+            }
+            if upper < lower {
+                return Err(SqlError::new(code::ARRAY_SUBSCRIPT_ERROR, "upper bound cannot be less than lower bound"));
+            }
+            dimensions.push(Dimension::between(lower, upper)?);
+        }
+        if !dimensions.is_empty() && !self.take('=') {
+            return Err(self.malformed("Missing \"=\" after array dimensions."));
+        }
+        Ok(dimensions)
+    }
+
+    fn bound(&mut self, missing: &str) -> Result<i32, SqlError> {
+        let rest = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '-' || c == '+');
+        let number = &self.rest[..self.rest.len() - rest.len()];
+        self.rest = rest;
+        number.parse().map_err(|_| self.malformed(missing))
+    }
+
+    /// Reads from behind an opening brace past its closing one. Gives the lengths of this dimension and of those within.
+    fn level(&mut self, depth: usize) -> Result<Vec<i32>, SqlError> {
+        Dimension::check_count(depth)?;
+        if self.take('}') {
+            return if depth == 1 { Ok(vec![0]) } else { Err(self.malformed("Unexpected \"}\" character.")) };
+        }
+        let (is_nested, mut lengths) = (self.rest.starts_with('{'), vec![0_i32]);
         loop {
-            let Some(character) = self.rest.chars().next() else {
-                return Err(malformed(self.text, "Unexpected end of input."));
-            };
-            match character {
-                ',' | '}' => break,
-                '{' => return Err(SqlError::unsupported("an array of more than one dimension")),
-                '"' => {
-                    self.quoted(&mut item)?;
-                    quoted = true;
-                    kept = item.len();
-                }
+            if !is_nested {
+                self.item()?;
+            } else if !self.take('{') {
+                return Err(self.unexpected());
+            } else if lengths[0] == 0 {
+                lengths.append(&mut self.level(depth + 1)?);
+            } else if self.level(depth + 1)? != lengths[1..] {
+                return Err(self.malformed("Multidimensional arrays must have sub-arrays with matching dimensions."));
+            }
+            lengths[0] = lengths[0].saturating_add(1);
+            if self.take('}') {
+                return Ok(lengths);
+            }
+            if !self.take(',') {
+                return Err(self.unexpected());
+            }
+        }
+    }
+
+    /// Reads an element, up to what ends it.
+    fn item(&mut self) -> Result<(), SqlError> {
+        let is_quoted = self.take('"');
+        // Blanks at the end count only within quotes, or behind a backslash.
+        let (mut item, mut kept, mut has_escape) = (String::new(), 0, false);
+        let mut characters = self.rest.chars();
+        loop {
+            self.rest = characters.as_str();
+            match characters.next().ok_or_else(|| self.unexpected())? {
                 '\\' => {
-                    let mut characters = self.rest.chars();
-                    characters.next();
-                    let Some(escaped) = characters.next() else {
-                        return Err(malformed(self.text, "Unexpected end of input."));
-                    };
-                    item.push(escaped);
-                    kept = item.len();
-                    self.rest = characters.as_str();
+                    item.extend(characters.next());
+                    (kept, has_escape) = (item.len(), true);
                 }
+                '"' if is_quoted => {
+                    self.rest = characters.as_str();
+                    break;
+                }
+                ',' | '}' if !is_quoted && kept > 0 => break,
+                ',' | '}' | '{' | '"' if !is_quoted => return Err(self.unexpected()),
                 other => {
                     item.push(other);
-                    if !other.is_ascii_whitespace() {
+                    if is_quoted || !is_blank(other) {
                         kept = item.len();
                     }
-                    self.rest = &self.rest[other.len_utf8()..];
                 }
             }
         }
         item.truncate(kept);
-        if !quoted && item.is_empty() {
-            return Err(malformed(self.text, "Unexpected array element."));
-        }
-        Ok((quoted || !item.eq_ignore_ascii_case("null")).then_some(item))
-    }
-
-    fn quoted(&mut self, item: &mut String) -> Result<(), SqlError> {
-        let mut characters = self.rest[1..].chars();
-        loop {
-            match characters.next() {
-                Some('"') => break,
-                Some('\\') => item.extend(characters.next()),
-                Some(other) => item.push(other),
-                None => return Err(malformed(self.text, "Unexpected end of input.")),
-            }
-        }
-        self.rest = characters.as_str();
+        self.items.push((is_quoted || has_escape || !item.eq_ignore_ascii_case("null")).then_some(item));
         Ok(())
-    }
-
-    /// Past the separator; true at the closing brace.
-    fn after_item(&mut self) -> Result<bool, SqlError> {
-        let closing = self.rest.starts_with('}');
-        if !closing && !self.rest.starts_with(',') {
-            return Err(malformed(self.text, "Unexpected array element."));
-        }
-        self.rest = &self.rest[1..];
-        Ok(closing)
     }
 }
 
 /// Appends an array's text: a vector's plain, otherwise a literal.
 pub fn format(array: &ArrayValue, ty: PgType, typmod: i32, settings: &TypeSettings, out: &mut String) {
-    let vector = matches!(ty, PgType::Int2Vector | PgType::OidVector);
-    let element = ty.element().unwrap_or(array.element);
-    let mut item = String::new();
-    if !vector {
-        out.push('{');
-    }
-    for (index, value) in array.values.iter().enumerate() {
-        if index > 0 {
-            out.push(if vector { ' ' } else { ',' });
-        }
+    let (element, mut item) = (ty.element().unwrap_or(array.element), String::new());
+    let mut write = |value: &Datum, out: &mut String| {
         if value.is_null() {
-            out.push_str("NULL");
-            continue;
+            return out.push_str("NULL");
         }
         item.clear();
         format_text(value, element, typmod, settings, &mut item);
         push_item(&item, out);
+    };
+    if ty.is_vector() {
+        for (place, value) in array.values.iter().enumerate() {
+            out.extend((place > 0).then_some(' '));
+            write(value, out);
+        }
+        return;
     }
-    if !vector {
-        out.push('}');
+    if array.shape().iter().any(|dimension| dimension.lower != 1) {
+        out.extend(array.shape().iter().map(Dimension::to_string));
+        out.push('=');
     }
+    format_level(&array.values, array.shape(), &mut write, out);
+}
+
+fn format_level(values: &[Datum], shape: &[Dimension], write: &mut impl FnMut(&Datum, &mut String), out: &mut String) {
+    let stride = shape.first().map_or(1, |outermost| values.len() / outermost.length as usize);
+    out.push('{');
+    for (place, part) in values.chunks(stride).enumerate() {
+        out.extend((place > 0).then_some(','));
+        if shape.len() > 1 { format_level(part, &shape[1..], write, out) } else { write(&part[0], out) }
+    }
+    out.push('}');
 }
 
 fn push_item(item: &str, out: &mut String) {
-    let special = |c: char| matches!(c, '{' | '}' | ',' | '"' | '\\') || c.is_ascii_whitespace() || c == '\x0b';
+    let special = |c: char| matches!(c, '{' | '}' | ',' | '"' | '\\') || is_blank(c);
     if !item.is_empty() && !item.eq_ignore_ascii_case("null") && !item.contains(special) {
         out.push_str(item);
         return;
@@ -169,5 +206,5 @@ pub fn parse_vector(text: &str, ty: PgType, settings: &TypeSettings) -> Result<D
     let element = ty.element().unwrap_or(PgType::Int2);
     let values: Result<Vec<Datum>, SqlError> =
         text.split_ascii_whitespace().map(|item| parse_text(item, element, -1, settings)).collect();
-    Ok(Datum::array(element, values?))
+    Ok(Datum::vector(element, values?))
 }

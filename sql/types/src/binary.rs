@@ -4,7 +4,7 @@ use sql_error::SqlError;
 
 use super::datetime::{POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS};
 use super::text::{fit_string, pad};
-use super::{ArrayValue, Datum, Interval, Numeric, PgType, TypeSettings, json, parse_text};
+use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, json, parse_text};
 
 fn insufficient() -> SqlError {
     SqlError::new("08P01", "insufficient data left in message")
@@ -76,7 +76,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
         PgType::Void => Datum::Text(String::new()),
         ty if ty.is_oid() => Datum::Oid(u32::from_be_bytes(fixed(bytes)?)),
         ty => match ty.element() {
-            Some(element) => decode_array(bytes, element, typmod)?,
+            Some(element) => decode_array(bytes, ty, element, typmod)?,
             None => return Err(SqlError::unsupported(format!("binary input of type {}", ty.typname()))),
         },
     })
@@ -145,16 +145,15 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
 /// ```
 fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) -> Result<(), SqlError> {
     let element = ty.element().unwrap_or(array.element);
-    let vector = matches!(ty, PgType::Int2Vector | PgType::OidVector);
-    let dimensions = i32::from(!array.values.is_empty() || vector);
+    let dimensions = match array.dimensions() {
+        none if none.is_empty() && ty.is_vector() => vec![Dimension { lower: 0, length: 0 }].into(),
+        dimensions => dimensions,
+    };
     let has_nulls = i32::from(array.values.iter().any(Datum::is_null));
-    out.extend_from_slice(&dimensions.to_be_bytes());
+    out.extend_from_slice(&(dimensions.len() as i32).to_be_bytes());
     out.extend_from_slice(&has_nulls.to_be_bytes());
     out.extend_from_slice(&element.oid().to_be_bytes());
-    if dimensions > 0 {
-        out.extend_from_slice(&(array.values.len() as i32).to_be_bytes());
-        out.extend_from_slice(&i32::from(!vector).to_be_bytes());
-    }
+    out.extend(dimensions.iter().flat_map(|one| [one.length, one.lower]).flat_map(i32::to_be_bytes));
     for value in &array.values {
         if value.is_null() {
             out.extend_from_slice(&(-1i32).to_be_bytes());
@@ -169,35 +168,43 @@ fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
     Ok(())
 }
 
-fn decode_array(bytes: &[u8], element: PgType, typmod: i32) -> Result<Datum, SqlError> {
-    let mut rest = bytes;
-    let mut take = |count: usize| {
-        let (head, tail) = rest.split_at_checked(count).ok_or_else(insufficient)?;
-        rest = tail;
-        Ok::<&[u8], SqlError>(head)
-    };
-    let mut word = || Ok::<i32, SqlError>(i32::from_be_bytes(fixed(take(4)?)?));
-    let (dimensions, _has_nulls, oid) = (word()?, word()?, word()? as u32);
+fn decode_array(mut bytes: &[u8], ty: PgType, element: PgType, typmod: i32) -> Result<Datum, SqlError> {
+    let input = &mut bytes;
+    let (count, flags, oid) = (take_word(input)?, take_word(input)?, take_word(input)? as u32);
+    let count = usize::try_from(count).map_err(|_| invalid(format!("invalid number of dimensions: {count}")))?;
+    Dimension::check_count(count)?;
+    if !matches!(flags, 0 | 1) {
+        return Err(invalid("invalid array flags"));
+    }
     if oid != element.oid() && PgType::from_oid(oid).is_none_or(|found| !found.is_string() || !element.is_string()) {
         return Err(SqlError::new("42804", "wrong element type"));
     }
-    let length = match dimensions {
-        0 => 0,
-        1 => {
-            let (length, _lower_bound) = (word()?, word()?);
-            usize::try_from(length).map_err(|_| SqlError::new("22P03", "invalid array size"))?
-        }
-        _ => return Err(SqlError::unsupported("an array of more than one dimension")),
-    };
-    let mut values = Vec::with_capacity(length.min(bytes.len() / 4));
+    let dimensions = (0..count).map(|_| Ok(Dimension { length: take_word(input)?, lower: take_word(input)? }));
+    let dimensions = dimensions.collect::<Result<Vec<_>, SqlError>>()?;
+    let length = Dimension::count_elements(&dimensions)?;
+    let mut values = Vec::with_capacity(length.min(input.len() / 4));
     for _ in 0..length {
-        let size = i32::from_be_bytes(fixed(take(4)?)?);
-        values.push(match usize::try_from(size) {
-            Err(_) => Datum::Null,
-            Ok(size) => decode_binary(take(size)?, element, typmod)?,
+        values.push(match take_word(input)? {
+            -1 => Datum::Null,
+            size => {
+                let bytes = usize::try_from(size).ok().and_then(|size| input.split_off(..size));
+                decode_binary(bytes.ok_or_else(|| invalid("insufficient data left in message"))?, element, typmod)?
+            }
         });
     }
-    Ok(Datum::array(element, values))
+    fixed::<0>(input)?;
+    if ty.is_vector() && (!matches!(dimensions[..], [Dimension { lower: 0, .. }]) || values.contains(&Datum::Null)) {
+        return Err(invalid(format!("invalid {ty} data")));
+    }
+    Datum::shaped_array(element, values, &dimensions)
+}
+
+fn take_word(input: &mut &[u8]) -> Result<i32, SqlError> {
+    fixed(input.split_off(..4).ok_or_else(insufficient)?).map(i32::from_be_bytes)
+}
+
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new("22P03", message)
 }
 
 /// A parameter as it comes from a client: by its format code, 0 for text and 1 for binary.

@@ -54,7 +54,7 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         return Some(if a < b { Implicit } else { Assignment });
     }
     if let (Some(a), Some(b)) = (from.element(), to.element()) {
-        return cast_context(a, b);
+        return cast_context(a, b).filter(|_| !to.is_vector());
     }
     match (from, to) {
         (PgType::Name, PgType::Text) | (PgType::Text | PgType::Varchar | PgType::Bpchar, PgType::Name) => {
@@ -126,10 +126,7 @@ fn convert(
         return Ok(datum);
     }
     if let (Datum::Array(array), Some(element)) = (&datum, to.element()) {
-        let values = array.values.iter().cloned();
-        let cast: Result<Vec<Datum>, SqlError> =
-            values.map(|value| convert(value, array.element, element, typmod, cut, settings)).collect();
-        return Ok(Datum::array(element, cast?));
+        return array.map(element, |value| convert(value.clone(), array.element, element, typmod, cut, settings));
     }
     if to.is_string() {
         return to_string(datum, from, to, typmod, cut, settings).map(Datum::Text);

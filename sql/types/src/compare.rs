@@ -1,11 +1,11 @@
 //! PostgreSQL's order of values.
 //!
 //! NULL sorts after everything (`NULLS LAST`, the default of ascending order); NaN above every number; strings by bytes (the
-//! collation is `C`); arrays element by element, the shorter first.
+//! collation is `C`); arrays element by element, the shorter first, then by their dimensions.
 
 use std::cmp::Ordering;
 
-use super::{Datum, Interval, Numeric};
+use super::{ArrayValue, Datum, Interval, Numeric};
 
 mod jsonb;
 
@@ -32,7 +32,7 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
         (Datum::Uuid(a), Datum::Uuid(b)) => a.cmp(b),
         (Datum::Numeric(a), Datum::Numeric(b)) => a.cmp(b),
         (Datum::Jsonb(a), Datum::Jsonb(b)) => jsonb::compare(a, b),
-        (Datum::Array(a), Datum::Array(b)) => compare_lists(&a.values, &b.values),
+        (Datum::Array(a), Datum::Array(b)) => compare_lists(&a.values, &b.values).then_with(|| compare_shapes(a, b)),
         (Datum::Record(a), Datum::Record(b)) => compare_lists(&a.values, &b.values),
         _ => compare_numbers(left, right).unwrap_or_else(|| variant_rank(left).cmp(&variant_rank(right))),
     }
@@ -52,6 +52,18 @@ fn compare_lists(left: &[Datum], right: &[Datum]) -> Ordering {
     let pairs = left.iter().zip(right);
     let differing = pairs.map(|(a, b)| compare(a, b)).find(|order| order.is_ne());
     differing.unwrap_or_else(|| left.len().cmp(&right.len()))
+}
+
+/// By the number of dimensions, then by their lengths, then by their lower bounds.
+fn compare_shapes(left: &ArrayValue, right: &ArrayValue) -> Ordering {
+    if left.shape() == right.shape() {
+        return Ordering::Equal;
+    }
+    let key = |array: &ArrayValue| {
+        let (lengths, lowers): (Vec<_>, Vec<_>) = array.dimensions().iter().map(|one| (one.length, one.lower)).unzip();
+        (lengths.len(), lengths, lowers)
+    };
+    key(left).cmp(&key(right))
 }
 
 fn compare_numbers(left: &Datum, right: &Datum) -> Option<Ordering> {

@@ -1,5 +1,9 @@
 //! One value.
 
+mod array;
+
+pub use array::{ArrayValue, Dimension};
+
 use super::{Field, Numeric, PgType, RecordValue};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
@@ -45,21 +49,12 @@ pub enum Datum {
     Json(String),
     /// jsonb: the canonical text (keys ordered and unique, one space after `:` and `,`).
     Jsonb(String),
-    /// A one-dimensional array.
+    /// An array.
     Array(Box<ArrayValue>),
     /// oid, regclass, regtype, regproc, regnamespace, regrole, xid.
     Oid(u32),
     /// A row.
     Record(Box<RecordValue>),
-}
-
-/// A one-dimensional array, counted from 1 as PostgreSQL does by default.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ArrayValue {
-    /// The type of the elements.
-    pub element: PgType,
-    /// The elements, NULLs included.
-    pub values: Vec<Datum>,
 }
 
 /// A span of time whose months, days and microseconds stay apart, because months and days vary in length.
@@ -95,11 +90,6 @@ impl Datum {
     /// Whether this is NULL.
     pub const fn is_null(&self) -> bool {
         matches!(self, Datum::Null)
-    }
-
-    /// An array of `element`s.
-    pub fn array(element: PgType, values: Vec<Datum>) -> Datum {
-        Datum::Array(Box::new(ArrayValue { element, values }))
     }
 
     /// The type this value has by itself: the plainest of those that share the variant; none for NULL.
@@ -146,11 +136,6 @@ impl Datum {
     /// 54000 when rows are nested too deeply.
     pub fn record(fields: std::sync::Arc<[Field]>, values: Vec<Datum>) -> Result<Datum, sql_error::SqlError> {
         RecordValue::check_depth(&values, 1).map(|()| Datum::Record(Box::new(RecordValue { fields, values })))
-    }
-
-    /// The elements of an array; none of anything else.
-    pub fn elements(&self) -> &[Datum] {
-        if let Datum::Array(array) = self { &array.values } else { &[] }
     }
 
     /// The value of a boolean.

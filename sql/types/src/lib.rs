@@ -45,7 +45,7 @@ pub use binary::{decode, decode_binary, encode_binary, utf8};
 pub use cast::{CastContext, cast, cast_context};
 pub use compare::{compare, compare_sql};
 pub use datum::row_bytes;
-pub use datum::{ArrayValue, Datum, Interval};
+pub use datum::{ArrayValue, Datum, Dimension, Interval};
 pub use numeric::Numeric;
 pub use pg_type::PgType;
 pub use record::{Field, RecordValue, Type, common_type};

@@ -137,6 +137,11 @@ impl PgType {
         self.element().is_some()
     }
 
+    /// Whether this is `int2vector` or `oidvector`: an array that counts from 0 and has a text form of its own.
+    pub const fn is_vector(self) -> bool {
+        matches!(self, PgType::Int2Vector | PgType::OidVector)
+    }
+
     /// `pg_type.typispreferred`.
     pub const fn is_preferred(self) -> bool {
         matches!(

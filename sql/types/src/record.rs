@@ -61,10 +61,15 @@ impl Type {
     /// That of an array of these.
     ///
     /// # Errors
-    /// 0A000 for an array.
+    /// 42704 for an array.
     pub fn array(&self) -> Result<Type, SqlError> {
-        let base = self.base.array().ok_or_else(|| SqlError::unsupported("an array of arrays"))?;
-        Ok(Type { base, ..self.clone() })
+        let missing = || SqlError::new("42704", format!("could not find array type for data type {}", self.base));
+        Ok(Type { base: self.base.array().ok_or_else(missing)?, ..self.clone() })
+    }
+
+    /// Whether it is an array, of which a larger one is made by adding a dimension, and is of the same type.
+    pub fn is_nested_in_arrays(&self) -> bool {
+        self.base.is_array() && !self.base.is_vector()
     }
 
     /// Whether its values have an equality and an order.

@@ -1,11 +1,11 @@
-//! Expressions of every kind: where each is bound, and casts, arrays and rows.
+//! Expressions of every kind: where each is bound, and casts and rows.
 
+use sql_error::code;
 use sql_error::stack::level;
-use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, PgType, Type, from_sqlparser};
-use sqlparser::ast::{self, AccessExpr, Expr as Ast, Subscript};
+use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
-use super::literal::{integer, interval_literal};
+use super::literal::interval_literal;
 use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
 use crate::tree::{Expr, Op, SubqueryKind};
 
@@ -123,22 +123,6 @@ impl Binder<'_> {
         self.cast(value, &Type::new(base, typmod), CastContext::Explicit)
     }
 
-    fn array(&mut self, elements: &[Ast], cast_to: Option<PgType>) -> Result<Expr> {
-        let is_nested = elements.iter().any(|element| matches!(element, Ast::Array(_)));
-        super::refuse_any(&[(is_nested, "an array of arrays")])?;
-        let elements = self.bind_all(elements)?;
-        elements.iter().try_for_each(|element| element.ty.array().map(drop))?;
-        let (elements, ty) = match cast_to {
-            Some(ty) => (elements.into_iter().map(|one| self.coerce(one, ty)).collect::<Result<_>>()?, ty.into()),
-            None if elements.is_empty() => {
-                return Err(SqlError::new(code::INDETERMINATE_DATATYPE, "cannot determine type of empty array")
-                    .hint("Explicitly cast to the desired type, for example ARRAY[]::integer[]."));
-            }
-            None => self.unify(elements, "ARRAY")?,
-        };
-        self.make(Op::Array, elements, ty.array()?)
-    }
-
     /// Subscripts and fields.
     fn indirection(&mut self, root: &Ast, mut chain: &[AccessExpr]) -> Result<Expr> {
         let mut value = match root {
@@ -152,39 +136,17 @@ impl Binder<'_> {
             }
             other => self.bind(other)?,
         };
-        for access in chain {
-            value = match access {
+        let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
+        for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
+            value = match &accesses[0] {
                 AccessExpr::Dot(Ast::Identifier(name)) => field_named(value, &normalize(name))?,
                 AccessExpr::Dot(other) => {
                     return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\""));
                 }
-                AccessExpr::Subscript(subscript) => self.subscript(value, subscript)?,
+                AccessExpr::Subscript(_) => self.subscripted(value, accesses)?,
             };
         }
         Ok(value)
-    }
-
-    fn subscript(&mut self, value: Expr, subscript: &Subscript) -> Result<Expr> {
-        let ty = value.ty.base;
-        let mut bound = |index: Option<&Ast>, absent: i32| match index {
-            Some(index) => self.bind_as(index, PgType::Int4, "an array subscript"),
-            None => Ok(integer(absent)),
-        };
-        let args = match subscript {
-            Subscript::Index { index } if ty == PgType::Jsonb => {
-                let path = self.array(std::slice::from_ref(index), Some(PgType::Text))?;
-                return self.call("#>", vec![value, path]);
-            }
-            Subscript::Index { index } if ty.is_array() => vec![value, bound(Some(index), 0)?],
-            Subscript::Slice { lower_bound, upper_bound, stride: None } if ty.is_array() => {
-                vec![value, bound(lower_bound.as_ref(), 0)?, bound(upper_bound.as_ref(), i32::MAX)?]
-            }
-            _ => {
-                let message = format!("cannot subscript type {ty} because it does not support subscripting");
-                return fail(code::DATATYPE_MISMATCH, message);
-            }
-        };
-        self.call("[]", args)
     }
 }
 

@@ -15,12 +15,16 @@ use crate::tree::{Expr, Op, Subquery, SubqueryKind};
 
 impl Binder<'_> {
     /// `EXISTS (…)`, `ARRAY(…)`, or a query that stands for its one value.
-    pub(super) fn subquery(&mut self, kind: SubqueryKind, source: &ast::Query) -> Result<Expr> {
+    pub(super) fn subquery(&mut self, mut kind: SubqueryKind, source: &ast::Query) -> Result<Expr> {
         let mut query = self.where_reached(kind != SubqueryKind::Exists, |binder| binder.inner_query(source))?;
         let ty = match (kind, &query.outputs[..]) {
             (SubqueryKind::Exists, _) => {
                 query.outputs.clear();
                 PgType::Bool.into()
+            }
+            (SubqueryKind::Array, [only]) if only.expr.ty.is_nested_in_arrays() => {
+                kind = SubqueryKind::NestedArray;
+                only.expr.ty.clone()
             }
             (SubqueryKind::Array, [only]) => only.expr.ty.array()?,
             (_, [only]) => only.expr.ty.clone(),

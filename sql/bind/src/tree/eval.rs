@@ -142,6 +142,9 @@ impl Expr {
             (Op::Let, values) => {
                 self.args[values.len()].eval(&EvalContext { operands: &take_all(values), ..*context })?
             }
+            (Op::Array, values) if self.args.first().is_some_and(|first| first.ty.base == self.ty.base) => {
+                Datum::nested_array(self.ty.base.element().unwrap_or(PgType::Text), take_all(values))?
+            }
             (Op::Array, values) => Datum::array(self.ty.base.element().unwrap_or(PgType::Text), take_all(values)),
             (Op::Row, values) => Datum::record(self.ty.fields.clone().unwrap_or_default(), take_all(values))?,
             (Op::Field(place), [value]) => match &**value {

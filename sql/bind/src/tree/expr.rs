@@ -72,7 +72,7 @@ pub enum Op {
     },
     /// A value, an array, and a test of the value and an element as operands: whether it holds for any.
     Any,
-    /// `ARRAY[…]`.
+    /// `ARRAY[…]`; with a dimension more than its arguments have, if they are of its own type.
     Array,
     /// `ROW(…)`.
     Row,
@@ -146,6 +146,8 @@ pub enum SubqueryKind {
     Scalar,
     /// An array of their values.
     Array,
+    /// An array with a dimension more than the rows have, which are arrays.
+    NestedArray,
     /// Whether one equals the arguments.
     In,
     /// Whether the last argument holds for one, with the other arguments and the row as its operands.

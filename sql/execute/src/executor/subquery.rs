@@ -52,6 +52,10 @@ impl<'p> Execution<'p> {
             SubqueryKind::Array => {
                 Ok(Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), values.collect::<Result<_>>()?))
             }
+            SubqueryKind::NestedArray => {
+                let mut all = Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), Vec::new());
+                values.try_for_each(|array| all.accumulate(array?)).map(|()| all)
+            }
             SubqueryKind::In => answer.contains(&operands),
             SubqueryKind::Any => expr.holds_for_any(operands, rows, &self.context(&[])),
         }

@@ -48,6 +48,12 @@ impl Accumulator {
                 add_json(&mut all, function, &args, settings)?;
                 *value = Datum::Text(all);
             }
+            (Kind::Array, all) if function.args[0].is_nested_in_arrays() => {
+                if all.is_null() {
+                    *all = Datum::array(function.result.base.element().unwrap_or(PgType::Text), Vec::new());
+                }
+                all.accumulate(args.swap_remove(0))?;
+            }
             (Kind::Array | Kind::OrderedSet, Datum::Array(array)) => array.values.append(&mut args),
             (Kind::Array | Kind::OrderedSet, value) => *value = Datum::array(function.args[0].base, args),
             (_, value @ Datum::Null) => *value = args.swap_remove(0),

@@ -55,10 +55,10 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 TRUE,
                 TRUE,
                 TRUE,
-                Datum::array(PgType::Int2, columns.iter().map(|column| int2(column.id as usize)).collect()),
-                Datum::array(PgType::Oid, columns.iter().map(|column| oid(collation_id(column.ty))).collect()),
-                Datum::array(PgType::Oid, columns.iter().map(|column| oid(class(column.ty))).collect()),
-                Datum::array(PgType::Int2, options.collect()),
+                Datum::vector(PgType::Int2, columns.iter().map(|column| int2(column.id as usize)).collect()),
+                Datum::vector(PgType::Oid, columns.iter().map(|column| oid(collation_id(column.ty))).collect()),
+                Datum::vector(PgType::Oid, columns.iter().map(|column| oid(class(column.ty))).collect()),
+                Datum::vector(PgType::Int2, options.collect()),
             ]);
         }
     }

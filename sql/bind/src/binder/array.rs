@@ -1,0 +1,123 @@
+//! `ARRAY[…]`, and subscripts: read, and assigned to.
+
+use sql_catalog::ColumnDescriptor;
+use sql_error::stack::level;
+use sql_error::{SqlError, code};
+use sql_types::{CastContext, Dimension, PgType, Type, cast_context};
+use sqlparser::ast::{AccessExpr, Expr as Ast, Subscript};
+
+use super::literal::integer;
+use super::{Binder, Result, fail};
+use crate::tree::{Expr, Op};
+
+/// The subscripts of one access to an array, as the functions `[]` and `[:]` take them.
+struct Subscripts {
+    is_slice: bool,
+    args: Vec<Expr>,
+}
+
+impl Binder<'_> {
+    /// `ARRAY[…]`; where a cast follows it, with the type that this wants of the elements.
+    pub(super) fn array(&mut self, items: &[Ast], element: Option<PgType>) -> Result<Expr> {
+        let bind = |item: &Ast| match item {
+            Ast::Array(inner) => level(|| self.array(&inner.elem, element)),
+            other => self.bind(other),
+        };
+        let items = items.iter().map(bind).collect::<Result<Vec<_>>>()?;
+        let (items, ty) = match element {
+            Some(element) => {
+                let is_nested = items.iter().any(|item| item.ty.is_nested_in_arrays());
+                let ty = if is_nested { Type::from(element).array()? } else { element.into() };
+                (items.into_iter().map(|item| self.coerce(item, ty.base)).collect::<Result<_>>()?, ty)
+            }
+            None if items.is_empty() => {
+                return Err(SqlError::new(code::INDETERMINATE_DATATYPE, "cannot determine type of empty array")
+                    .hint("Explicitly cast to the desired type, for example ARRAY[]::integer[]."));
+            }
+            None => self.unify(items, "ARRAY")?,
+        };
+        self.make(Op::Array, items, if ty.is_nested_in_arrays() { ty } else { ty.array()? })
+    }
+
+    /// A value with the subscripts that follow it.
+    pub(super) fn subscripted(&mut self, value: Expr, chain: &[AccessExpr]) -> Result<Expr> {
+        if value.ty.base == PgType::Jsonb {
+            return chain.iter().try_fold(value, |value, access| {
+                let AccessExpr::Subscript(Subscript::Index { index }) = access else {
+                    return fail(code::DATATYPE_MISMATCH, "jsonb subscript does not support slices");
+                };
+                let path = self.array(std::slice::from_ref(index), Some(PgType::Text))?;
+                self.call("#>", vec![value, path])
+            });
+        }
+        let (Subscripts { is_slice, args }, typmod) = (self.subscripts(&value.ty, chain)?, value.ty.typmod);
+        let mut part = self.call(if is_slice { "[:]" } else { "[]" }, [value].into_iter().chain(args).collect())?;
+        part.ty.typmod = typmod;
+        Ok(part)
+    }
+
+    /// What a column holds after `SET column[…] = value`, given what it held before.
+    pub fn assign_subscripted(
+        &mut self,
+        before: Expr,
+        chain: &[AccessExpr],
+        value: Expr,
+        column: &ColumnDescriptor,
+    ) -> Result<Expr> {
+        let ty = column.full_type();
+        super::refuse_any(&[(ty.base == PgType::Jsonb, "assignment to a subscript of jsonb")])?;
+        let Subscripts { is_slice, args } = self.subscripts(&ty, chain)?;
+        let wanted = Type { base: ty.base.element().filter(|_| !is_slice).unwrap_or(ty.base), ..ty };
+        if !is_assignable(&value, wanted.base) {
+            let (name, wanted, found) = (&column.name, wanted.base, value.ty.base);
+            let message = format!(
+                "subscripted assignment to \"{name}\" requires type {wanted} but expression is of type {found}"
+            );
+            let hint = "You will need to rewrite or cast the expression.";
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
+        }
+        let value = self.cast(value, &wanted, CastContext::Assignment)?;
+        let after =
+            self.call(if is_slice { "[:]=" } else { "[]=" }, [before, value].into_iter().chain(args).collect())?;
+        self.assign(after, column)
+    }
+
+    /// Where one subscript is a slice, all are: `[n]` is then `[1:n]`.
+    fn subscripts(&mut self, ty: &Type, chain: &[AccessExpr]) -> Result<Subscripts> {
+        if !ty.base.is_array() {
+            let message = format!("cannot subscript type {} because it does not support subscripting", ty.base);
+            return fail(code::DATATYPE_MISMATCH, message);
+        }
+        Dimension::check_count(chain.len())?;
+        let is_slice = chain.iter().any(|access| matches!(access, AccessExpr::Subscript(Subscript::Slice { .. })));
+        let mut args = Vec::new();
+        for access in chain {
+            match access {
+                AccessExpr::Subscript(Subscript::Index { index }) => {
+                    args.extend(is_slice.then(|| integer(1)));
+                    args.push(self.subscript(index)?);
+                }
+                AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None }) => {
+                    for bound in [lower_bound, upper_bound] {
+                        args.push(bound.as_ref().map_or(Ok(Expr::boolean(false)), |bound| self.subscript(bound))?);
+                    }
+                }
+                AccessExpr::Subscript(_) => return fail(code::SYNTAX_ERROR, "syntax error at or near \":\""),
+                AccessExpr::Dot(_) => return Err(SqlError::unsupported("assignment to a field of an array's element")),
+            }
+        }
+        Ok(Subscripts { is_slice, args })
+    }
+
+    fn subscript(&mut self, index: &Ast) -> Result<Expr> {
+        let index = self.bind(index)?;
+        if !is_assignable(&index, PgType::Int4) {
+            return fail(code::DATATYPE_MISMATCH, "array subscript must have type integer");
+        }
+        self.coerce(index, PgType::Int4)
+    }
+}
+
+fn is_assignable(value: &Expr, to: PgType) -> bool {
+    cast_context(value.ty.base, to).is_some_and(|least| least <= CastContext::Assignment)
+}
