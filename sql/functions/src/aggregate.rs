@@ -35,6 +35,8 @@ enum Kind {
     Bits,
     Strings,
     Array,
+    RangeUnion,
+    RangeIntersection,
     JsonArray,
     JsonObject,
     /// Variances and standard deviations.
@@ -45,7 +47,7 @@ enum Kind {
     OrderedSet,
 }
 
-const NAMES: [(Kind, &str); 14] = [
+const NAMES: [(Kind, &str); 16] = [
     (Kind::Count, "count"),
     (Kind::Sum, "sum"),
     (Kind::Average, "avg"),
@@ -55,6 +57,8 @@ const NAMES: [(Kind, &str); 14] = [
     (Kind::Bits, "bit_and bit_or bit_xor"),
     (Kind::Strings, "string_agg"),
     (Kind::Array, "array_agg"),
+    (Kind::RangeUnion, "range_agg"),
+    (Kind::RangeIntersection, "range_intersect_agg"),
     (Kind::JsonArray, "json_agg jsonb_agg"),
     (Kind::JsonObject, "json_object_agg jsonb_object_agg"),
     (Kind::Spread, "stddev stddev_samp stddev_pop variance var_samp var_pop"),
@@ -97,7 +101,7 @@ impl AggregateFunction {
             }
             (Kind::Min | Kind::Max, [_]) if !matches!(name, "min" | "max") => (Some(Bool), Bool.into()),
             (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => (Some(Text), Text.into()),
-            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'U' | 'P') => (None, args[0].clone()),
+            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'U' | 'P' | 'R') => (None, args[0].clone()),
             (Kind::AnyValue, [_]) => (None, args[0].clone()),
             (Kind::Strings, [Bytea, _]) => (Some(Bytea), Bytea.into()),
             (Kind::Strings, [_, _]) => (Some(Text), Text.into()),
@@ -106,6 +110,8 @@ impl AggregateFunction {
             }
             (Kind::Array, [_]) if args[0].is_nested_in_arrays() => (None, args[0].clone()),
             (Kind::Array | Kind::OrderedSet, [_]) => (None, args[0].array()?),
+            (Kind::RangeUnion, [ty]) if let Some(multirange) = ty.multirange() => (None, multirange.into()),
+            (Kind::RangeIntersection, [ty]) if ty.range().is_some() => (None, args[0].clone()),
             (Kind::JsonArray, [_]) | (Kind::JsonObject, [_, _]) => {
                 (None, if name.starts_with("jsonb") { Jsonb } else { Json }.into())
             }

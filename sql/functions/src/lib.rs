@@ -24,6 +24,7 @@ mod make;
 mod math;
 mod moments;
 mod ordered_set;
+mod ranges;
 mod regexp;
 mod registry;
 mod resolve;

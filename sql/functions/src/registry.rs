@@ -9,7 +9,7 @@ use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type, TypeSettings};
 
 use super::{
-    arrays, digest, json, json_build, like, make, math, moments, ordered_set, regexp, series, strings, system,
+    arrays, digest, json, json_build, like, make, math, moments, ordered_set, ranges, regexp, series, strings, system,
 };
 
 /// What functions know of where they are called.
@@ -72,6 +72,10 @@ pub(super) enum Arg {
     /// An array, and an element, of the type that all arguments so marked have in common.
     AnyArray,
     Element,
+    /// A range, a multirange, and a bound, all of the same subtype. Only what has no type yet is cast to one.
+    Range,
+    Multirange,
+    Bound,
 }
 
 /// What a function gives.
@@ -83,6 +87,10 @@ pub(super) enum Ret {
     ElementOf(usize),
     /// That of an array of an argument.
     ArrayOf(usize),
+    /// Of an argument that is a range or a multirange: the range type, the multirange type, and the subtype.
+    RangeOf(usize),
+    MultirangeOf(usize),
+    BoundOf(usize),
     /// A value under this name, or a row if there are several.
     Columns(&'static [(&'static str, PgType)]),
 }
@@ -184,14 +192,16 @@ impl Overload {
     }
 }
 
-/// The functions that may run on a thread that serves clients, besides those of dates and of the session.
+/// The functions that may run on a thread that serves clients, besides those of dates, of ranges and of the session.
 const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
     right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
     generate_series";
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     let mut registry = Registry::default();
-    [moments::register, make::register, system::register].iter().for_each(|register| register(&mut registry));
+    [moments::register, make::register, system::register, ranges::register]
+        .iter()
+        .for_each(|register| register(&mut registry));
     registry.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
     let of_text =
         [strings::register, like::register, regexp::register, digest::register, json::register, json_build::register];

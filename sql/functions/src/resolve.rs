@@ -56,6 +56,9 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::ElementOf(place) => {
             Type { base: types[place].element().unwrap_or(PgType::Text), typmod: typmods[place], fields: fields(place) }
         }
+        Ret::RangeOf(place) => types[place].range().unwrap_or(PgType::Text).into(),
+        Ret::MultirangeOf(place) => types[place].multirange().unwrap_or(PgType::Text).into(),
+        Ret::BoundOf(place) => types[place].subtype().unwrap_or(PgType::Text).into(),
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
     Ok(Resolved { name, overload, types, typmods, result })
@@ -78,6 +81,7 @@ fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
         .clone()
         .filter_map(|(arg, ty)| if arg == Arg::AnyArray { ty.element() } else { (arg == Arg::Element).then_some(ty) });
     let element = common_type(elements).ok()?;
+    let range = args.clone().find_map(|(arg, ty)| matches!(arg, Arg::Range | Arg::Multirange).then(|| ty.range())?);
     let wanted = |(arg, ty): (Arg, PgType)| {
         let wanted = match arg {
             Arg::Is(wanted) => wanted,
@@ -86,6 +90,9 @@ fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
             Arg::AnyArray if ty.element() == Some(element) => ty,
             Arg::AnyArray => element.array()?,
             Arg::Element => element,
+            Arg::Range => range?,
+            Arg::Multirange => range?.multirange()?,
+            Arg::Bound => range?.subtype().filter(|subtype| ty == *subtype || ty == PgType::Unknown)?,
         };
         (cast_context(ty, wanted) == Some(CastContext::Implicit)).then_some(wanted)
     };

@@ -21,6 +21,7 @@ use sql_types::{Datum, Dimension, Interval, Numeric, PgType};
 use txn::encoding::{self, Decimal};
 
 mod jsonb;
+mod range;
 
 const ARRAY_SHAPE: u8 = 0;
 const ARRAY_END: u8 = 1;
@@ -59,7 +60,7 @@ pub fn is_key_type(ty: PgType) -> bool {
 
 /// Whether a key gives back the very value: not the display scale of numerics, not an interval's fields, not a float's negative zero.
 pub fn key_keeps_value(ty: PgType) -> bool {
-    match ty.element() {
+    match ty.element().or(ty.subtype()) {
         Some(element) => key_keeps_value(element),
         None => !matches!(ty, PgType::Numeric | PgType::Interval | PgType::Float4 | PgType::Float8) && is_key_type(ty),
     }
@@ -115,6 +116,7 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
             encoding::put_i64(out, all.rem_euclid(day) as i64);
         }
         Datum::Array(array) => put_list(out, &array.values, array.shape()),
+        Datum::Range(value) => range::put(out, value),
         Datum::Record(record) => put_list(out, &record.values, &[]),
     }
 }
@@ -178,6 +180,7 @@ fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeEr
         }
         ty if ty.is_string() => Datum::Text(encoding::take_str(input)?),
         ty if ty.is_oid() => Datum::Oid(encoding::take_i64(input)?.try_into().map_err(|_| wrong())?),
+        ty if let Some(subtype) = ty.subtype() => range::take(input, ty, subtype)?,
         ty => take_array(input, ty)?,
     })
 }

@@ -1,10 +1,10 @@
 use proptest::prelude::*;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Dimension, Interval, Numeric, PgType, compare};
+use sql_types::{Cut, Datum, Dimension, Interval, Numeric, PgType, compare, range};
 
 use super::*;
 
-const TYPES: [PgType; 21] = [
+const TYPES: [PgType; 25] = [
     PgType::Bool,
     PgType::Int2,
     PgType::Int4,
@@ -26,6 +26,10 @@ const TYPES: [PgType; 21] = [
     PgType::Oid,
     PgType::Int4Array,
     PgType::TextArray,
+    PgType::Int8Range,
+    PgType::NumRange,
+    PgType::NumMultirange,
+    PgType::NumRangeArray,
 ];
 
 fn numeric() -> impl Strategy<Value = Numeric> {
@@ -59,12 +63,23 @@ fn datum(ty: PgType) -> BoxedStrategy<Datum> {
         PgType::Json => Just(Datum::Json("{\"a\": 1}".into())).boxed(),
         PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".into())).boxed(),
         PgType::Oid => any::<u32>().prop_map(Datum::Oid).boxed(),
+        ty if let Some(subtype) = ty.subtype() => ranges(ty, subtype).boxed(),
         ty => match ty.element() {
             Some(element) => array(element).boxed(),
             None => "\\PC{0,8}".prop_map(Datum::Text).boxed(),
         },
     };
     prop_oneof![1 => Just(Datum::Null), 6 => value].boxed()
+}
+
+fn ranges(ty: PgType, subtype: PgType) -> impl Strategy<Value = Datum> {
+    let bound = || (datum(subtype), any::<bool>());
+    proptest::collection::vec((bound(), bound()), 1..if ty.is_multirange() { 4 } else { 2 }).prop_map(move |bounds| {
+        let spans = bounds.into_iter().filter_map(|((lower, has_lower), (upper, has_upper))| {
+            range::span(Cut::lower(lower, has_lower), Cut::upper(upper, has_upper)).ok()?
+        });
+        Datum::range(ty, range::union(spans.collect()))
+    })
 }
 
 /// Arrays of many shapes; often of NULLs alone, so that the shapes decide their order.

@@ -6,16 +6,17 @@
 //! | 1 | zigzag varint: integers, dates, times, OIDs |
 //! | 2 | 8 bytes, little-endian: float8 |
 //! | 3 | 4 bytes, little-endian: float4 |
-//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays |
+//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges |
 //! | 5, 6 | none: false, true |
 //! | 7 | 16 bytes: uuid |
 //!
 //! An array's bytes are the number of its elements, then those. If it is not of one dimension that counts from 1, the lower bound and
-//! the length of each dimension follow.
+//! the length of each dimension follow. Those of a range or a multirange are its bounds in order, each as a column whose ID is 1 if the
+//! bound is inclusive; one that is infinite is NULL.
 
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Dimension, Field, Interval, Numeric, PgType, Type};
+use sql_types::{ArrayValue, Cut, Datum, Dimension, Field, Interval, Numeric, PgType, Span, Type};
 
 const NULL: u64 = 0;
 const VARINT: u64 = 1;
@@ -222,16 +223,41 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
             }
             bytes(out, &inner);
         }
-        Datum::Array(array) => {
-            let mut inner = Vec::with_capacity(2 + array.values.len() * 4);
-            put_varint(&mut inner, array.values.len() as u64);
-            array.values.iter().for_each(|value| put_datum(&mut inner, 0, value));
-            for number in array.shape().iter().flat_map(|dimension| [dimension.lower, dimension.length]) {
-                put_varint(&mut inner, zigzag(number.into()));
-            }
-            bytes(out, &inner);
+        Datum::Array(array) => bytes(out, &array_bytes(array)),
+        Datum::Range(range) => bytes(out, &range_bytes(&range.spans)),
+    }
+}
+
+fn array_bytes(array: &ArrayValue) -> Vec<u8> {
+    let mut out = Vec::with_capacity(2 + array.values.len() * 4);
+    put_varint(&mut out, array.values.len() as u64);
+    array.values.iter().for_each(|value| put_datum(&mut out, 0, value));
+    for number in array.shape().iter().flat_map(|dimension| [dimension.lower, dimension.length]) {
+        put_varint(&mut out, zigzag(number.into()));
+    }
+    out
+}
+
+fn range_bytes(spans: &[Span]) -> Vec<u8> {
+    let mut out = Vec::new();
+    for span in spans {
+        for (cut, is_inclusive) in [(&span.lower, span.includes_lower()), (&span.upper, span.includes_upper())] {
+            put_datum(&mut out, u64::from(is_inclusive) << 3, cut.value().unwrap_or(&Datum::Null));
         }
     }
+    out
+}
+
+fn range_from(mut input: &[u8], ty: PgType, subtype: PgType) -> Result<Datum, SqlError> {
+    let mut spans = Vec::new();
+    while !input.is_empty() {
+        let mut bound = |cut: fn(Datum, bool) -> Cut| {
+            let header = take_varint(&mut input)?;
+            take_datum(&mut input, header & 7, subtype).map(|value| cut(value, header >> 3 == 1))
+        };
+        spans.push(Span { lower: bound(Cut::lower)?, upper: bound(Cut::upper)? });
+    }
+    Ok(Datum::range(ty, spans))
 }
 
 /// `scale + 3` as a varint, then two's complement digits; 0, 1 and 2 are NaN and the infinities.
@@ -325,6 +351,7 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
             let mut field = || Ok::<i64, SqlError>(unzigzag(take_varint(&mut input)?));
             Datum::Interval(Interval { months: field()? as i32, days: field()? as i32, micros: field()? })
         }
+        ty if let Some(subtype) = ty.subtype() => range_from(bytes, ty, subtype)?,
         ty => array_from(bytes, ty)?,
     })
 }

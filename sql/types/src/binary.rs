@@ -1,5 +1,7 @@
 //! Values in PostgreSQL's binary format (`typsend`, `typreceive`). Integers are big-endian; dates and timestamps count from 2000-01-01.
 
+mod range;
+
 use sql_error::SqlError;
 
 use super::datetime::{POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS};
@@ -75,6 +77,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
         },
         PgType::Void => Datum::Text(String::new()),
         ty if ty.is_oid() => Datum::Oid(u32::from_be_bytes(fixed(bytes)?)),
+        ty if let Some(subtype) = ty.subtype() => range::decode(bytes, ty, subtype)?,
         ty => match ty.element() {
             Some(element) => decode_array(bytes, ty, element, typmod)?,
             None => return Err(SqlError::unsupported(format!("binary input of type {}", ty.typname()))),
@@ -135,6 +138,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         }
         Datum::Oid(oid) => out.extend_from_slice(&oid.to_be_bytes()),
         Datum::Array(array) => encode_array(array, ty, typmod, out)?,
+        Datum::Range(value) => range::encode(value, out)?,
     }
     Ok(())
 }

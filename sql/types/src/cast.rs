@@ -8,6 +8,7 @@
 //! | strings → anything | explicit, through the text format |
 //! | date → timestamp → timestamptz | implicit; back by assignment |
 //! | int → oid, regclass | implicit |
+//! | range → multirange | explicit |
 //!
 //! A literal of no type yet (`unknown`) becomes anything implicitly.
 //!
@@ -81,6 +82,7 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         | (PgType::Jsonb, PgType::Json) => Some(Assignment),
         (PgType::Jsonb, PgType::Bool) => Some(Explicit),
         (PgType::Jsonb, b) if b.is_number() => Some(Explicit),
+        (a, b) if a.multirange() == Some(b) => Some(Explicit),
         (_, PgType::Void | PgType::Record) => None,
         (_, b) if b.is_string() => Some(Assignment),
         (a, _) if a.is_string() => Some(Explicit),
@@ -147,6 +149,7 @@ fn convert(
         },
         (Datum::Json(text), PgType::Jsonb) => json::canonical(text).map(Datum::Jsonb),
         (Datum::Jsonb(text), PgType::Json) => Ok(Datum::Json(text.clone())),
+        (Datum::Range(range), to) => Ok(Datum::range(to, range.spans.clone())),
         (Datum::Oid(_), to) if to.is_oid() => Ok(datum),
         (number, to) if to.is_oid() => {
             let value = number.as_i64().unwrap_or(-1);

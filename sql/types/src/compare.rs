@@ -1,11 +1,11 @@
 //! PostgreSQL's order of values.
 //!
 //! NULL sorts after everything (`NULLS LAST`, the default of ascending order); NaN above every number; strings by bytes (the
-//! collation is `C`); arrays element by element, the shorter first, then by their dimensions.
+//! collation is `C`); arrays element by element, the shorter first, then by their dimensions; ranges bound by bound, the empty one first.
 
 use std::cmp::Ordering;
 
-use super::{ArrayValue, Datum, Interval, Numeric};
+use super::{ArrayValue, Cut, Datum, Interval, Numeric};
 
 mod jsonb;
 
@@ -33,6 +33,10 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
         (Datum::Numeric(a), Datum::Numeric(b)) => a.cmp(b),
         (Datum::Jsonb(a), Datum::Jsonb(b)) => jsonb::compare(a, b),
         (Datum::Array(a), Datum::Array(b)) => compare_lists(&a.values, &b.values).then_with(|| compare_shapes(a, b)),
+        (Datum::Range(a), Datum::Range(b)) => {
+            let differing = a.cuts().zip(b.cuts()).map(|(a, b)| compare_cuts(a, b)).find(|order| order.is_ne());
+            differing.unwrap_or_else(|| a.spans.len().cmp(&b.spans.len()))
+        }
         (Datum::Record(a), Datum::Record(b)) => compare_lists(&a.values, &b.values),
         _ => compare_numbers(left, right).unwrap_or_else(|| variant_rank(left).cmp(&variant_rank(right))),
     }
@@ -41,6 +45,18 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
 /// SQL's comparison: none when either side is NULL.
 pub fn compare_sql(left: &Datum, right: &Datum) -> Option<Ordering> {
     (!left.is_null() && !right.is_null()).then(|| compare(left, right))
+}
+
+/// The order of the bounds of ranges.
+pub fn compare_cuts(left: &Cut, right: &Cut) -> Ordering {
+    let rank = |cut: &Cut| match cut {
+        Cut::Start => 0,
+        Cut::Below(_) => 1,
+        Cut::Above(_) => 2,
+        Cut::End => 3,
+    };
+    let by_value = left.value().zip(right.value()).map_or(Ordering::Equal, |(left, right)| compare(left, right));
+    by_value.then(rank(left).cmp(&rank(right)))
 }
 
 /// Doubles in PostgreSQL's order: NaN equals itself and is above infinity; the zeros are equal.

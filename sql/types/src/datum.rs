@@ -1,8 +1,10 @@
 //! One value.
 
 mod array;
+mod range;
 
 pub use array::{ArrayValue, Dimension};
+pub use range::{Cut, RangeValue, Span};
 
 use super::{Field, Numeric, PgType, RecordValue};
 
@@ -51,6 +53,8 @@ pub enum Datum {
     Jsonb(String),
     /// An array.
     Array(Box<ArrayValue>),
+    /// A range or a multirange.
+    Range(Box<RangeValue>),
     /// oid, regclass, regtype, regproc, regnamespace, regrole, xid.
     Oid(u32),
     /// A row.
@@ -82,6 +86,9 @@ impl Datum {
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Record(record) => row_bytes(&record.values),
             Datum::Array(array) => row_bytes(&array.values),
+            Datum::Range(range) => {
+                range.cuts().map(|cut| size_of::<Cut>() + cut.value().map_or(0, Datum::heap_bytes)).sum()
+            }
             Datum::Numeric(Numeric::Finite { unscaled, .. }) => (unscaled.bits() / 8) as usize,
             _ => 0,
         }
@@ -114,6 +121,7 @@ impl Datum {
             Datum::Json(_) => PgType::Json,
             Datum::Jsonb(_) => PgType::Jsonb,
             Datum::Array(array) => return array.element.array(),
+            Datum::Range(range) => range.ty,
             Datum::Oid(_) => PgType::Oid,
             Datum::Record(_) => PgType::Record,
         })

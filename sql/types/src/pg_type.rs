@@ -87,6 +87,18 @@ pg_types! {
     Jsonb, JsonbArray: "jsonb", 3802, 3807, -1, 'U';
     Regnamespace, RegnamespaceArray: "regnamespace", 4089, 4090, 4, 'N';
     Regrole, RegroleArray: "regrole", 4096, 4097, 4, 'N';
+    Int4Range, Int4RangeArray: "int4range", 3904, 3905, -1, 'R';
+    NumRange, NumRangeArray: "numrange", 3906, 3907, -1, 'R';
+    TsRange, TsRangeArray: "tsrange", 3908, 3909, -1, 'R';
+    TsTzRange, TsTzRangeArray: "tstzrange", 3910, 3911, -1, 'R';
+    DateRange, DateRangeArray: "daterange", 3912, 3913, -1, 'R';
+    Int8Range, Int8RangeArray: "int8range", 3926, 3927, -1, 'R';
+    Int4Multirange, Int4MultirangeArray: "int4multirange", 4451, 6150, -1, 'R';
+    NumMultirange, NumMultirangeArray: "nummultirange", 4532, 6151, -1, 'R';
+    TsMultirange, TsMultirangeArray: "tsmultirange", 4533, 6152, -1, 'R';
+    TsTzMultirange, TsTzMultirangeArray: "tstzmultirange", 4534, 6153, -1, 'R';
+    DateMultirange, DateMultirangeArray: "datemultirange", 4535, 6155, -1, 'R';
+    Int8Multirange, Int8MultirangeArray: "int8multirange", 4536, 6157, -1, 'R';
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
@@ -140,6 +152,40 @@ impl PgType {
     /// Whether this is `int2vector` or `oidvector`: an array that counts from 0 and has a text form of its own.
     pub const fn is_vector(self) -> bool {
         matches!(self, PgType::Int2Vector | PgType::OidVector)
+    }
+
+    /// Each range type, with its multirange type and the type of its bounds.
+    pub const RANGES: [(PgType, PgType, PgType); 6] = [
+        (PgType::Int4Range, PgType::Int4Multirange, PgType::Int4),
+        (PgType::Int8Range, PgType::Int8Multirange, PgType::Int8),
+        (PgType::NumRange, PgType::NumMultirange, PgType::Numeric),
+        (PgType::TsRange, PgType::TsMultirange, PgType::Timestamp),
+        (PgType::TsTzRange, PgType::TsTzMultirange, PgType::TimestampTz),
+        (PgType::DateRange, PgType::DateMultirange, PgType::Date),
+    ];
+
+    fn range_entry(self) -> Option<(PgType, PgType, PgType)> {
+        PgType::RANGES.into_iter().find(|(range, multirange, _)| self == *range || self == *multirange)
+    }
+
+    /// Of a range type or a multirange type, the range type.
+    pub fn range(self) -> Option<PgType> {
+        self.range_entry().map(|(range, ..)| range)
+    }
+
+    /// Of a range type or a multirange type, the multirange type.
+    pub fn multirange(self) -> Option<PgType> {
+        self.range_entry().map(|(_, multirange, _)| multirange)
+    }
+
+    /// Of a range type or a multirange type, the type of the bounds.
+    pub fn subtype(self) -> Option<PgType> {
+        self.range_entry().map(|(.., subtype)| subtype)
+    }
+
+    /// Whether this is a multirange type.
+    pub fn is_multirange(self) -> bool {
+        self.multirange() == Some(self)
     }
 
     /// `pg_type.typispreferred`.

@@ -81,7 +81,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 40] = [
+const ABSENT: [&str; 29] = [
     "aclitem",
     "bit",
     "bit varying",
@@ -90,21 +90,13 @@ const ABSENT: [&str; 40] = [
     "cid",
     "circle",
     "cstring",
-    "datemultirange",
-    "daterange",
     "inet",
-    "int4multirange",
-    "int4range",
-    "int8multirange",
-    "int8range",
     "jsonpath",
     "line",
     "lseg",
     "macaddr",
     "macaddr8",
     "money",
-    "nummultirange",
-    "numrange",
     "path",
     "pg_lsn",
     "pg_snapshot",
@@ -115,10 +107,7 @@ const ABSENT: [&str; 40] = [
     "time with time zone",
     "timetz",
     "tid",
-    "tsmultirange",
     "tsquery",
-    "tsrange",
-    "tstzrange",
     "tsvector",
     "varbit",
     "xml",

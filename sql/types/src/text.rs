@@ -1,5 +1,7 @@
 //! Values in PostgreSQL's text format, and the dispatch to the types' own pages.
 
+mod range;
+
 use std::fmt::Write as _;
 
 use sql_error::SqlError;
@@ -37,6 +39,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Int2Vector | PgType::OidVector => array::parse_vector(text, ty, settings),
         PgType::Void => Ok(Datum::Text(String::new())),
         PgType::Record => Err(SqlError::unsupported("input of anonymous composite types")),
+        ty if let Some(subtype) = ty.subtype() => range::parse(text, ty, subtype, settings),
         ty if ty.is_oid() => parse_oid(text, ty, settings).map(Datum::Oid),
         ty => {
             let element =
@@ -80,6 +83,10 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Json(value) | Datum::Jsonb(value) => out.write_str(value),
         Datum::Array(value) => {
             array::format(value, ty, typmod, settings, out);
+            Ok(())
+        }
+        Datum::Range(value) => {
+            range::format(value, settings, out);
             Ok(())
         }
         Datum::Record(record) => {

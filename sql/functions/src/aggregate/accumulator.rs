@@ -2,11 +2,12 @@
 
 use sql_error::{SqlError, code};
 use sql_storage::integer_datum;
-use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json, to_text};
+use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json, range, to_text};
 
 use super::statistics::Statistics;
 use super::{AggregateFunction, Kind};
 use crate::json_build::written;
+use crate::ranges::union_of;
 use crate::strings::bounded;
 
 /// An aggregate at work.
@@ -54,8 +55,10 @@ impl Accumulator {
                 }
                 all.accumulate(args.swap_remove(0))?;
             }
-            (Kind::Array | Kind::OrderedSet, Datum::Array(array)) => array.values.append(&mut args),
-            (Kind::Array | Kind::OrderedSet, value) => *value = Datum::array(function.args[0].base, args),
+            (Kind::Array | Kind::OrderedSet | Kind::RangeUnion, Datum::Array(array)) => array.values.append(&mut args),
+            (Kind::Array | Kind::OrderedSet | Kind::RangeUnion, value) => {
+                *value = Datum::array(function.args[0].base, args)
+            }
             (_, value @ Datum::Null) => *value = args.swap_remove(0),
             (Kind::Sum | Kind::Average, sum) => *sum = arithmetic(BinaryOperator::Add, sum, &args[0])?,
             (Kind::Min, least) if compare(&args[0], least).is_le() => *least = args.swap_remove(0),
@@ -65,6 +68,9 @@ impl Accumulator {
                 all.extend(
                     args.iter().rev().flat_map(|part| if let Datum::Bytea(bytes) = part { &bytes[..] } else { &[] }),
                 );
+            }
+            (Kind::RangeIntersection, common) => {
+                *common = Datum::range(function.result.base, range::intersection(common.spans(), args[0].spans()));
             }
             (Kind::Bits, bits) => {
                 let (one, other) = (bits.as_i64().unwrap_or(0), args[0].as_i64().unwrap_or(0));
@@ -106,6 +112,7 @@ impl Accumulator {
             (Kind::Sum, _) => Ok(sum(value)),
             (Kind::Average, _) => arithmetic(BinaryOperator::Divide, &sum(value), &Datum::Int8(count)),
             (Kind::Spread | Kind::Regression, _) => statistics.unwrap_or_default().finish(function.name, count),
+            (Kind::RangeUnion, ty) => Ok(Datum::range(ty, union_of(value.elements()))),
             (Kind::JsonArray, _) => as_json(format!("[{}]", value.as_str().unwrap_or_default())),
             (Kind::JsonObject, _) => as_json(format!("{{ {} }}", value.as_str().unwrap_or_default())),
             (Kind::Strings, _) => bounded(value.heap_bytes()).map(|_| value),

@@ -150,6 +150,7 @@ fn physical(ty: PgType) -> (bool, char, char) {
         (PgType::Name | PgType::Uuid, _) => (false, 'c', 'p'),
         (PgType::Int2Vector | PgType::OidVector, _) => (false, 'i', 'p'),
         (PgType::Numeric, _) => (false, 'i', 'm'),
+        _ if ty.subtype().is_some_and(|subtype| subtype.typlen() == 8) => (false, 'd', 'x'),
         (_, -2) => (false, 'c', 'p'),
         _ => (false, 'i', 'x'),
     }

@@ -10,7 +10,7 @@ use sql_types::{TypeSettings, parse_text};
 
 use super::super::{SystemTable, layout};
 
-const FILES: [(&str, &str); 9] = [
+const FILES: [(&str, &str); 10] = [
     ("pg_am", include_str!("pg_am.tsv")),
     ("pg_cast", include_str!("pg_cast.tsv")),
     ("pg_collation", include_str!("pg_collation.tsv")),
@@ -18,6 +18,7 @@ const FILES: [(&str, &str); 9] = [
     ("pg_opclass", include_str!("pg_opclass.tsv")),
     ("pg_opfamily", include_str!("pg_opfamily.tsv")),
     ("pg_proc", include_str!("pg_proc.tsv")),
+    ("pg_range", include_str!("pg_range.tsv")),
     ("pg_tablespace", include_str!("pg_tablespace.tsv")),
     ("pg_type", include_str!("pg_type.tsv")),
 ];

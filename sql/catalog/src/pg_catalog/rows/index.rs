@@ -83,6 +83,9 @@ fn comparison_type(ty: PgType) -> u32 {
         ty if ty.is_oid() && ty != PgType::Xid => PgType::Oid.oid(),
         // anyarray
         ty if ty.is_array() && ty != PgType::OidVector => 2277,
+        // anymultirange, anyrange
+        ty if ty.is_multirange() => 4537,
+        ty if ty.range().is_some() => 3831,
         ty => ty.oid(),
     }
 }
