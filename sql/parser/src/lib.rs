@@ -5,5 +5,5 @@
 mod parse;
 mod statement;
 
-pub use parse::{check_kept, parse, parse_expression, position_of};
+pub use parse::{check_kept, parse, parse_expression, position_of, subscripted_target};
 pub use statement::{Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};

@@ -6,7 +6,10 @@ mod dialect;
 mod levels;
 mod mend;
 mod ranges;
+mod subscripted;
 mod tidy;
+
+pub use subscripted::subscripted_target;
 
 use std::sync::Arc;
 
@@ -243,6 +246,7 @@ fn statement(tokens: &mut Vec<TokenWithSpan>, text: &str, as_of: bool) -> Result
         ("table", _) => tidy::spell_table(tokens),
         ("copy", _) => spell_switches(tokens),
         ("create", "sequence") => order_sequence_options(tokens),
+        ("update" | "insert" | "with" | "explain" | "prepare", _) => subscripted::enclose(tokens),
         _ => {}
     }
     let dialect = Postgres::for_tokens(tokens.len());

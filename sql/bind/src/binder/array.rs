@@ -1,7 +1,7 @@
 //! `ARRAY[…]`, and subscripts: read, and assigned to.
 
 use sql_catalog::ColumnDescriptor;
-use sql_error::stack::level;
+use sql_error::stack::{KEPT_LEVELS_MAX, level, too_deep};
 use sql_error::{SqlError, code};
 use sql_types::{CastContext, Dimension, PgType, Type, cast_context};
 use sqlparser::ast::{AccessExpr, Expr as Ast, Subscript};
@@ -64,6 +64,10 @@ impl Binder<'_> {
         value: Expr,
         column: &ColumnDescriptor,
     ) -> Result<Expr> {
+        // Each assignment to the same column makes the expression a level deeper than its statement is.
+        if std::iter::successors(Some(&before), |expr| expr.args.first()).count() > KEPT_LEVELS_MAX {
+            return Err(too_deep());
+        }
         let ty = column.full_type();
         super::refuse_any(&[(ty.base == PgType::Jsonb, "assignment to a subscript of jsonb")])?;
         let Subscripts { is_slice, args } = self.subscripts(&ty, chain)?;

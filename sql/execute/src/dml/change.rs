@@ -94,7 +94,8 @@ impl ChangePlan {
             rel = rel.join(JoinKind::Inner, binder.sources_beside_target(clauses.others)?, Vec::new());
         }
         let rel = rel.filter(binder.conditions(clauses.condition, Clause::Row("WHERE"))?);
-        let (assignments, values) = Assignments::bind(clauses.assignments.unwrap_or_default(), &table, binder)?;
+        let (assignments, values) =
+            Assignments::bind(clauses.assignments.unwrap_or_default(), &table, &columns, binder)?;
         let returning = Returning::bind(clauses.returning, &columns, binder)?;
         let is_direct = clauses.others.is_empty()
             && columns[0] == 0

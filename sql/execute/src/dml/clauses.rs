@@ -44,17 +44,21 @@ impl Target {
 /// Where the values of SET go.
 pub(super) struct Assignments(Vec<Assigned>);
 
+#[derive(PartialEq)]
 enum Assigned {
     Column(usize),
+    /// The value is the whole array, with its new elements and slices.
+    Subscripted(usize),
     /// The value is a row, or NULL for all of these.
     Columns(Vec<usize>),
 }
 
 impl Assignments {
-    /// Returns the values too, cast to their columns' types.
+    /// Returns the values too, cast to their columns' types. `old` are the columns of the row as it was.
     pub fn bind(
         list: &[ast::Assignment],
         table: &Table,
+        old: &[ColumnId],
         binder: &mut Binder<'_>,
     ) -> Result<(Assignments, Vec<Expr>), SqlError> {
         let (mut assigned, mut values) = (Vec::new(), Vec::new());
@@ -64,16 +68,31 @@ impl Assignments {
                     AssignmentTarget::ColumnName(name) => (std::slice::from_ref(name), Some(vec![value])),
                     AssignmentTarget::Tuple(names) => (&names[..], fields(value)),
                 };
-                let positions = names.iter().map(|name| target_column(table, name)).collect::<Result<Vec<_>, _>>()?;
+                let targets = names.iter().map(|name| target_column(table, name)).collect::<Result<Vec<_>, _>>()?;
                 match (given, value) {
-                    (Some(given), _) if given.len() == positions.len() => {
-                        for (position, value) in positions.into_iter().zip(given) {
-                            values.push(new_value(value, table, position, binder)?);
-                            assigned.push(Assigned::Column(position));
+                    (Some(given), _) if given.len() == targets.len() => {
+                        for ((position, subscripts), value) in targets.into_iter().zip(given) {
+                            if subscripts.is_empty() {
+                                values.push(new_value(value, table, position, binder)?);
+                                assigned.push(Assigned::Column(position));
+                                continue;
+                            }
+                            let earlier = assigned.iter().position(|one| *one == Assigned::Subscripted(position));
+                            let before = earlier.map(|at| (assigned.remove(at), values.remove(at)).1);
+                            let (before, column) =
+                                (before.unwrap_or(binder.column(old[position])), &table.columns[position]);
+                            let part = bind_part(value, binder)?;
+                            refuse_generated_update(column)?;
+                            values.push(binder.assign_subscripted(before, subscripts, part, column)?);
+                            assigned.push(Assigned::Subscripted(position));
                         }
                     }
                     (Some(_), _) => return Err(SqlError::syntax("number of columns does not match number of values")),
                     (None, ast::Expr::Subquery(query)) => {
+                        if targets.iter().any(|(_, subscripts)| !subscripts.is_empty()) {
+                            return Err(SqlError::unsupported("a subscript among the targets of a subquery's row"));
+                        }
+                        let positions: Vec<usize> = targets.iter().map(|(position, _)| *position).collect();
                         let columns: Vec<_> = positions.iter().map(|position| &table.columns[*position]).collect();
                         columns.iter().try_for_each(|column| refuse_generated_update(column))?;
                         values.push(binder.assigned_row(query, &columns)?);
@@ -100,7 +119,7 @@ impl Assignments {
 
     fn positions(&self) -> impl Iterator<Item = usize> {
         let lists = self.0.iter().map(|assigned| match assigned {
-            Assigned::Column(position) => std::slice::from_ref(position),
+            Assigned::Column(position) | Assigned::Subscripted(position) => std::slice::from_ref(position),
             Assigned::Columns(positions) => positions,
         });
         lists.flatten().copied()
@@ -114,7 +133,7 @@ impl Assignments {
     pub fn apply(&self, mut row: Row, values: &mut impl Iterator<Item = Datum>) -> Row {
         for (assigned, value) in self.0.iter().zip(values) {
             match (assigned, value) {
-                (Assigned::Column(position), value) => row[*position] = value,
+                (Assigned::Column(position) | Assigned::Subscripted(position), value) => row[*position] = value,
                 (Assigned::Columns(all), Datum::Record(record)) => {
                     all.iter().zip(record.values).for_each(|(at, value)| row[*at] = value)
                 }
@@ -132,6 +151,14 @@ fn new_value(value: &ast::Expr, table: &Table, position: usize, binder: &mut Bin
     }
     refuse_generated_update(column)?;
     binder.bind_assigned(value, column)
+}
+
+/// Binds what is assigned to an element or a slice of an array.
+pub(super) fn bind_part(value: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
+    if is_default(value) {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot set an array element to DEFAULT"));
+    }
+    binder.bind(value)
 }
 
 /// The fields of `(a, b)` or of `ROW(a, b)`.
@@ -157,8 +184,14 @@ pub(super) fn is_default(expr: &ast::Expr) -> bool {
     matches!(expr, ast::Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
 }
 
-pub(super) fn target_column(table: &Table, name: &ast::ObjectName) -> Result<usize, SqlError> {
-    find_column(table, &name_parts(name)?.join("."))
+/// The position of the column that is assigned to; and its subscripts, if only a part of it is.
+pub(super) type TargetColumn<'s> = (usize, &'s [ast::AccessExpr]);
+
+pub(super) fn target_column<'s>(table: &Table, name: &'s ast::ObjectName) -> Result<TargetColumn<'s>, SqlError> {
+    match sql_parser::subscripted_target(name) {
+        Some((column, subscripts)) => Ok((find_column(table, &normalize(column))?, subscripts)),
+        None => Ok((find_column(table, &name_parts(name)?.join("."))?, &[])),
+    }
 }
 
 /// The position of a column that a statement names as a target.

@@ -9,9 +9,10 @@ use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
+use sql_types::Datum;
 use sqlparser::ast::{self, SetExpr, TableObject};
 
-use super::clauses::{Changed, Returning, Target, is_default, target_column};
+use super::clauses::{Changed, Returning, Target, TargetColumn, bind_part, is_default, target_column};
 use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::{OnConflict, Touched};
 use super::writer::Writer;
@@ -143,25 +144,50 @@ impl InsertPlan {
     }
 }
 
-/// The positions of the columns that rows of so many values are for.
-fn targets(insert: &ast::Insert, table: &Table, width: usize) -> Result<Vec<usize>, SqlError> {
-    let mut targets = if insert.columns.is_empty() {
-        table.visible_positions.iter().copied().take(width).collect()
+/// The columns that rows of so many values are for. One may be named several times, if each time with subscripts.
+fn targets<'s>(insert: &'s ast::Insert, table: &Table, width: usize) -> Result<Vec<TargetColumn<'s>>, SqlError> {
+    let mut targets: Vec<TargetColumn<'s>> = if insert.columns.is_empty() {
+        table.visible_positions.iter().map(|position| (*position, &[][..])).take(width).collect()
     } else {
         Vec::new()
     };
     for name in &insert.columns {
-        let position = target_column(table, name)?;
-        if targets.contains(&position) {
+        let (position, subscripts) = target_column(table, name)?;
+        let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
+        if earlier.is_some_and(|(_, earlier)| earlier.is_empty() || subscripts.is_empty()) {
             let message = format!("column \"{}\" specified more than once", table.columns[position].name);
             return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
         }
-        targets.push(position);
+        targets.push((position, subscripts));
     }
     match width.cmp(&targets.len()) {
         std::cmp::Ordering::Greater => Err(SqlError::syntax("INSERT has more expressions than target columns")),
         std::cmp::Ordering::Less => Err(SqlError::syntax("INSERT has more target columns than expressions")),
         std::cmp::Ordering::Equal => Ok(targets),
+    }
+}
+
+impl Given {
+    /// Takes the value for a target. Those for parts of one column make one array, which begins as NULL.
+    fn push(
+        &mut self,
+        (position, subscripts): TargetColumn<'_>,
+        value: Expr,
+        table: &Table,
+        binder: &mut Binder<'_>,
+    ) -> Result<(), SqlError> {
+        let column = &table.columns[position];
+        let value = if subscripts.is_empty() {
+            binder.assign(value, column)?
+        } else {
+            let earlier = self.positions.iter().position(|earlier| *earlier == position);
+            let before = earlier.map(|at| (self.positions.remove(at), self.values.remove(at)).1);
+            let before = before.unwrap_or(Expr::constant(Datum::Null, column.full_type()));
+            binder.assign_subscripted(before, subscripts, value, column)?
+        };
+        self.values.push(value);
+        self.positions.push(position);
+        Ok(())
     }
 }
 
@@ -172,12 +198,11 @@ fn from_query(
     binder: &mut Binder<'_>,
 ) -> Result<Given, SqlError> {
     let Query { rel, outputs } = binder.query(query)?;
-    let positions = targets(insert, table, outputs.len())?;
-    let values = outputs
-        .into_iter()
-        .zip(&positions)
-        .map(|(output, position)| binder.assign(output.expr, &table.columns[*position]));
-    Ok(Given { rel, values: values.collect::<Result<_, _>>()?, positions })
+    let mut given = Given { rel, ..Given::default() };
+    for (target, output) in targets(insert, table, outputs.len())?.into_iter().zip(outputs) {
+        given.push(target, output.expr, table, binder)?;
+    }
+    Ok(given)
 }
 
 /// Each value takes the type of its column by itself. A column that is DEFAULT in all rows is not given.
@@ -191,19 +216,25 @@ fn from_values(
     if values.rows.iter().any(|row| row.len() != width) {
         return Err(SqlError::syntax("VALUES lists must all be the same length"));
     }
-    let is_given = |(place, _): &(usize, usize)| !values.rows.iter().all(|row| is_default(&row[*place]));
-    let given: Vec<_> = targets(insert, table, width)?.into_iter().enumerate().filter(is_given).collect();
+    let is_given = |(place, (_, subscripts)): &(usize, TargetColumn<'_>)| {
+        !subscripts.is_empty() || !values.rows.iter().all(|row| is_default(&row[*place]))
+    };
+    let targets: Vec<_> = targets(insert, table, width)?.into_iter().enumerate().filter(is_given).collect();
     let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
-    let mut rows: Vec<Vec<Expr>> = Vec::with_capacity(values.rows.len());
+    let (mut rows, mut given) = (Vec::with_capacity(values.rows.len()), Given::default());
     for row in &values.rows {
-        let bound = rows.push_mut(Vec::with_capacity(given.len()));
-        for (value, column) in given.iter().map(|(place, position)| (&row[*place], &table.columns[*position])) {
-            bound.push(match is_default(value) {
-                true => default_of(column, binder.context.catalog, binder.context.session)?,
-                false => binder.in_clause(clause, |binder| binder.bind_assigned(value, column))?,
-            });
-        }
+        given.positions.clear();
+        binder.in_clause(clause, |binder| {
+            targets.iter().try_for_each(|&(place, target @ (position, subscripts))| {
+                let value = match is_default(&row[place]) && subscripts.is_empty() {
+                    true => default_of(&table.columns[position], binder.context.catalog, binder.context.session)?,
+                    false => bind_part(&row[place], binder)?,
+                };
+                given.push(target, value, table, binder)
+            })
+        })?;
+        rows.push(std::mem::take(&mut given.values));
     }
     let (rel, values) = if rows.len() == 1 { (binder.take_set_functions(), rows.remove(0)) } else { binder.rows(rows) };
-    Ok(Given { rel, values, positions: given.into_iter().map(|(_, position)| position).collect() })
+    Ok(Given { rel, values, positions: given.positions })
 }

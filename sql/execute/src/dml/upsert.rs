@@ -79,7 +79,7 @@ impl OnConflict {
             }
             ast::OnConflictAction::DoUpdate(update) => {
                 let both = [columns.clone(), Target::named(table, Some("excluded"), binder)?.columns].concat();
-                let (assignments, values) = Assignments::bind(&update.assignments, table, binder)?;
+                let (assignments, values) = Assignments::bind(&update.assignments, table, columns, binder)?;
                 let conditions = binder.conditions(update.selection.as_ref(), Clause::Row("WHERE"))?;
                 let [conditions, values] =
                     [conditions, values].map(|exprs| Projection::new(both.clone(), exprs, &binder.columns));

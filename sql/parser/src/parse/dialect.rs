@@ -7,7 +7,7 @@
 use std::any::TypeId;
 use std::cell::Cell;
 
-use sqlparser::ast::{BinaryOperator, ColumnOption, Expr, PrimaryKeyConstraint, UnaryOperator};
+use sqlparser::ast::{BinaryOperator, ColumnOption, Expr, Ident, ObjectNamePart, PrimaryKeyConstraint, UnaryOperator};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -94,6 +94,10 @@ impl Dialect for Postgres {
             None if words[1] == NOT => Expr::IsNotDistinctFrom(left, right),
             None => Expr::IsDistinctFrom(left, right),
         }))
+    }
+
+    fn is_identifier_generating_function_name(&self, part: &Ident, _: &[ObjectNamePart]) -> bool {
+        super::subscripted::is_call(part)
     }
 
     fn supports_select_expr_star(&self) -> bool {
