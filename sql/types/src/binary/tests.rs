@@ -33,6 +33,9 @@ fn malformed_binary_is_refused_not_panicked_on() {
             let _ = decode_binary(&vec![0; length], ty, -1);
         }
     }
-    let huge_array = [[0, 0, 0, 1], [0; 4], [0, 0, 0, 23], [0x7f, 0xff, 0xff, 0xff], [0, 0, 0, 1]].concat();
-    assert_eq!(decode_binary(&huge_array, PgType::Int4Array, -1).expect_err("too short").code, "08P01");
+    let code = |length: i32| {
+        let header = [1, 0, 23, length, 1].map(i32::to_be_bytes).concat();
+        decode_binary(&header, PgType::Int4Array, -1).expect_err("no elements follow").code
+    };
+    assert_eq!([code(100_000_000), code(i32::MAX), code(-1)], ["08P01", "54000", "54000"]);
 }
