@@ -43,7 +43,7 @@ fn subscript_error(message: impl Into<String>) -> SqlError {
     SqlError::new(code::ARRAY_SUBSCRIPT_ERROR, message)
 }
 
-fn wrong_subscripts() -> SqlError {
+pub(super) fn wrong_subscripts() -> SqlError {
     subscript_error("wrong number of array subscripts")
 }
 

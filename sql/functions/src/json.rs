@@ -58,6 +58,11 @@ fn items(datum: &Datum) -> &[Datum] {
     }
 }
 
+/// The elements of an array that may have no more than one dimension.
+fn list(array: &Datum) -> Result<&[Datum], SqlError> {
+    if array.dimensions().len() > 1 { Err(super::arrays::wrong_subscripts()) } else { Ok(array.elements()) }
+}
+
 fn dig<'a>(value: &'a Value, path: &[String]) -> Option<&'a Value> {
     path.iter().try_fold(value, |value, key| step(value, key))
 }
@@ -187,7 +192,7 @@ fn changes(r: &mut Registry) {
     });
     r.strict("-", &[Jsonb, TextArray], Jsonb, |call, a| {
         let mut value = parse(&a[0])?;
-        path(items(&a[1])).iter().try_for_each(|key| remove(&mut value, key))?;
+        path(list(&a[1])?).iter().try_for_each(|key| remove(&mut value, key))?;
         give(call, &value)
     });
     r.strict("-", &[Jsonb, Int4], Jsonb, |call, a| {
@@ -203,7 +208,7 @@ fn changes(r: &mut Registry) {
     });
     r.strict("#-", &[Jsonb, TextArray], Jsonb, |call, a| {
         let mut value = parse(&a[0])?;
-        cut(&mut value, &path(items(&a[1])))?;
+        cut(&mut value, &path(list(&a[1])?))?;
         give(call, &value)
     });
     r.strict("jsonb_set", &[Jsonb, TextArray, Jsonb], Jsonb, |call, a| put(call, a, true));
@@ -248,7 +253,7 @@ fn cut(value: &mut Value, path: &[String]) -> Result<(), SqlError> {
 
 fn put(call: &Call<'_>, a: &[Datum], create: bool) -> Result<Datum, SqlError> {
     let (mut value, new) = (parse(&a[0])?, parse(&a[2])?);
-    let keys = path(items(&a[1]));
+    let keys = path(list(&a[1])?);
     let Some((last, front)) = keys.split_last() else { return Ok(a[0].clone()) };
     let mut at = Some(&mut value);
     for key in front {
