@@ -119,7 +119,6 @@ INSERT INTO types (r) VALUES ('{a}');
 INSERT INTO types (s) VALUES ('maybe');
 SELECT f, length(f), f || '|' FROM types;
 SELECT * FROM types WHERE f = 'ab' AND f = 'ab  ' AND c = 3.5 AND e = 5.123 AND r = '{1,2}' AND q = '{"a":1}' AND o = 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11';
--- refused: there are no types of users' own
 CREATE TYPE mood AS ENUM ('sad', 'ok');
 -- refused: there are no functions of users' own
 CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1';

@@ -16,9 +16,7 @@ CALL px();
 CREATE TRIGGER tr BEFORE INSERT ON rt FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
 -- refused: users define tables, indexes and sequences only
 CREATE RULE ru AS ON INSERT TO rt DO NOTHING;
--- refused: users define tables, indexes and sequences only
 CREATE DOMAIN dom AS int CHECK (VALUE > 0);
--- refused: users define tables, indexes and sequences only
 CREATE TYPE comp AS (a int, b text);
 -- refused: users define tables, indexes and sequences only
 CREATE AGGREGATE agg (int) (sfunc = int4pl, stype = int);
@@ -125,7 +123,6 @@ ALTER SEQUENCE sq INCREMENT BY 2;
 ALTER SEQUENCE sq OWNED BY NONE;
 -- refused: there are no views
 ALTER VIEW v RENAME TO v2;
--- refused: users define tables, indexes and sequences only
 ALTER TYPE comp ADD ATTRIBUTE c int;
 -- refused: every role may do everything, and nothing is noted beside tables
 COMMENT ON COLUMN rt.n IS 'x';

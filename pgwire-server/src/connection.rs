@@ -237,7 +237,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match message {
             Frontend::Query(text) => Box::pin(self.simple_query(text)).await,
             Frontend::Parse(parse) => Box::pin(self.parse(parse)).await,
-            Frontend::Bind(bind) => self.bind(bind),
+            Frontend::Bind(bind) => self.bind(bind).await,
             Frontend::Describe(target) => self.describe(&target),
             Frontend::Execute { portal, max_rows } => self.execute_portal(&portal, max_rows).await,
             Frontend::Close(target) => {

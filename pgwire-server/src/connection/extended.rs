@@ -54,7 +54,11 @@ impl Portal {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) async fn parse(&mut self, parse: Parse) -> Result<(), Failure> {
-        let types = parse.types.iter().map(|oid| parameter_type(*oid)).collect::<Result<Vec<_>, _>>()?;
+        let types = self
+            .by_catalog(|settings| {
+                parse.types.iter().map(|oid| parameter_type(*oid, settings)).collect::<Result<Vec<_>, _>>()
+            })
+            .await?;
         let mut statements = self.parse_text(parse.query).await?;
         if statements.len() > 1 {
             return Err(SqlError::new("42601", "cannot insert multiple commands into a prepared statement").into());
@@ -74,7 +78,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    pub(super) fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
+    /// Reads something that may be of a type which another node has made or changed a moment ago: once more, if it fails.
+    async fn by_catalog<T>(&mut self, read: impl Fn(&TypeSettings) -> Result<T, SqlError>) -> Result<T, SqlError> {
+        if let Ok(read) = read(&self.session.view().types) {
+            return Ok(read);
+        }
+        self.session.catch_up(&self.options(false, &Default::default())).await?;
+        let settings = &self.session.view().types;
+        read(settings).map_err(|error| error.reworded(|text| settings.name_types(text)))
+    }
+
+    pub(super) async fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
         let prepared = self.session.prepared(&bind.statement)?;
         if !bind.portal.is_empty() && self.portals.contains_key(&bind.portal) {
             return Err(SqlError::new("42P03", format!("portal \"{}\" already exists", bind.portal)).into());
@@ -82,7 +96,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let given: usize = bind.parameters.iter().flatten().map(Bytes::len).sum();
         let params_bytes = 2 * given + bind.parameters.len() * size_of::<Datum>();
         let hold = self.session.memory().hold(PORTAL_BYTES + bind.portal.len() + params_bytes)?;
-        let params = decode_parameters(&bind, &prepared.params, &self.session.view().types)?;
+        let params = self.by_catalog(|settings| decode_parameters(&bind, &prepared.params, settings)).await?;
         let portal = Portal { prepared, params, formats: bind.result_formats, progress: Progress::Bound, _hold: hold };
         if let Some(columns) = &portal.prepared.columns {
             Formats::of(&portal.formats, columns.len())?;
@@ -238,13 +252,15 @@ fn no_portal(name: &str) -> SqlError {
 }
 
 /// The type a client declares for a parameter; `None` when it leaves that to us (OID 0, or `unknown`).
-fn parameter_type(oid: u32) -> Result<Option<PgType>, SqlError> {
+fn parameter_type(oid: u32, settings: &TypeSettings) -> Result<Option<PgType>, SqlError> {
     const UNKNOWN: u32 = 705;
     match oid {
         0 | UNKNOWN => Ok(None),
-        oid => PgType::from_oid(oid)
-            .map(Some)
-            .ok_or_else(|| SqlError::new("0A000", format!("parameters of the type with OID {oid} are not supported"))),
+        oid => {
+            settings.user_types.by_oid(oid).map(Some).ok_or_else(|| {
+                SqlError::new("0A000", format!("parameters of the type with OID {oid} are not supported"))
+            })
+        }
     }
 }
 
@@ -266,7 +282,7 @@ fn decode_parameters(bind: &Bind, types: &[PgType], settings: &TypeSettings) -> 
     let format_of = |index: usize| formats.get(if formats.len() == 1 { 0 } else { index }).copied().unwrap_or(0);
     let decode = |(index, (value, ty)): (usize, (&Option<Bytes>, &PgType))| match value {
         None => Ok(Datum::Null),
-        Some(bytes) if format_of(index) == 1 => types::decode_binary(bytes, *ty, -1),
+        Some(bytes) if format_of(index) == 1 => types::decode_binary(bytes, *ty, -1, settings),
         Some(bytes) => types::parse_text(types::utf8(bytes)?, *ty, -1, settings),
     };
     bind.parameters.iter().zip(types).enumerate().map(decode).collect()

@@ -5,7 +5,9 @@ mod array;
 mod call;
 mod coerce;
 mod column_name;
+mod composite;
 mod conditional;
+mod domain;
 mod expression;
 mod from;
 mod grouping;
@@ -18,12 +20,14 @@ mod query;
 mod scope;
 mod select;
 mod subquery;
+mod type_name;
 mod window;
 mod with;
 
 pub use names::{check_collation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
 pub use scope::{Clause, ColumnInfo};
+pub use type_name::{find_type, find_type_named};
 
 use std::collections::BTreeSet;
 
@@ -59,6 +63,7 @@ pub struct Binder<'a> {
     subplans: usize,
     /// Within how many places this stands that constants say are never reached.
     unreached: u32,
+    constraints: domain::KnownConstraints,
 }
 
 impl<'a> Binder<'a> {
@@ -75,6 +80,7 @@ impl<'a> Binder<'a> {
             named: Vec::new(),
             subplans: 0,
             unreached: 0,
+            constraints: Default::default(),
         }
     }
 

@@ -16,5 +16,6 @@ mod binder;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, Output, Query, check_collation, find_table, is_bare, name_parts, normalize,
+    Binder, Clause, ColumnInfo, Output, Query, check_collation, find_table, find_type, find_type_named, is_bare,
+    name_parts, normalize,
 };

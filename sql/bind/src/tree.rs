@@ -13,11 +13,13 @@
 //! Source: CockroachDB's optimizer, for column IDs and outer columns.
 
 mod access;
+mod constraints;
 mod eval;
 mod expr;
 mod rel;
 
 pub use access::{Access, Bound, Equal, Path};
+pub use constraints::Constraints;
 pub use eval::{EvalContext, Step};
 pub use expr::{Comparison, Effect, Expr, Op, Subquery, SubqueryKind, Traits};
 pub use rel::{

@@ -1,8 +1,12 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
 use serde::{Deserialize, Serialize};
-use sql_types::PgType;
+use sql_types::{Domain, PgType};
 use txn::zone::ZoneOptions;
+
+mod user_type;
+
+pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -16,6 +20,8 @@ pub enum Descriptor {
     Table(Box<TableDescriptor>),
     /// A sequence.
     Sequence(SequenceDescriptor),
+    /// An enum, a composite type or a domain.
+    Type(TypeDescriptor),
 }
 
 /// A database.
@@ -76,6 +82,10 @@ pub struct TableDescriptor {
     /// What its zone sets.
     #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
+    /// Copies of the types that users have made and that it depends on, however indirectly. Whoever changes one of them changes the
+    /// table too, so that its rows are read and written by one version of the type on all nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub types: Vec<TypeDescriptor>,
     /// Who is changing it.
     #[serde(default)]
     pub lock: Option<TableLock>,
@@ -100,9 +110,11 @@ pub struct ColumnDescriptor {
     pub id: u32,
     /// Name, unique in the table.
     pub name: String,
-    /// Type, stored as its OID.
-    #[serde(with = "pg_type_oid")]
+    /// The type of its values: the base of a domain.
     pub ty: PgType,
+    /// The domain that it, or each of its elements, was declared as.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<Domain>,
     /// PostgreSQL's type modifier; -1 for none.
     pub typmod: i32,
     /// Whether NULL is allowed.
@@ -214,7 +226,6 @@ pub struct SequenceDescriptor {
     /// The role that owns it.
     pub owner: String,
     /// smallint, integer or bigint, as an OID.
-    #[serde(with = "pg_type_oid")]
     pub ty: PgType,
     /// The first value.
     pub start: i64,
@@ -242,6 +253,7 @@ impl Descriptor {
             Descriptor::Schema(schema) => schema.id,
             Descriptor::Table(table) => table.id,
             Descriptor::Sequence(sequence) => sequence.id,
+            Descriptor::Type(ty) => ty.id,
         }
     }
 }
@@ -264,6 +276,18 @@ impl TableDescriptor {
         self.columns.iter().find(|column| column.id == id)
     }
 
+    /// Whether it depends on the type of this OID, however indirectly.
+    pub fn uses_type(&self, id: u32) -> bool {
+        self.types.iter().any(|ty| ty.id == id)
+    }
+
+    /// What the types that it depends on consist of.
+    pub fn user_types(&self) -> sql_types::UserTypes {
+        let mut types = sql_types::UserTypes::default();
+        self.types.iter().for_each(|ty| types.insert(ty.id, ty.user_type()));
+        types
+    }
+
     /// The primary index, then the secondary ones.
     pub fn all_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
         std::iter::once(&self.primary).chain(&self.indexes)
@@ -275,24 +299,9 @@ impl TableDescriptor {
     }
 }
 
-mod pg_type_oid {
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    use sql_types::PgType;
-
-    pub(super) fn serialize<S: Serializer>(ty: &PgType, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_u32(ty.oid())
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PgType, D::Error> {
-        let oid = u32::deserialize(deserializer)?;
-        PgType::from_oid(oid).ok_or_else(|| serde::de::Error::custom(format!("no type has the OID {oid}")))
-    }
-}
-
 impl ColumnDescriptor {
     /// Its type with its modifier.
     pub fn full_type(&self) -> sql_types::Type {
-        sql_types::Type::new(self.ty, self.typmod)
+        sql_types::Type { domain: self.domain, ..sql_types::Type::new(self.ty, self.typmod) }
     }
 }

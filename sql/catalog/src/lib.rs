@@ -1,7 +1,7 @@
 //! What tables there are, and how every node agrees on it.
 //!
 //! ```text
-//!   \x03q  d <id>              a descriptor: database, schema, table or sequence
+//!   \x03q  d <id>              a descriptor: database, schema, table, sequence or type
 //!          g <id>              what transactions that change this database take turns by; 0: which databases there are
 //!          v                   the catalog version: rises with every committed change
 //!          w                   the counter of IDs
@@ -21,6 +21,7 @@
 //! - `lease_bounds_use`: a transaction commits at a timestamp that its node's lease has covered without a gap, or else shows that its
 //!   tables are unchanged ([`txn::LeasedReads`]). A change waits for the lease of a silent node to run out, and no longer.
 //! - `alter_sees_all`: a change reads the table at a snapshot taken after all who used it have ended.
+//! - A type changes together with all tables that depend on it, under their locks: no node meets a stored value that it does not know.
 //! - A transaction never uses a table that is newer than its snapshot.
 //! - `parts_change_alone`: a transaction that changes a database depends on nothing of the catalog but that database, so that what
 //!   happens in another one neither waits for it nor aborts it.
@@ -43,8 +44,9 @@ mod table;
 mod zones;
 
 pub use descriptor::{
-    CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
-    PartitionDescriptor, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
+    CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, DomainDefinition, EnumLabel, Identity,
+    IndexColumn, IndexDescriptor, PartitionDescriptor, SchemaDescriptor, SequenceDescriptor, TableDescriptor,
+    TableLock, TypeDefinition, TypeDescriptor,
 };
 pub use index_keys::IndexKeys;
 pub use keys::id_counter_key;

@@ -224,7 +224,12 @@ impl CatalogManager {
 
     /// A new OID.
     pub async fn allocate_id(&self) -> Result<u32, SqlError> {
-        store::allocate_id(&self.database).await
+        self.allocate_ids(1).await
+    }
+
+    /// The first of so many new OIDs in a row; at least one.
+    pub async fn allocate_ids(&self, count: u32) -> Result<u32, SqlError> {
+        store::allocate_ids(&self.database, count).await
     }
 
     /// Looks for a newer catalog now, and renews the lease if it is time.

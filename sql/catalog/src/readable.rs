@@ -5,7 +5,7 @@
 //! ```
 
 use sql_storage::{KeyColumn, decode_key};
-use sql_types::{Datum, TypeSettings, to_text};
+use sql_types::{Datum, PgType, TypeSettings, to_text};
 
 use super::{Catalog, IndexDescriptor, Table, keys};
 
@@ -150,6 +150,9 @@ fn key_columns(table: &Table, index: &IndexDescriptor, rest: &mut &[u8]) -> Vec<
         let column = KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };
         let mut ahead = *rest;
         match decode_key(&mut ahead, &column) {
+            Ok(Datum::Bytea(key)) if ty != PgType::Bytea => {
+                values.push((column, table.user_types().value_by_key(ty, &key).unwrap_or(Datum::Bytea(key))));
+            }
             Ok(value) => values.push((column, value)),
             Err(_) => break,
         }

@@ -1,14 +1,17 @@
 //! The whole catalog as of one version, in memory.
 
+mod user_types;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clock::Timestamp;
 use sql_error::{SqlError, code};
+use sql_types::UserTypes;
 
-use super::{DatabaseDescriptor, Descriptor, SchemaDescriptor, SequenceDescriptor, Table};
+use super::{DatabaseDescriptor, Descriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor};
 
-/// Every database, schema, table and sequence, as of one catalog version. Never changes; a transaction that alters the
+/// Every database, schema, table, sequence and type, as of one catalog version. Never changes; a transaction that alters the
 /// catalog works on a copy of its own.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
@@ -20,6 +23,10 @@ pub struct Catalog {
     schemas: BTreeMap<u32, Arc<SchemaDescriptor>>,
     tables: BTreeMap<u32, Arc<Table>>,
     sequences: BTreeMap<u32, Arc<SequenceDescriptor>>,
+    types: BTreeMap<u32, Arc<TypeDescriptor>>,
+    /// The OIDs of `types`, by schema and name.
+    type_names: BTreeMap<u32, BTreeMap<String, u32>>,
+    user_types: Arc<UserTypes>,
     /// By schema and name.
     relations: BTreeMap<u32, BTreeMap<String, RelationRef>>,
 }
@@ -38,6 +45,8 @@ pub enum RelationRef {
     },
     /// The sequence of this ID.
     Sequence(u32),
+    /// The composite type of this ID.
+    Composite(u32),
 }
 
 impl Catalog {
@@ -206,6 +215,7 @@ impl Catalog {
                 names.insert(sequence.name.clone(), RelationRef::Sequence(sequence.id));
                 self.sequences.insert(sequence.id, Arc::new(sequence));
             }
+            Descriptor::Type(ty) => self.insert_type(ty),
             Descriptor::Table(table) => self.insert_table(Arc::new(Table::new(*table, self.read_timestamp))),
         }
     }
@@ -246,6 +256,7 @@ impl Catalog {
     pub fn remove(&mut self, id: u32) {
         self.databases.remove(&id);
         self.schemas.remove(&id);
+        self.remove_type(id);
         if let Some(table) = self.tables.remove(&id)
             && let Some(names) = self.relations.get_mut(&table.schema_id)
         {
@@ -263,7 +274,7 @@ impl RelationRef {
     fn belongs_to(self, table_id: u32) -> bool {
         match self {
             RelationRef::Table(id) | RelationRef::Index { table: id, .. } => id == table_id,
-            RelationRef::Sequence(_) => false,
+            RelationRef::Sequence(_) | RelationRef::Composite(_) => false,
         }
     }
 }

@@ -211,11 +211,12 @@ impl CatalogWriter {
     }
 }
 
-/// A new OID, never given before.
-pub(super) async fn allocate_id(database: &txn::Database) -> Result<u32, SqlError> {
-    let count = database.increment(keys::id_counter_key(), 1).await?;
+/// The first of so many new OIDs in a row, never given before.
+pub(super) async fn allocate_ids(database: &txn::Database, wanted: u32) -> Result<u32, SqlError> {
+    let count = database.increment(keys::id_counter_key(), wanted.into()).await?;
     u32::try_from(count - 1)
         .ok()
         .and_then(|count| FIRST_USER_ID.checked_add(count))
+        .map(|last| last - (wanted - 1))
         .ok_or_else(|| SqlError::new(sql_error::code::PROGRAM_LIMIT_EXCEEDED, "all object IDs are used up"))
 }

@@ -36,7 +36,7 @@ impl Table {
         let primary_positions = positions(&descriptor, &descriptor.primary);
         let visible_positions =
             descriptor.columns.iter().enumerate().filter(|(_, column)| !column.hidden).map(|(at, _)| at).collect();
-        let settings = TypeSettings::default();
+        let settings = TypeSettings { user_types: descriptor.user_types().into(), ..TypeSettings::default() };
         let absent: Vec<Datum> = descriptor
             .columns
             .iter()
@@ -51,7 +51,8 @@ impl Table {
             id: column.id,
             ty: column.ty,
             missing: missing.clone(),
-        }));
+        }))
+        .with_types(settings.user_types);
         Table { descriptor, valid_from, codec, absent, primary_positions, visible_positions }
     }
 

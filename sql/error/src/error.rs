@@ -255,6 +255,14 @@ impl SqlError {
         self
     }
 
+    /// The error with its message and its detail put in other words.
+    #[must_use]
+    pub fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {
+        self.0.message = reword(&self.0.message);
+        self.0.detail = self.0.detail.as_deref().map(reword);
+        self
+    }
+
     /// What stood in the way, if nobody has put it in words yet.
     pub fn take_conflict(&mut self) -> Option<Box<txn::Conflict>> {
         self.0.conflict.take()

@@ -101,7 +101,9 @@ impl AggregateFunction {
             }
             (Kind::Min | Kind::Max, [_]) if !matches!(name, "min" | "max") => (Some(Bool), Bool.into()),
             (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => (Some(Text), Text.into()),
-            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'U' | 'P' | 'R') => (None, args[0].clone()),
+            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'U' | 'P' | 'R') => {
+                (None, Type { domain: None, ..args[0].clone() })
+            }
             (Kind::AnyValue, [_]) => (None, args[0].clone()),
             (Kind::Strings, [Bytea, _]) => (Some(Bytea), Bytea.into()),
             (Kind::Strings, [_, _]) => (Some(Text), Text.into()),

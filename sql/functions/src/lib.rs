@@ -15,6 +15,7 @@
 mod aggregate;
 mod arrays;
 mod digest;
+mod enums;
 mod format;
 mod from_char;
 mod json;

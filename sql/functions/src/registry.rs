@@ -9,7 +9,8 @@ use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type, TypeSettings};
 
 use super::{
-    arrays, digest, json, json_build, like, make, math, moments, ordered_set, ranges, regexp, series, strings, system,
+    arrays, digest, enums, json, json_build, like, make, math, moments, ordered_set, ranges, regexp, series, strings,
+    system,
 };
 
 /// What functions know of where they are called.
@@ -76,6 +77,8 @@ pub(super) enum Arg {
     Range,
     Multirange,
     Bound,
+    /// A value of the enum that all arguments so marked have in common.
+    Enum,
 }
 
 /// What a function gives.
@@ -205,7 +208,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     registry.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
     let of_text =
         [strings::register, like::register, regexp::register, digest::register, json::register, json_build::register];
-    let others = [math::register, series::register, arrays::register, ordered_set::register];
+    let others = [math::register, series::register, arrays::register, ordered_set::register, enums::register];
     of_text.iter().chain(&others).for_each(|register| register(&mut registry));
     for function in pg_catalog::functions() {
         for count in function.arguments.0..=function.arguments.1 {

@@ -51,10 +51,11 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::Same(place) if declared(overload, place) == Arg::AnyArray && types[place].is_vector() => {
             Type::from(types[place].element().unwrap_or(PgType::Int2)).array()?
         }
-        Ret::ArrayOf(place) => Type { base: types[place], typmod: typmods[place], fields: fields(place) }.array()?,
-        Ret::Same(place) => Type { base: types[place].or_text(), typmod: -1, fields: fields(place) },
+        Ret::ArrayOf(place) => Type { fields: fields(place), ..Type::new(types[place], typmods[place]) }.array()?,
+        Ret::Same(place) => Type { fields: fields(place), ..types[place].or_text().into() },
         Ret::ElementOf(place) => {
-            Type { base: types[place].element().unwrap_or(PgType::Text), typmod: typmods[place], fields: fields(place) }
+            let base = types[place].element().unwrap_or(PgType::Text);
+            Type { base, typmod: typmods[place], fields: fields(place), domain: args[place].domain }
         }
         Ret::RangeOf(place) => types[place].range().unwrap_or(PgType::Text).into(),
         Ret::MultirangeOf(place) => types[place].multirange().unwrap_or(PgType::Text).into(),
@@ -77,9 +78,9 @@ fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
         return None;
     }
     let args = given.iter().enumerate().map(|(place, ty)| (declared(overload, place), *ty));
-    let elements = args
-        .clone()
-        .filter_map(|(arg, ty)| if arg == Arg::AnyArray { ty.element() } else { (arg == Arg::Element).then_some(ty) });
+    let elements = args.clone().filter_map(|(arg, ty)| {
+        if arg == Arg::AnyArray { ty.element() } else { matches!(arg, Arg::Element | Arg::Enum).then_some(ty) }
+    });
     let element = common_type(elements).ok()?;
     let range = args.clone().find_map(|(arg, ty)| matches!(arg, Arg::Range | Arg::Multirange).then(|| ty.range())?);
     let wanted = |(arg, ty): (Arg, PgType)| {
@@ -93,6 +94,7 @@ fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
             Arg::Range => range?,
             Arg::Multirange => range?.multirange()?,
             Arg::Bound => range?.subtype().filter(|subtype| ty == *subtype || ty == PgType::Unknown)?,
+            Arg::Enum => (element.category() == 'E').then_some(element)?,
         };
         (cast_context(ty, wanted) == Some(CastContext::Implicit)).then_some(wanted)
     };

@@ -4,6 +4,8 @@
 
 mod parse;
 mod statement;
+mod type_statement;
 
 pub use parse::{check_kept, parse, parse_expression, position_of, subscripted_target};
 pub use statement::{Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};
+pub use type_statement::{AttributeChange, TypeChange, TypeStatement};

@@ -8,6 +8,7 @@ mod mend;
 mod ranges;
 mod subscripted;
 mod tidy;
+mod types;
 
 pub use subscripted::subscripted_target;
 
@@ -75,6 +76,9 @@ fn measured(kind: &StatementKind, as_of: Option<&ast::Expr>) -> Result<usize, Sq
     }
     match kind {
         StatementKind::Sql(statement) => levels::measured(statement),
+        StatementKind::Type(statement) => {
+            statement.expressions().into_iter().try_fold(0, |most, expr| Ok(most.max(levels::measured(expr)?)))
+        }
         StatementKind::SplitAt { rows, .. } => levels::measured(rows),
         StatementKind::PartitionBy { by, .. } => levels::measured(&by.values),
         _ => Ok(0),
@@ -231,6 +235,7 @@ fn statement(tokens: &mut Vec<TokenWithSpan>, text: &str, as_of: bool) -> Result
         ("check", "replicas") => return cluster::check_replicas(tokens, text),
         ("set" | "reset", "cluster") if cluster::is_setting(word(2)) => return cluster::set_setting(tokens, text),
         ("check", "table") => return cluster::check_table(tokens, text),
+        ("create" | "alter" | "drop", "type" | "domain") => return types::statement(tokens, text),
         ("alter", "partition") => return ranges::alter(tokens, text),
         ("alter", "table" | "index" | "database" | "range") if ranges::is_alter(tokens) => {
             return ranges::alter(tokens, text);

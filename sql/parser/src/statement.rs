@@ -50,6 +50,8 @@ pub enum StatementKind {
     ShowZoneViolations,
     /// `SHOW CRITICAL LOCALITIES`.
     ShowCriticalLocalities,
+    /// CREATE, ALTER or DROP of a type or a domain.
+    Type(Box<crate::TypeStatement>),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.

@@ -267,6 +267,18 @@ impl Session {
         }
     }
 
+    /// Looks for a newer catalog, for whoever does not find a type or a label in [`Session::view`]: another node may have made it a
+    /// moment ago. A transaction that has run a statement keeps the catalog that it has.
+    ///
+    /// # Errors
+    /// What reading the catalog meets; 57014.
+    pub async fn catch_up(&mut self, options: &ExecuteOptions) -> Result<(), SqlError> {
+        if self.open.handle.is_some() {
+            return Ok(());
+        }
+        self.deadline(options).hold(&options.cancel, Box::pin(self.shared.manager.refresh())).await
+    }
+
     /// Keeps a prepared statement by name; the wire's and SQL's PREPARE share one namespace.
     ///
     /// # Errors

@@ -17,7 +17,7 @@
 
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Dimension, Interval, Numeric, PgType};
+use sql_types::{Datum, Dimension, Interval, Numeric, PgType, UserKind};
 use txn::encoding::{self, Decimal};
 
 mod jsonb;
@@ -62,6 +62,7 @@ pub fn is_key_type(ty: PgType) -> bool {
 pub fn key_keeps_value(ty: PgType) -> bool {
     match ty.element().or(ty.subtype()) {
         Some(element) => key_keeps_value(element),
+        None if ty.user_oid().is_some() => false,
         None => !matches!(ty, PgType::Numeric | PgType::Interval | PgType::Float4 | PgType::Float8) && is_key_type(ty),
     }
 }
@@ -80,7 +81,7 @@ pub fn encode_key(out: &mut Vec<u8>, datum: &Datum, column: &KeyColumn) {
     }
 }
 
-/// Takes a key column from the front; XX001 when the bytes are no such key.
+/// Takes a key column from the front; XX001 when the bytes are no such key. Of an enum's value it gives the key, as a bytea.
 pub fn decode_key(input: &mut &[u8], column: &KeyColumn) -> Result<Datum, SqlError> {
     if encoding::take_null(input) {
         return Ok(Datum::Null);
@@ -109,6 +110,7 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Jsonb(value) => jsonb::put(out, value),
         Datum::Bytea(value) => encoding::put_bytes(out, value),
         Datum::Uuid(value) => encoding::put_bytes(out, value),
+        Datum::Enum(value) => encoding::put_bytes(out, &value.key),
         Datum::Interval(value) => {
             let all = value.comparable_micros();
             let day = i128::from(sql_types::interval::DAY);
@@ -172,7 +174,7 @@ fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeEr
         PgType::Float4 => Datum::Float4(encoding::take_f64(input)? as f32),
         PgType::Float8 => Datum::Float8(encoding::take_f64(input)?),
         PgType::Numeric => Datum::Numeric(from_decimal(encoding::take_decimal(input)?)),
-        PgType::Bytea => Datum::Bytea(encoding::take_bytes(input)?),
+        PgType::Bytea | PgType::User(UserKind::Enum, _) => Datum::Bytea(encoding::take_bytes(input)?),
         PgType::Uuid => Datum::Uuid(encoding::take_bytes(input)?.try_into().map_err(|_| wrong())?),
         PgType::Interval => {
             let (days, micros) = (encoding::take_i64(input)?, encoding::take_i64(input)?);

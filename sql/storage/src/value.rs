@@ -6,7 +6,7 @@
 //! | 1 | zigzag varint: integers, dates, times, OIDs |
 //! | 2 | 8 bytes, little-endian: float8 |
 //! | 3 | 4 bytes, little-endian: float4 |
-//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges |
+//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges, enums, composites |
 //! | 5, 6 | none: false, true |
 //! | 7 | 16 bytes: uuid |
 //!
@@ -14,9 +14,16 @@
 //! the length of each dimension follow. Those of a range or a multirange are its bounds in order, each as a column whose ID is 1 if the
 //! bound is inclusive; one that is infinite is NULL.
 
+mod user;
+
+use std::sync::Arc;
+
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{ArrayValue, Cut, Datum, Dimension, Field, Interval, Numeric, PgType, Span, Type};
+use sql_types::{
+    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Numeric, PgType, Span, Type, UserKind,
+    UserTypes,
+};
 
 const NULL: u64 = 0;
 const VARINT: u64 = 1;
@@ -44,6 +51,7 @@ pub struct RowCodec {
     /// In ascending order of ID, each with its place in the row.
     columns: Vec<(StoredColumn, usize)>,
     width: usize,
+    user_types: Arc<UserTypes>,
 }
 
 impl RowCodec {
@@ -52,7 +60,12 @@ impl RowCodec {
         let mut columns: Vec<(StoredColumn, usize)> =
             columns.into_iter().enumerate().map(|(place, column)| (column, place)).collect();
         columns.sort_by_key(|(column, _)| column.id);
-        RowCodec { width: columns.len(), columns }
+        RowCodec { width: columns.len(), columns, user_types: Arc::default() }
+    }
+
+    /// The same, for columns that may be of these enums and composite types.
+    pub fn with_types(self, user_types: Arc<UserTypes>) -> RowCodec {
+        RowCodec { user_types, ..self }
     }
 
     /// Columns in a row.
@@ -67,7 +80,7 @@ impl RowCodec {
         for (column, place) in &self.columns {
             let header = u64::from(column.id - previous) << 3;
             previous = column.id;
-            put_datum(&mut out, header, &row[*place]);
+            user::put_stored(&mut out, header, &row[*place], column.ty);
         }
         out
     }
@@ -84,6 +97,7 @@ impl RowCodec {
         RowCodec {
             columns: self.columns.iter().filter(|(_, place)| is_wanted(*place)).cloned().collect(),
             width: self.width,
+            user_types: self.user_types.clone(),
         }
     }
 
@@ -101,7 +115,7 @@ impl RowCodec {
                 (id, pending) = (id.saturating_add(header >> 3), Some(header & 7));
             }
             row[*place] = match pending.take_if(|_| id == u64::from(column.id)) {
-                Some(kind) => take_datum(&mut input, kind, column.ty)?,
+                Some(kind) => user::take_stored(&mut input, kind, column.ty, &self.user_types)?,
                 None => column.missing.clone(),
             };
         }
@@ -111,25 +125,39 @@ impl RowCodec {
 
 /// Appends a value with its type, for as long as a statement keeps it.
 pub fn pack(out: &mut Vec<u8>, datum: &Datum) {
-    put_datum(out, datum.natural_type().map_or(0, |ty| ty as u64) << 3, datum);
+    put_datum(out, datum.natural_type().map_or(0, PgType::code) << 3, datum);
 }
 
 /// Takes what [`pack`] has put.
 pub fn unpack(input: &mut &[u8]) -> Result<Datum, SqlError> {
     let header = take_varint(input)?;
-    take_datum(input, header & 7, PgType::ALL[(header >> 3) as usize])
+    take_datum(input, header & 7, PgType::from_code(header >> 3).unwrap_or(PgType::Unknown))
 }
 
 fn record_from(mut input: &[u8]) -> Result<Datum, SqlError> {
     let (mut fields, mut values) = (Vec::new(), Vec::new());
     while !input.is_empty() {
-        let base = PgType::from_oid(take_varint(&mut input)? as u32).ok_or_else(corrupt)?;
-        let (ty, length) =
-            (Type::new(base, unzigzag(take_varint(&mut input)?) as i32), take_varint(&mut input)? as usize);
+        let (ty, length) = (take_type(&mut input)?, take_varint(&mut input)? as usize);
         fields.push(Field { name: String::from_utf8_lossy(take(&mut input, length)?).into_owned(), ty });
         values.push(unpack(&mut input)?);
     }
     Datum::record(fields.into(), values)
+}
+
+fn put_type(out: &mut Vec<u8>, ty: &Type) {
+    put_varint(out, ty.base.code());
+    put_varint(out, zigzag(ty.typmod.into()));
+    put_varint(out, ty.domain.map_or(0, |domain| domain.oid.into()));
+    ty.domain.into_iter().for_each(|domain| put_varint(out, domain.base.code()));
+}
+
+fn take_type(input: &mut &[u8]) -> Result<Type, SqlError> {
+    let take_base = |input: &mut &[u8]| PgType::from_code(take_varint(input)?).ok_or_else(corrupt);
+    let ty = Type::new(take_base(input)?, unzigzag(take_varint(input)?) as i32);
+    Ok(match take_varint(input)? as u32 {
+        0 => ty,
+        oid => Type { domain: Some(Domain { oid, base: take_base(input)? }), ..ty },
+    })
 }
 
 fn corrupt() -> SqlError {
@@ -212,12 +240,13 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
             }
             bytes(out, &inner);
         }
+        // A label has no NUL in it.
+        Datum::Enum(value) => bytes(out, &[value.label.as_bytes(), &[0], &value.key].concat()),
         Datum::Record(record) => {
             let mut inner = Vec::new();
             for (Field { name, ty }, value) in record.fields.iter().zip(&record.values) {
-                [u64::from(ty.base.oid()), zigzag(ty.typmod.into()), name.len() as u64]
-                    .into_iter()
-                    .for_each(|number| put_varint(&mut inner, number));
+                put_type(&mut inner, ty);
+                put_varint(&mut inner, name.len() as u64);
                 inner.extend_from_slice(name.as_bytes());
                 pack(&mut inner, value);
             }
@@ -342,7 +371,12 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
         ty if ty.is_string() => Datum::Text(text()?),
         PgType::Numeric => Datum::Numeric(numeric_from(bytes)?),
         PgType::Void => Datum::Text(text()?),
-        PgType::Record => record_from(bytes)?,
+        ty if ty.is_row() => record_from(bytes)?,
+        PgType::User(UserKind::Enum, type_oid) => {
+            let end = bytes.iter().position(|byte| *byte == 0).ok_or_else(corrupt)?;
+            let label = String::from_utf8_lossy(&bytes[..end]).into_owned();
+            Datum::Enum(Arc::new(EnumValue { type_oid, key: bytes[end + 1..].to_vec(), label }))
+        }
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Json => Datum::Json(text()?),
         PgType::Jsonb => Datum::Jsonb(text()?),

@@ -6,7 +6,7 @@ use sql_error::SqlError;
 
 use super::datetime::{POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS};
 use super::text::{fit_string, pad};
-use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, json, parse_text};
+use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, UserKind, json, parse_text, user};
 
 fn insufficient() -> SqlError {
     SqlError::new("08P01", "insufficient data left in message")
@@ -34,7 +34,7 @@ pub fn utf8(bytes: &[u8]) -> Result<&str, SqlError> {
 }
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
-pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, SqlError> {
+pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
     Ok(match ty {
         PgType::Bool => Datum::Bool(fixed::<1>(bytes)?[0] != 0),
         PgType::Int2 => Datum::Int2(i16::from_be_bytes(fixed(bytes)?)),
@@ -76,10 +76,18 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
             None => return Err(insufficient()),
         },
         PgType::Void => Datum::Text(String::new()),
+        PgType::User(..) => user::decode_binary(bytes, ty, settings)?,
+        PgType::UserArray(kind @ UserKind::Domain, oid) => {
+            let mut value = decode_array(bytes, ty, PgType::User(kind, oid), -1, settings)?;
+            if let Datum::Array(array) = &mut value {
+                array.element = settings.user_types.resolve(&array.element.into())?.base;
+            }
+            value
+        }
         ty if ty.is_oid() => Datum::Oid(u32::from_be_bytes(fixed(bytes)?)),
         ty if let Some(subtype) = ty.subtype() => range::decode(bytes, ty, subtype)?,
         ty => match ty.element() {
-            Some(element) => decode_array(bytes, ty, element, typmod)?,
+            Some(element) => decode_array(bytes, ty, element, typmod, settings)?,
             None => return Err(SqlError::unsupported(format!("binary input of type {}", ty.typname()))),
         },
     })
@@ -113,6 +121,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Numeric(value) => value.encode_binary(out),
         Datum::Record(record) => record.encode_binary(out)?,
+        Datum::Enum(value) => out.extend_from_slice(value.label.as_bytes()),
         Datum::Text(value) if ty == PgType::Bpchar => {
             let mut padded = value.clone();
             pad(value, typmod, &mut padded);
@@ -165,14 +174,20 @@ fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         }
         let at = out.len();
         out.extend_from_slice(&[0; 4]);
-        encode_binary(value, element, typmod, out)?;
+        encode_binary(value, array.element, typmod, out)?;
         let length = (out.len() - at - 4) as i32;
         out[at..at + 4].copy_from_slice(&length.to_be_bytes());
     }
     Ok(())
 }
 
-fn decode_array(mut bytes: &[u8], ty: PgType, element: PgType, typmod: i32) -> Result<Datum, SqlError> {
+fn decode_array(
+    mut bytes: &[u8],
+    ty: PgType,
+    element: PgType,
+    typmod: i32,
+    settings: &TypeSettings,
+) -> Result<Datum, SqlError> {
     let input = &mut bytes;
     let (count, flags, oid) = (take_word(input)?, take_word(input)?, take_word(input)? as u32);
     let count = usize::try_from(count).map_err(|_| invalid(format!("invalid number of dimensions: {count}")))?;
@@ -192,7 +207,12 @@ fn decode_array(mut bytes: &[u8], ty: PgType, element: PgType, typmod: i32) -> R
             -1 => Datum::Null,
             size => {
                 let bytes = usize::try_from(size).ok().and_then(|size| input.split_off(..size));
-                decode_binary(bytes.ok_or_else(|| invalid("insufficient data left in message"))?, element, typmod)?
+                decode_binary(
+                    bytes.ok_or_else(|| invalid("insufficient data left in message"))?,
+                    element,
+                    typmod,
+                    settings,
+                )?
             }
         });
     }
@@ -203,17 +223,17 @@ fn decode_array(mut bytes: &[u8], ty: PgType, element: PgType, typmod: i32) -> R
     Datum::shaped_array(element, values, &dimensions)
 }
 
-fn take_word(input: &mut &[u8]) -> Result<i32, SqlError> {
+pub(super) fn take_word(input: &mut &[u8]) -> Result<i32, SqlError> {
     fixed(input.split_off(..4).ok_or_else(insufficient)?).map(i32::from_be_bytes)
 }
 
-fn invalid(message: impl Into<String>) -> SqlError {
+pub(super) fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new("22P03", message)
 }
 
 /// A parameter as it comes from a client: by its format code, 0 for text and 1 for binary.
 pub fn decode(bytes: &[u8], binary: bool, ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
-    if binary { decode_binary(bytes, ty, typmod) } else { parse_text(utf8(bytes)?, ty, typmod, settings) }
+    if binary { decode_binary(bytes, ty, typmod, settings) } else { parse_text(utf8(bytes)?, ty, typmod, settings) }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use sql_error::SqlError;
 use super::datetime::{date_to_timestamp, local_to_utc, round_micros, split, timestamp_to_date, utc_to_local};
 use super::float::{parse_f32, parse_f64};
 use super::text::{fit_string, truncate_name};
-use super::{Datum, Interval, Numeric, PgType, TypeSettings, format_type, json, parse_text, to_text};
+use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, format_type, json, parse_text, to_text, user};
 
 /// Where a cast is applied without being asked for; each level includes those before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,6 +83,8 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         (PgType::Jsonb, PgType::Bool) => Some(Explicit),
         (PgType::Jsonb, b) if b.is_number() => Some(Explicit),
         (a, b) if a.multirange() == Some(b) => Some(Explicit),
+        (PgType::User(UserKind::Composite, _), PgType::Record) => Some(Implicit),
+        (PgType::Record, PgType::User(UserKind::Composite, _)) => Some(Assignment),
         (_, PgType::Void | PgType::Record) => None,
         (_, b) if b.is_string() => Some(Assignment),
         (a, _) if a.is_string() => Some(Explicit),
@@ -141,6 +143,7 @@ fn convert(
             Ok(Datum::Int4(text.bytes().next().map_or(0, i32::from)))
         }
         (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
+        (Datum::Record(record), PgType::User(..)) => user::cast_record(record, to, cut, settings),
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
         (Datum::Jsonb(text), PgType::Bool) => match text.as_str() {
             "true" => Ok(Datum::Bool(true)),

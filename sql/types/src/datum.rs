@@ -6,7 +6,7 @@ mod range;
 pub use array::{ArrayValue, Dimension};
 pub use range::{Cut, RangeValue, Span};
 
-use super::{Field, Numeric, PgType, RecordValue};
+use super::{EnumValue, Field, Numeric, PgType, RecordValue, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -59,6 +59,8 @@ pub enum Datum {
     Oid(u32),
     /// A row.
     Record(Box<RecordValue>),
+    /// A value of an enum.
+    Enum(std::sync::Arc<EnumValue>),
 }
 
 /// A span of time whose months, days and microseconds stay apart, because months and days vary in length.
@@ -124,6 +126,7 @@ impl Datum {
             Datum::Range(range) => range.ty,
             Datum::Oid(_) => PgType::Oid,
             Datum::Record(_) => PgType::Record,
+            Datum::Enum(value) => PgType::User(UserKind::Enum, value.type_oid),
         })
     }
 

@@ -38,6 +38,7 @@ mod record;
 mod settings;
 mod sql_name;
 mod text;
+mod user;
 
 pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
@@ -48,8 +49,9 @@ pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::row_bytes;
 pub use datum::{ArrayValue, Cut, Datum, Dimension, Interval, RangeValue, Span};
 pub use numeric::Numeric;
-pub use pg_type::PgType;
+pub use pg_type::{PgType, UserKind};
 pub use record::{Field, RecordValue, Type, common_type};
 pub use settings::{Names, TimeZone, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser};
 pub use text::{format_text, parse_text, to_text};
+pub use user::{Domain, EnumValue, UserType, UserTypes};

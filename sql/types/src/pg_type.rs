@@ -1,46 +1,81 @@
 //! The types Meridian knows, with PostgreSQL's names and OIDs.
 //!
-//! One table holds every fact; each line makes a scalar type and its array type.
+//! One table holds every fact; each line makes a scalar type and its array type. A type that a user has made is only named here,
+//! by its kind and OID: what it consists of is in [`crate::UserTypes`].
+
+/// What a type is that a user has made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum UserKind {
+    /// Labels in a declared order.
+    Enum,
+    /// A row of named fields.
+    Composite,
+    /// Another type with constraints. Only declarations and the wire name one so: a value has the base type, see [`crate::Domain`].
+    Domain,
+}
 
 macro_rules! pg_types {
     ($($variant:ident, $array:ident: $name:literal, $oid:literal, $array_oid:literal, $len:literal, $category:literal;)*) => {
         /// A type of PostgreSQL's, without its modifier (length, precision), which travels beside it as a `typmod`.
         #[allow(missing_docs)]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum PgType { $($variant, $array,)* }
+        pub enum PgType {
+            $($variant, $array,)*
+            /// The type of this OID that a user has made.
+            User(UserKind, u32),
+            /// An array of that type, whose own OID is the next one.
+            UserArray(UserKind, u32),
+        }
 
         impl PgType {
-            /// Every type.
+            /// Every built-in type.
             pub const ALL: &'static [PgType] = &[$(PgType::$variant, PgType::$array,)*];
 
             /// The OID in `pg_type`.
             pub const fn oid(self) -> u32 {
-                match self { $(PgType::$variant => $oid, PgType::$array => $array_oid,)* }
+                match self {
+                    $(PgType::$variant => $oid, PgType::$array => $array_oid,)*
+                    PgType::User(_, oid) => oid,
+                    PgType::UserArray(_, oid) => oid + 1,
+                }
             }
 
-            /// The type with this OID.
+            /// The built-in type with this OID.
             pub const fn from_oid(oid: u32) -> Option<PgType> {
                 match oid { $($oid => Some(PgType::$variant), $array_oid => Some(PgType::$array),)* _ => None }
             }
 
-            /// `pg_type.typname`: the internal name, such as `int4` or `_int4`.
+            /// `pg_type.typname`: the internal name, such as `int4` or `_int4`. Only the catalog knows those of users' types.
             pub const fn typname(self) -> &'static str {
-                match self { $(PgType::$variant => $name, PgType::$array => concat!("_", $name),)* }
+                match self {
+                    $(PgType::$variant => $name, PgType::$array => concat!("_", $name),)*
+                    PgType::User(..) | PgType::UserArray(..) => "user-defined",
+                }
             }
 
             /// `pg_type.typlen`: bytes of the fixed-length binary form, -1 when it varies, -2 for C strings.
             pub const fn typlen(self) -> i16 {
-                match self { $(PgType::$variant => $len, PgType::$array => -1,)* }
+                match self { $(PgType::$variant => $len,)* PgType::User(UserKind::Enum, _) => 4, _ => -1 }
             }
 
             /// `pg_type.typcategory`.
             pub const fn category(self) -> char {
-                match self { $(PgType::$variant => $category, PgType::$array => 'A',)* }
+                match self {
+                    $(PgType::$variant => $category,)*
+                    PgType::User(UserKind::Enum, _) => 'E',
+                    PgType::User(UserKind::Composite, _) => 'C',
+                    PgType::User(UserKind::Domain, _) => 'U',
+                    _ => 'A',
+                }
             }
 
             /// The type of an array of this one; none for arrays themselves.
             pub const fn array(self) -> Option<PgType> {
-                match self { $(PgType::$variant => Some(PgType::$array),)* _ => None }
+                match self {
+                    $(PgType::$variant => Some(PgType::$array),)*
+                    PgType::User(kind, oid) => Some(PgType::UserArray(kind, oid)),
+                    _ => None,
+                }
             }
 
             /// The type of this array's elements; none for scalars (`int2vector` and `oidvector` count as arrays).
@@ -49,6 +84,7 @@ macro_rules! pg_types {
                     PgType::Int2Vector => Some(PgType::Int2),
                     PgType::OidVector => Some(PgType::Oid),
                     $(PgType::$array => Some(PgType::$variant),)*
+                    PgType::UserArray(kind, oid) => Some(PgType::User(kind, oid)),
                     _ => None,
                 }
             }

@@ -2,23 +2,28 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use sql_error::SqlError;
 
-use super::{CastContext, Datum, PgType, TypeSettings, cast_context, encode_binary, format_type, to_text};
+use super::{CastContext, Datum, Domain, PgType, TypeSettings, cast_context, encode_binary, format_type, to_text};
 
 /// A type with its modifier and, for rows and arrays of them, their fields.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Type {
     /// The type itself.
     pub base: PgType,
     /// PostgreSQL's type modifier; -1 for none.
     pub typmod: i32,
-    /// `None` too for rows whose fields may differ from one to the next.
+    /// `None` too for rows whose fields may differ from one to the next. Those of a composite type are in [`super::UserTypes`].
+    #[serde(skip)]
     pub fields: Option<Arc<[Field]>>,
+    /// The domain that it, or each of its elements, was declared as.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<Domain>,
 }
 
 /// A field of a row.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Field {
     /// Its name.
     pub name: String,
@@ -26,7 +31,7 @@ pub struct Field {
     pub ty: Type,
 }
 
-/// A value of the type `record`.
+/// A value of the type `record`, or of a composite type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RecordValue {
     /// What it consists of.
@@ -50,7 +55,7 @@ impl std::fmt::Display for PgType {
 impl Type {
     /// One without fields.
     pub fn new(base: PgType, typmod: i32) -> Type {
-        Type { base, typmod, fields: None }
+        Type { base, typmod, fields: None, domain: None }
     }
 
     /// That of rows with these fields.
@@ -128,9 +133,9 @@ impl RecordValue {
             let length = if value.is_null() {
                 -1
             } else {
-                encode_binary(value, ty.base, ty.typmod, &mut bytes).map(|()| bytes.len() as i32)?
+                encode_binary(value, ty.on_the_wire(), ty.typmod, &mut bytes).map(|()| bytes.len() as i32)?
             };
-            out.extend(ty.base.oid().to_be_bytes().into_iter().chain(length.to_be_bytes()).chain(bytes));
+            out.extend(ty.declared().oid().to_be_bytes().into_iter().chain(length.to_be_bytes()).chain(bytes));
         }
         Ok(())
     }
@@ -143,7 +148,7 @@ impl RecordValue {
                 Err(SqlError::new("54000", format!("rows may be nested at most {DEPTH_MAX} levels deep")))
             }
             Datum::Record(record) => Self::check_depth(&record.values, depth + 1),
-            Datum::Array(array) if array.element == PgType::Record => Self::check_depth(&array.values, depth + 1),
+            Datum::Array(array) if array.element.is_row() => Self::check_depth(&array.values, depth + 1),
             _ => Ok(()),
         })
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use chrono::{NaiveDateTime, Offset, TimeZone as _};
 use sql_error::SqlError;
 
+use super::UserTypes;
 use super::datetime::zone_abbreviated;
 
 /// The session's settings that text forms and casts depend on.
@@ -16,11 +17,13 @@ pub struct TypeSettings {
     pub transaction_micros: i64,
     /// Looks up names for regclass and its kin; without it they print as numbers.
     pub names: Option<Arc<dyn Names>>,
+    /// What the types that users have made consist of.
+    pub user_types: Arc<UserTypes>,
 }
 
 impl Default for TypeSettings {
     fn default() -> Self {
-        TypeSettings { timezone: TimeZone::UTC, transaction_micros: 0, names: None }
+        TypeSettings { timezone: TimeZone::UTC, transaction_micros: 0, names: None, user_types: Arc::default() }
     }
 }
 
@@ -44,6 +47,10 @@ pub trait Names: Send + Sync {
     fn role_oid(&self, name: &str) -> Option<u32>;
     /// The name of a role.
     fn role_name(&self, oid: u32) -> Option<String>;
+    /// The OID of a type that a user has made, or of its array type, by its possibly qualified, possibly quoted name.
+    fn user_type_oid(&self, name: &str) -> Option<u32>;
+    /// The name of such a type, qualified and quoted as the search path requires.
+    fn user_type_name(&self, oid: u32) -> Option<String>;
     /// The OID of the only function of that name.
     fn function_oid(&self, _name: &str) -> Option<u32> {
         None

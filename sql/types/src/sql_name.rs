@@ -202,6 +202,7 @@ fn seconds_modifier(precision: &Option<u64>) -> Result<i32, SqlError> {
 }
 
 /// The SQL name as `format_type(oid, typmod)` prints it: `character varying(20)`, `timestamp(3) with time zone`, `integer[]`.
+/// A type that a user has made gets a placeholder: see [`super::TypeSettings::type_name`].
 pub fn format_type(ty: PgType, typmod: i32) -> String {
     if let (Some(element), false) = (ty.element(), matches!(ty, PgType::Int2Vector | PgType::OidVector)) {
         return format!("{}[]", format_type(element, typmod));
@@ -226,6 +227,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Timestamp => format!("timestamp{seconds} without time zone"),
         PgType::TimestampTz => format!("timestamp{seconds} with time zone"),
         PgType::Time => format!("time{seconds} without time zone"),
+        PgType::User(_, oid) => format!("{}{oid}", super::user::PLACEHOLDER),
         other => other.typname().into(),
     }
 }

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use sql_error::SqlError;
 
 use super::{
-    Datum, Numeric, PgType, TypeSettings, array, bytea, datetime, float, format_type, from_sql_name, interval, json,
+    Datum, Numeric, PgType, TypeSettings, UserKind, array, bytea, datetime, float, format_type, interval, json, user,
 };
 
 /// Reads a value in text format, applying the modifier (-1 for none).
@@ -40,6 +40,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Void => Ok(Datum::Text(String::new())),
         PgType::Record => Err(SqlError::unsupported("input of anonymous composite types")),
         ty if let Some(subtype) = ty.subtype() => range::parse(text, ty, subtype, settings),
+        PgType::User(..) | PgType::UserArray(UserKind::Domain, _) => user::parse(text, ty, settings),
         ty if ty.is_oid() => parse_oid(text, ty, settings).map(Datum::Oid),
         ty => {
             let element =
@@ -82,7 +83,7 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Uuid(bytes) => write!(out, "{}", uuid::Uuid::from_bytes(*bytes).hyphenated()),
         Datum::Json(value) | Datum::Jsonb(value) => out.write_str(value),
         Datum::Array(value) => {
-            array::format(value, ty, typmod, settings, out);
+            array::format(value, user::without_domain(ty, datum), typmod, settings, out);
             Ok(())
         }
         Datum::Range(value) => {
@@ -93,6 +94,7 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
             record.format(settings, out);
             Ok(())
         }
+        Datum::Enum(value) => out.write_str(&value.label),
         Datum::Oid(oid) => out.write_str(&format_oid(*oid, ty, settings)),
     };
 }
@@ -208,8 +210,8 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
         PgType::Regclass => names
             .and_then(|names| names.relation_oid(trimmed))
             .ok_or_else(|| SqlError::new("42P01", format!("relation \"{trimmed}\" does not exist"))),
-        PgType::Regtype => from_sql_name(trimmed)
-            .map(PgType::oid)
+        PgType::Regtype => settings
+            .type_oid(trimmed)
             .ok_or_else(|| SqlError::new("42704", format!("type \"{trimmed}\" does not exist"))),
         PgType::Regnamespace => names
             .and_then(|names| names.schema_oid(unquoted()))
@@ -229,7 +231,7 @@ fn format_oid(oid: u32, ty: PgType, settings: &TypeSettings) -> String {
     let name = match ty {
         _ if oid == 0 && ty != PgType::Oid && ty != PgType::Xid => Some("-".to_owned()),
         PgType::Regclass => names.and_then(|names| names.relation_name(oid)),
-        PgType::Regtype => PgType::from_oid(oid).map(|ty| format_type(ty, -1)),
+        PgType::Regtype => settings.user_types.by_oid(oid).map(|ty| settings.type_name(ty, -1)),
         PgType::Regnamespace => names.and_then(|names| names.schema_name(oid)),
         PgType::Regrole => names.and_then(|names| names.role_name(oid)),
         PgType::Regproc => names.and_then(|names| names.function_name(oid)),

@@ -71,7 +71,7 @@ impl Binder<'_> {
         let ty = column.full_type();
         super::refuse_any(&[(ty.base == PgType::Jsonb, "assignment to a subscript of jsonb")])?;
         let Subscripts { is_slice, args } = self.subscripts(&ty, chain)?;
-        let wanted = Type { base: ty.base.element().filter(|_| !is_slice).unwrap_or(ty.base), ..ty };
+        let wanted = Type::new(ty.base.element().filter(|_| !is_slice).unwrap_or(ty.base), ty.typmod);
         if !is_assignable(&value, wanted.base) {
             let (name, wanted, found) = (&column.name, wanted.base, value.ty.base);
             let message = format!(

@@ -97,6 +97,9 @@ impl Binder<'_> {
         let mut args = self.arguments(name, args)?;
         match (name, &args[..]) {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
+            ("pg_typeof", [only]) if only.ty.domain.is_some() => {
+                Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))
+            }
             ("greatest" | "least", [_, ..]) => {
                 let (args, ty) = self.unify(args, &name.to_uppercase())?;
                 check_comparable(&ty, "ordering")?;

@@ -42,10 +42,33 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// 42846 where it does not; what reading a literal meets.
-    pub(super) fn cast(&mut self, mut expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+    pub(super) fn cast(&mut self, expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        if to.declared().user_oid().is_none() {
+            return self.convert(expr, to, how);
+        }
+        let to = self.context.catalog.user_types().resolve(to)?;
+        if let (Op::Param(number), PgType::Unknown) = (&expr.op, expr.ty.base) {
+            self.params.infer(*number, to.declared());
+        }
+        let is_checked = to.domain.is_none() && expr.ty.base == to.base;
+        let value = self.convert(expr, &Type::new(to.base, to.typmod), how)?;
+        if is_checked { Ok(value) } else { self.constrained(value, &to) }
+    }
+
+    /// The same value under another name of its type.
+    pub(super) fn relabel(&self, value: Expr, ty: Type) -> Result<Expr> {
+        self.make(Op::Cast(CastContext::Explicit), vec![value], ty)
+    }
+
+    /// As [`Binder::cast`], without regard to domains.
+    pub(super) fn convert(&mut self, expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        let mut expr = self.fit_row(expr, to, how)?;
         if expr.ty.base == PgType::Unknown {
             match &mut expr.op {
-                Op::Param(number) => expr.ty = self.params.infer(*number, to.base).into(),
+                Op::Param(number) => {
+                    let number = *number;
+                    expr = self.parameter(number, to.base)?;
+                }
                 Op::Const(value) => {
                     if let Datum::Text(text) = value {
                         *value = parse_text(text, to.base, -1, &self.context.session.types)?;
@@ -93,7 +116,8 @@ impl Binder<'_> {
     /// Casts a value to be given to something of that type.
     pub fn assign_to(&mut self, expr: Expr, to: &Type, what: impl FnOnce() -> String) -> Result<Expr> {
         if !can_cast(&expr, to.base, CastContext::Assignment) {
-            let message = format!("{} is of type {} but expression is of type {}", what(), to.base, expr.ty.base);
+            let message =
+                format!("{} is of type {} but expression is of type {}", what(), to.declared(), expr.ty.declared());
             let hint = "You will need to rewrite or cast the expression.";
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
         }
@@ -130,7 +154,7 @@ impl Binder<'_> {
     }
 }
 
-fn can_cast(expr: &Expr, to: PgType, how: CastContext) -> bool {
+pub(super) fn can_cast(expr: &Expr, to: PgType, how: CastContext) -> bool {
     cast_context(expr.ty.base, to).is_some_and(|least| least <= how)
 }
 

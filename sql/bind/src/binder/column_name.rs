@@ -1,7 +1,9 @@
 //! What PostgreSQL calls a column that has no alias.
 
 use sql_types::from_sqlparser;
-use sqlparser::ast::{AccessExpr, BinaryOperator, Expr, ObjectName, Query, SelectItem, SetExpr};
+use sqlparser::ast::{
+    AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, ObjectName, Query, SelectItem, SetExpr,
+};
 
 use super::call::trim_function;
 use super::normalize;
@@ -69,11 +71,13 @@ fn named_by_kind(expr: &Expr) -> Option<String> {
     })
 }
 
-fn type_name(data_type: &sqlparser::ast::DataType) -> String {
-    match from_sqlparser(data_type) {
+fn type_name(data_type: &DataType) -> String {
+    match (from_sqlparser(data_type), data_type) {
         // An array is named by its elements.
-        Ok((ty, _)) => ty.element().unwrap_or(ty).typname().to_owned(),
-        Err(_) => "?column?".to_owned(),
+        (_, DataType::Array(ArrayElemTypeDef::SquareBracket(element, _))) => type_name(element),
+        (_, DataType::Custom(name, _)) if name.0.len() > 1 || name.to_string().starts_with('"') => last_part(name),
+        (Ok((ty, _)), _) => ty.element().unwrap_or(ty).typname().to_owned(),
+        (Err(_), other) => other.to_string().to_lowercase(),
     }
 }
 

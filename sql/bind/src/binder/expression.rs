@@ -2,11 +2,11 @@
 
 use sql_error::code;
 use sql_error::stack::level;
-use sql_types::{CastContext, Datum, PgType, Type, from_sqlparser};
+use sql_types::{CastContext, Datum, PgType, Type};
 use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
 use super::literal::interval_literal;
-use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
+use super::{Binder, Output, Result, check_collation, fail, find_type, name_parts, normalize};
 use crate::tree::{Expr, Op, SubqueryKind};
 
 impl Binder<'_> {
@@ -87,7 +87,7 @@ impl Binder<'_> {
     fn null_test(&mut self, inner: &Ast, wanted: bool) -> Result<Expr> {
         let value = self.bind(inner)?;
         match value.ty.base {
-            PgType::Record => self.test(Op::FieldsAreNull(wanted), vec![value]),
+            ty if ty.is_row() => self.test(Op::FieldsAreNull(wanted), vec![value]),
             _ => self.not_if(!wanted, self.test(Op::IsNull, vec![value])?),
         }
     }
@@ -115,12 +115,13 @@ impl Binder<'_> {
     }
 
     fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
-        let (base, typmod) = from_sqlparser(to)?;
-        let value = match (unnested(expr), base.element()) {
+        let to = find_type(self.context.catalog, self.context.session, to)?;
+        let value = match (unnested(expr), to.base.element()) {
             (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
             _ => self.bind(expr)?,
         };
-        self.cast(value, &Type::new(base, typmod), CastContext::Explicit)
+        let value = self.cast(value, &to, CastContext::Explicit)?;
+        if value.ty.domain == to.domain { Ok(value) } else { self.relabel(value, to) }
     }
 
     /// Subscripts and fields.
@@ -139,7 +140,9 @@ impl Binder<'_> {
         let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
         for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
             value = match &accesses[0] {
-                AccessExpr::Dot(Ast::Identifier(name)) => field_named(value, &normalize(name))?,
+                AccessExpr::Dot(Ast::Identifier(name)) => {
+                    field_named(self.with_fields(&value.ty), value, &normalize(name))?
+                }
                 AccessExpr::Dot(other) => {
                     return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\""));
                 }
@@ -164,8 +167,8 @@ pub(super) fn row(fields: Vec<Expr>) -> Expr {
 }
 
 /// The fields of a row, each by itself.
-pub(super) fn fields_of(value: &Expr) -> Result<Vec<Output>> {
-    let fields = value.ty.fields.as_ref().filter(|_| value.ty.base == PgType::Record);
+pub(super) fn fields_of(binder: &Binder<'_>, value: &Expr) -> Result<Vec<Output>> {
+    let fields = binder.with_fields(&value.ty).fields.filter(|_| value.ty.base.is_row());
     let Some(fields) = fields else {
         return fail(code::WRONG_OBJECT_TYPE, format!("type {} is not composite", value.ty.base));
     };
@@ -180,15 +183,18 @@ pub(super) fn fields_of(value: &Expr) -> Result<Vec<Output>> {
     Ok(fields.iter().enumerate().map(field).collect())
 }
 
-fn field_named(value: Expr, name: &str) -> Result<Expr> {
-    if value.ty.base != PgType::Record {
+fn field_named(ty: Type, value: Expr, name: &str) -> Result<Expr> {
+    if !ty.base.is_row() {
         let message =
             format!("column notation .{name} applied to type {}, which is not a composite type", value.ty.base);
         return fail(code::WRONG_OBJECT_TYPE, message);
     }
-    let fields = value.ty.fields.clone().unwrap_or_default();
+    let fields = ty.fields.unwrap_or_default();
     match fields.iter().position(|field| field.name == name) {
         Some(place) => Ok(Expr::new(Op::Field(place), vec![value], fields[place].ty.clone())),
+        None if ty.base != PgType::Record => {
+            fail(code::UNDEFINED_COLUMN, format!("column \"{name}\" not found in data type {}", ty.base))
+        }
         None => fail(code::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type")),
     }
 }

@@ -233,6 +233,9 @@ impl Binder<'_> {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot open relation \"{}\"", parts.join(".")))
                     .detail("This operation is not supported for indexes."))
             }
+            Some(RelationRef::Composite(_)) => {
+                fail(code::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", parts.join(".")))
+            }
             Some(RelationRef::Sequence(_)) => Err(SqlError::unsupported("SELECT from a sequence")),
             None => match path.iter().find_map(|schema| pg_catalog::table(schema, parts[0])) {
                 Some(table) if parts.len() == 1 => Ok(self.system_scan(table)),
@@ -267,8 +270,8 @@ impl Binder<'_> {
             calls.into_iter().map(|call| (self.new_column(call.ty.clone()), call)).collect();
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
         for (id, call) in &calls {
-            if call.ty.base == PgType::Record {
-                for Output { name, expr } in fields_of(&self.column(*id))? {
+            if call.ty.base.is_row() {
+                for Output { name, expr } in fields_of(self, &self.column(*id))? {
                     let id = self.new_column(expr.ty.clone());
                     fields.push((id, expr));
                     columns.push(Output { name, expr: self.column(id) });

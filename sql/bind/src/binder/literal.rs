@@ -22,13 +22,17 @@ impl Binder<'_> {
             Value::Boolean(value) => Expr::boolean(*value),
             Value::Null => null(),
             Value::Placeholder(name) => match name.strip_prefix('$').and_then(|digits| digits.parse().ok()) {
-                Some(number @ 1..=PARAMS_MAX) => {
-                    Expr::new(Op::Param(number - 1), Vec::new(), self.params.infer(number - 1, PgType::Unknown))
-                }
+                Some(number @ 1..=PARAMS_MAX) => self.parameter(number - 1, PgType::Unknown)?,
                 _ => return fail(code::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),
             },
             other => return Err(SqlError::unsupported(format!("the literal {other}"))),
         })
+    }
+
+    /// The parameter of this number, from 0, whose type becomes `wanted` if it had none.
+    pub(super) fn parameter(&mut self, number: usize, wanted: PgType) -> Result<Expr> {
+        let ty = self.context.catalog.user_types().resolve(&self.params.infer(number, wanted).into())?;
+        self.constrained(Expr::new(Op::Param(number), Vec::new(), ty.base), &ty)
     }
 }
 

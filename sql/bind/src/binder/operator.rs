@@ -73,7 +73,7 @@ impl Binder<'_> {
 
     /// Both sides of a comparison, of types that compare, and whose keys are equal where the values are.
     pub(super) fn comparable(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
-        let [of_left, of_right] = comparison_types(symbol, &left.ty, &right.ty)?;
+        let [of_left, of_right] = comparison_types(symbol, &self.with_fields(&left.ty), &self.with_fields(&right.ty))?;
         Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])
     }
 
@@ -149,7 +149,8 @@ impl Binder<'_> {
     }
 
     fn in_array(&mut self, value: Expr, array: Expr) -> Result<Expr> {
-        let [of_value, element] = comparison_types("=", &value.ty, &element_of(&array)?)?;
+        let [of_value, element] =
+            comparison_types("=", &self.with_fields(&value.ty), &self.with_fields(&element_of(&array)?))?;
         let (value, mut array) =
             (self.coerce(value, of_value)?, self.coerce(array, Type::from(element).array()?.base)?);
         if let Op::Const(Datum::Array(array)) = &mut array.op {
@@ -265,6 +266,7 @@ fn comparison_types(symbol: &str, left: &Type, right: &Type) -> Result<[PgType; 
         {
             both
         }
+        both @ [one, other] if one.is_row() && other.is_row() => both,
         [Float4, other] if other.is_number() => [Float4, Float8],
         [other, Float4] if other.is_number() => [Float8, Float4],
         both => [common_type(both.into_iter()).map_err(|_| missing())?; 2],

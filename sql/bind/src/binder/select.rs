@@ -74,7 +74,8 @@ impl Binder<'_> {
                     outputs.extend(self.columns_of(name)?)
                 }
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::Expr(row), _) => {
-                    outputs.extend(fields_of(&self.bind(row)?)?)
+                    let row = self.bind(row)?;
+                    outputs.extend(fields_of(self, &row)?)
                 }
                 SelectItem::ExprWithAliases { .. } => return Err(SqlError::unsupported(item)),
             }

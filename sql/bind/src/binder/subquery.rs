@@ -9,6 +9,7 @@ use sql_types::{PgType, Type};
 use sqlparser::ast;
 
 use super::expression::{fields_of, row};
+use super::literal::null;
 use super::operator::{is_constructor, operand};
 use super::{Binder, Clause, Output, Query, Result, fail};
 use crate::tree::{Expr, Op, Subquery, SubqueryKind};
@@ -69,7 +70,7 @@ impl Binder<'_> {
     pub(super) fn compare_with_row_of(&mut self, left: Expr, symbol: &str, source: &ast::Query) -> Result<Expr> {
         let query = self.query_of_width(source, left.args.len())?;
         let right = self.only_row(source, query);
-        self.sharing(right, |binder, right| binder.operator(symbol, left, Output::row(fields_of(right)?)))
+        self.sharing(right, |binder, right| binder.operator(symbol, left, Output::row(fields_of(binder, right)?)))
     }
 
     /// The row that `SET (a, b) = (SELECT …)` assigns.
@@ -81,7 +82,14 @@ impl Binder<'_> {
         for (output, column) in query.outputs.iter_mut().zip(columns) {
             output.expr = self.assign(output.expr.clone(), column)?;
         }
-        Ok(self.only_row(source, query))
+        let found = self.only_row(source, query);
+        if columns.iter().all(|column| column.domain.is_none()) {
+            return Ok(found);
+        }
+        // Without a row all are NULL, which a domain may refuse.
+        let nulls = columns.iter().map(|column| self.assign(null(), column)).collect::<Result<_>>()?;
+        let ty = found.ty.clone();
+        Ok(Expr::new(Op::Coalesce, vec![found, row(nulls)], ty))
     }
 
     fn only_row(&mut self, source: &ast::Query, Query { rel, outputs }: Query) -> Expr {

@@ -129,6 +129,7 @@ impl Expr {
             (Op::Cast(how), [value]) => {
                 cast(take(value), self.args[0].ty.base, self.ty.base, self.ty.typmod, *how, settings)?
             }
+            (Op::Constrain(constraints), [value]) => constraints.verify(value, context).map(|()| take(value))?,
             (Op::Call(function), values) => function.call(context.functions, &take_all(values))?,
             (Op::In { is_sorted }, [value, array]) => match &**array {
                 Datum::Array(array) => truth(is_among(value, &array.values, *is_sorted)),
@@ -151,6 +152,9 @@ impl Expr {
                 Datum::Record(record) => record.values.get(*place).cloned().unwrap_or_default(),
                 _ => Datum::Null,
             },
+            (Op::WithField(path), [row, value]) => {
+                settings.user_types.with_field(take(row), self.ty.base, path, take(value))?
+            }
             (Op::Effect(_), _) => {
                 return Err(SqlError::unsupported("a function of sequences or of the clock in this place"));
             }

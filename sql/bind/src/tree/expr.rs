@@ -7,7 +7,7 @@ use sql_error::stack::level;
 use sql_functions::{Resolved, Volatility};
 use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
 
-use super::{ColumnId, Columns, Rel};
+use super::{ColumnId, Columns, Constraints, Rel};
 
 /// An operation on arguments.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,6 +63,8 @@ pub enum Op {
     Coalesce,
     /// To the expression's type.
     Cast(CastContext),
+    /// Its argument, if that is what the domains in the expression's type allow.
+    Constrain(Arc<Constraints>),
     /// A function or an operator of the registry.
     Call(Arc<Resolved>),
     /// Whether a value equals an element of an array.
@@ -78,6 +80,8 @@ pub enum Op {
     Row,
     /// The field of a row at this place, from 0.
     Field(usize),
+    /// A row of a composite type, with the second argument in the field that these places lead to.
+    WithField(Box<[usize]>),
     /// A function that the executor computes itself.
     Effect(Effect),
     /// What is made of the rows of a query.
@@ -203,6 +207,7 @@ impl Op {
                     | Traits::EFFECTS.when(function.volatility() == Volatility::Effects)
             }
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
+            Op::Constrain(constraints) => constraints.traits,
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Subquery(subquery) => subquery.traits | Traits::SUBQUERY | Traits::WAITS,
             _ => Traits::default(),
@@ -320,7 +325,7 @@ impl Expr {
     /// The sequence that it is the next value of, if a constant names that.
     pub fn drawn_sequence(&self) -> Option<u32> {
         match (&self.op, self.args.first()?.as_const()) {
-            (Op::Cast(_), _) => self.args[0].drawn_sequence(),
+            (Op::Cast(_) | Op::Constrain(_), _) => self.args[0].drawn_sequence(),
             (Op::Effect(Effect::NextVal), Some(Datum::Oid(id))) => Some(*id),
             _ => None,
         }

@@ -1,5 +1,7 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
+mod user_types;
+
 use std::sync::Arc;
 
 use sql_context::SessionView;
@@ -9,7 +11,7 @@ use super::rows::{function_id, function_name};
 use super::{SystemTable, layout};
 use crate::{
     Catalog, ColumnDescriptor, INFORMATION_SCHEMA_OID, IndexDescriptor, PG_CATALOG_OID, RelationRef, SchemaDescriptor,
-    SequenceDescriptor, Table,
+    SequenceDescriptor, Table, TypeDescriptor,
 };
 
 /// The roles there are: OID and name. All are superusers.
@@ -39,6 +41,7 @@ pub(super) enum Relation {
     Table(Arc<Table>),
     Index(Arc<Table>, IndexDescriptor),
     Sequence(Arc<SequenceDescriptor>),
+    Composite(Arc<TypeDescriptor>),
 }
 
 impl Context {
@@ -105,6 +108,9 @@ impl Context {
         if let Some(sequence) = self.catalog.sequence(oid) {
             return Some(Relation::Sequence(sequence.clone()));
         }
+        if let Some(ty) = self.composites().find(|ty| ty.relation_id() == oid) {
+            return Some(Relation::Composite(ty.clone()));
+        }
         self.tables().find_map(|table| {
             let index = shown_indexes(table).find(|index| index.id == oid)?;
             Some(Relation::Index(table.clone(), index.clone()))
@@ -116,9 +122,10 @@ impl Context {
         match schema_id {
             PG_CATALOG_OID => layout::table("pg_catalog", name).map(|table| table.oid),
             INFORMATION_SCHEMA_OID => layout::table("information_schema", name).map(|table| table.oid),
-            _ => self.catalog.relation(schema_id, name).map(|relation| match relation {
-                RelationRef::Table(id) | RelationRef::Sequence(id) => id,
-                RelationRef::Index { index, .. } => index,
+            _ => self.catalog.relation(schema_id, name).and_then(|relation| match relation {
+                RelationRef::Table(id) | RelationRef::Sequence(id) => Some(id),
+                RelationRef::Index { index, .. } => Some(index),
+                RelationRef::Composite(id) => self.catalog.type_by_id(id).map(|ty| ty.relation_id()),
             }),
         }
     }
@@ -163,6 +170,7 @@ impl Relation {
             Relation::Table(table) => table.id,
             Relation::Index(_, index) => index.id,
             Relation::Sequence(sequence) => sequence.id,
+            Relation::Composite(ty) => ty.relation_id(),
         }
     }
 
@@ -172,6 +180,7 @@ impl Relation {
             Relation::Table(table) => &table.name,
             Relation::Index(_, index) => &index.name,
             Relation::Sequence(sequence) => &sequence.name,
+            Relation::Composite(ty) => &ty.name,
         }
     }
 
@@ -180,6 +189,7 @@ impl Relation {
             Relation::System(table) => system_schema_id(table),
             Relation::Table(table) | Relation::Index(table, _) => table.schema_id,
             Relation::Sequence(sequence) => sequence.schema_id,
+            Relation::Composite(ty) => ty.schema_id,
         }
     }
 }
@@ -207,6 +217,14 @@ impl Names for Context {
 
     fn role_name(&self, oid: u32) -> Option<String> {
         role_name(oid).map(quote_identifier)
+    }
+
+    fn user_type_oid(&self, name: &str) -> Option<u32> {
+        self.find_type(name).map(PgType::oid)
+    }
+
+    fn user_type_name(&self, oid: u32) -> Option<String> {
+        self.catalog.type_by_id(oid).map(|ty| self.type_display_name(ty))
     }
 
     fn function_oid(&self, name: &str) -> Option<u32> {

@@ -39,13 +39,15 @@ pub(super) fn index_column(table: &Table, index: &IndexDescriptor, number: usize
 
 /// A constraint as it stands in a table's definition; the constraint of an index has the index's OID.
 pub(super) fn constraint_definition(context: &Context, id: u32, pretty: bool) -> Option<String> {
+    let of_domains = context.types().filter_map(|ty| ty.domain()).flat_map(|domain| &domain.checks);
+    if let Some(check) = context.tables().flat_map(|table| &table.checks).chain(of_domains).find(|check| check.id == id)
+    {
+        let expression = context.shown_expression(&check.expression);
+        let not_valid = if check.not_valid { " NOT VALID" } else { "" };
+        let condition = if pretty { format!("({expression})") } else { format!("(({expression}))") };
+        return Some(format!("CHECK {condition}{not_valid}"));
+    }
     context.tables().find_map(|table| {
-        if let Some(check) = table.checks.iter().find(|check| check.id == id) {
-            let expression = &check.expression;
-            let not_valid = if check.not_valid { " NOT VALID" } else { "" };
-            let condition = if pretty { format!("({expression})") } else { format!("(({expression}))") };
-            return Some(format!("CHECK {condition}{not_valid}"));
-        }
         let index = shown_indexes(table).find(|index| index.id == id)?;
         let kind = if index.id == table.primary.id { "PRIMARY KEY" } else { "UNIQUE" };
         let columns = super::context::index_columns(table, index);

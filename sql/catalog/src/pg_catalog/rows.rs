@@ -11,6 +11,7 @@ mod index;
 mod information;
 mod relation;
 mod sequence;
+mod user_types;
 
 pub(super) use attribute::{has_default, shown_default};
 pub(super) use builtin::{Signature, function_id, function_name, function_signature};
@@ -42,6 +43,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_tables" => relation::pg_tables,
         "pg_attribute" => attribute::pg_attribute,
         "pg_attrdef" => attribute::pg_attrdef,
+        "pg_type" => user_types::pg_type,
+        "pg_enum" => user_types::pg_enum,
         "pg_index" => index::pg_index,
         "pg_indexes" => index::pg_indexes,
         "pg_constraint" => constraint::pg_constraint,

@@ -14,6 +14,7 @@ use crate::{
 
 fn column(id: u32, name: &str, ty: PgType) -> ColumnDescriptor {
     ColumnDescriptor {
+        domain: None,
         id,
         name: name.into(),
         ty,
@@ -48,6 +49,7 @@ fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor 
 
 fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) -> TableDescriptor {
     TableDescriptor {
+        types: Vec::new(),
         id,
         version: 1,
         schema_id,

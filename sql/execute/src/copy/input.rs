@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
-use sql_bind::tree::EvalContext;
+use sql_bind::Binder;
+use sql_bind::tree::{Constraints, EvalContext};
 use sql_catalog::Table;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row, timed_out};
@@ -32,6 +33,8 @@ pub struct CopyIn {
     running: Running,
     table: Arc<Table>,
     targets: Vec<usize>,
+    /// What the domains of each target demand.
+    constraints: Vec<Option<Arc<Constraints>>>,
     new_rows: NewRows,
     cutter: Cutter,
     /// The first line names columns.
@@ -56,7 +59,10 @@ impl CopyIn {
         invisible: bool,
     ) -> Result<CopyIn, SqlError> {
         let new_rows = NewRows::bind(&table, &targets, running.functions())?;
+        let mut binder = Binder::new(running.functions(), "", &[]);
+        let constraints = targets.iter().map(|at| binder.constraints_of(table.columns[*at].full_type().declared()));
         Ok(CopyIn {
+            constraints: constraints.collect::<Result<_, _>>()?,
             columns: targets.len(),
             format: options.format,
             header: options.header,
@@ -175,7 +181,7 @@ impl CopyIn {
     /// An error of the line in hand, as PostgreSQL places it: by column where the value is at fault, else with the line.
     fn in_line(&self, error: SqlError, fields: &[Field]) -> SqlError {
         let line = self.line_number(self.lines);
-        let at_fault = error.column.as_ref().filter(|_| !error.code.starts_with("23")).and_then(|name| {
+        let at_fault = error.column.as_ref().filter(|_| error.table.is_none()).and_then(|name| {
             let place = self.targets.iter().position(|target| self.table.columns[*target].name == *name)?;
             Some((name.clone(), fields.get(place)?.as_deref()))
         });
@@ -202,14 +208,17 @@ impl CopyIn {
                 format!("missing data for column \"{}\"", self.table.columns[*position].name),
             ));
         }
-        let value = |(field, position): (&Option<String>, &usize)| {
-            let (column, Some(text)) = (&self.table.columns[*position], field) else {
-                return Ok(sql_types::Datum::Null);
-            };
-            parse_text(text, column.ty, column.typmod, &self.running.view.types)
-                .map_err(|error| error.column(&column.name))
-        };
-        fields.iter().zip(&self.targets).map(value).collect()
+        let mut row = Vec::with_capacity(fields.len());
+        for ((field, position), constraints) in fields.iter().zip(&self.targets).zip(&self.constraints) {
+            let column = &self.table.columns[*position];
+            let in_column = |error: SqlError| error.column(&column.name);
+            let value = field.as_ref().map(|text| parse_text(text, column.ty, column.typmod, &self.running.view.types));
+            let value = row.push_mut(value.transpose().map_err(in_column)?.unwrap_or_default());
+            if let Some(constraints) = constraints {
+                constraints.verify(value, &self.running.eval_context()).map_err(in_column)?;
+            }
+        }
+        Ok(row)
     }
 }
 

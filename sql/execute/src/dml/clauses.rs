@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
 use sql_bind::{Binder, Clause, find_table, name_parts, normalize};
-use sql_catalog::Table;
+use sql_catalog::{ColumnDescriptor, Table};
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
 use sql_types::Datum;
@@ -47,8 +47,8 @@ pub(super) struct Assignments(Vec<Assigned>);
 #[derive(PartialEq)]
 enum Assigned {
     Column(usize),
-    /// The value is the whole array, with its new elements and slices.
-    Subscripted(usize),
+    /// The value is the whole array or row, with its new parts.
+    Parts(usize),
     /// The value is a row, or NULL for all of these.
     Columns(Vec<usize>),
 }
@@ -71,26 +71,28 @@ impl Assignments {
                 let targets = names.iter().map(|name| target_column(table, name)).collect::<Result<Vec<_>, _>>()?;
                 match (given, value) {
                     (Some(given), _) if given.len() == targets.len() => {
-                        for ((position, subscripts), value) in targets.into_iter().zip(given) {
-                            if subscripts.is_empty() {
+                        for ((position, part), value) in targets.into_iter().zip(given) {
+                            if part.is_whole() {
                                 values.push(new_value(value, table, position, binder)?);
                                 assigned.push(Assigned::Column(position));
                                 continue;
                             }
-                            let earlier = assigned.iter().position(|one| *one == Assigned::Subscripted(position));
+                            let earlier = assigned.iter().position(|one| *one == Assigned::Parts(position));
                             let before = earlier.map(|at| (assigned.remove(at), values.remove(at)).1);
                             let (before, column) =
                                 (before.unwrap_or(binder.column(old[position])), &table.columns[position]);
-                            let part = bind_part(value, binder)?;
+                            let value = part.bind(value, binder)?;
                             refuse_generated_update(column)?;
-                            values.push(binder.assign_subscripted(before, subscripts, part, column)?);
-                            assigned.push(Assigned::Subscripted(position));
+                            values.push(part.assign(before, value, column, binder)?);
+                            assigned.push(Assigned::Parts(position));
                         }
                     }
                     (Some(_), _) => return Err(SqlError::syntax("number of columns does not match number of values")),
                     (None, ast::Expr::Subquery(query)) => {
-                        if targets.iter().any(|(_, subscripts)| !subscripts.is_empty()) {
-                            return Err(SqlError::unsupported("a subscript among the targets of a subquery's row"));
+                        if targets.iter().any(|(_, part)| !part.is_whole()) {
+                            return Err(SqlError::unsupported(
+                                "a subscript or a field among the targets of a subquery's row",
+                            ));
                         }
                         let positions: Vec<usize> = targets.iter().map(|(position, _)| *position).collect();
                         let columns: Vec<_> = positions.iter().map(|position| &table.columns[*position]).collect();
@@ -119,7 +121,7 @@ impl Assignments {
 
     fn positions(&self) -> impl Iterator<Item = usize> {
         let lists = self.0.iter().map(|assigned| match assigned {
-            Assigned::Column(position) | Assigned::Subscripted(position) => std::slice::from_ref(position),
+            Assigned::Column(position) | Assigned::Parts(position) => std::slice::from_ref(position),
             Assigned::Columns(positions) => positions,
         });
         lists.flatten().copied()
@@ -133,7 +135,7 @@ impl Assignments {
     pub fn apply(&self, mut row: Row, values: &mut impl Iterator<Item = Datum>) -> Row {
         for (assigned, value) in self.0.iter().zip(values) {
             match (assigned, value) {
-                (Assigned::Column(position) | Assigned::Subscripted(position), value) => row[*position] = value,
+                (Assigned::Column(position) | Assigned::Parts(position), value) => row[*position] = value,
                 (Assigned::Columns(all), Datum::Record(record)) => {
                     all.iter().zip(record.values).for_each(|(at, value)| row[*at] = value)
                 }
@@ -151,14 +153,6 @@ fn new_value(value: &ast::Expr, table: &Table, position: usize, binder: &mut Bin
     }
     refuse_generated_update(column)?;
     binder.bind_assigned(value, column)
-}
-
-/// Binds what is assigned to an element or a slice of an array.
-pub(super) fn bind_part(value: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
-    if is_default(value) {
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot set an array element to DEFAULT"));
-    }
-    binder.bind(value)
 }
 
 /// The fields of `(a, b)` or of `ROW(a, b)`.
@@ -184,14 +178,56 @@ pub(super) fn is_default(expr: &ast::Expr) -> bool {
     matches!(expr, ast::Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
 }
 
-/// The position of the column that is assigned to; and its subscripts, if only a part of it is.
-pub(super) type TargetColumn<'s> = (usize, &'s [ast::AccessExpr]);
+/// The position of the column that is assigned to, and how much of it is.
+pub(super) type TargetColumn<'s> = (usize, Part<'s>);
+
+/// How much of a column is assigned to.
+#[derive(Clone, Copy)]
+pub(super) enum Part<'s> {
+    Whole,
+    /// An element or a slice of an array.
+    Subscripts(&'s [ast::AccessExpr]),
+    /// A field of a composite type, by the column's name and the names behind that.
+    Field(&'s ast::ObjectName),
+}
+
+impl Part<'_> {
+    pub fn is_whole(self) -> bool {
+        matches!(self, Part::Whole)
+    }
+
+    /// Binds what is assigned to it.
+    pub fn bind(self, value: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
+        let what = match self {
+            Part::Subscripts(_) if is_default(value) => "an array element",
+            Part::Field(_) if is_default(value) => "a subfield",
+            _ => return binder.bind(value),
+        };
+        Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot set {what} to DEFAULT")))
+    }
+
+    /// What the column holds after the assignment, given what it held before.
+    pub fn assign(
+        self,
+        before: Expr,
+        value: Expr,
+        column: &ColumnDescriptor,
+        binder: &mut Binder<'_>,
+    ) -> Result<Expr, SqlError> {
+        match self {
+            Part::Whole => binder.assign(value, column),
+            Part::Subscripts(subscripts) => binder.assign_subscripted(before, subscripts, value, column),
+            Part::Field(name) => binder.assign_field(before, &name_parts(name)?[1..], value, column),
+        }
+    }
+}
 
 pub(super) fn target_column<'s>(table: &Table, name: &'s ast::ObjectName) -> Result<TargetColumn<'s>, SqlError> {
-    match sql_parser::subscripted_target(name) {
-        Some((column, subscripts)) => Ok((find_column(table, &normalize(column))?, subscripts)),
-        None => Ok((find_column(table, &name_parts(name)?.join("."))?, &[])),
+    if let Some((column, subscripts)) = sql_parser::subscripted_target(name) {
+        return Ok((find_column(table, &normalize(column))?, Part::Subscripts(subscripts)));
     }
+    let parts = name_parts(name)?;
+    Ok((find_column(table, &parts[0])?, if parts.len() == 1 { Part::Whole } else { Part::Field(name) }))
 }
 
 /// The position of a column that a statement names as a target.

@@ -12,7 +12,7 @@ use sql_plan::QueryPlan;
 use sql_types::Datum;
 use sqlparser::ast::{self, SetExpr, TableObject};
 
-use super::clauses::{Changed, Returning, Target, TargetColumn, bind_part, is_default, target_column};
+use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column};
 use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::{OnConflict, Touched};
 use super::writer::Writer;
@@ -144,21 +144,21 @@ impl InsertPlan {
     }
 }
 
-/// The columns that rows of so many values are for. One may be named several times, if each time with subscripts.
+/// The columns that rows of so many values are for. One may be named several times, if each time in part.
 fn targets<'s>(insert: &'s ast::Insert, table: &Table, width: usize) -> Result<Vec<TargetColumn<'s>>, SqlError> {
     let mut targets: Vec<TargetColumn<'s>> = if insert.columns.is_empty() {
-        table.visible_positions.iter().map(|position| (*position, &[][..])).take(width).collect()
+        table.visible_positions.iter().map(|position| (*position, Part::Whole)).take(width).collect()
     } else {
         Vec::new()
     };
     for name in &insert.columns {
-        let (position, subscripts) = target_column(table, name)?;
+        let (position, part) = target_column(table, name)?;
         let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
-        if earlier.is_some_and(|(_, earlier)| earlier.is_empty() || subscripts.is_empty()) {
+        if earlier.is_some_and(|(_, earlier)| earlier.is_whole() || part.is_whole()) {
             let message = format!("column \"{}\" specified more than once", table.columns[position].name);
             return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
         }
-        targets.push((position, subscripts));
+        targets.push((position, part));
     }
     match width.cmp(&targets.len()) {
         std::cmp::Ordering::Greater => Err(SqlError::syntax("INSERT has more expressions than target columns")),
@@ -168,22 +168,22 @@ fn targets<'s>(insert: &'s ast::Insert, table: &Table, width: usize) -> Result<V
 }
 
 impl Given {
-    /// Takes the value for a target. Those for parts of one column make one array, which begins as NULL.
+    /// Takes the value for a target. Those for parts of one column make one array or row, which begins as NULL.
     fn push(
         &mut self,
-        (position, subscripts): TargetColumn<'_>,
+        (position, part): TargetColumn<'_>,
         value: Expr,
         table: &Table,
         binder: &mut Binder<'_>,
     ) -> Result<(), SqlError> {
         let column = &table.columns[position];
-        let value = if subscripts.is_empty() {
+        let value = if part.is_whole() {
             binder.assign(value, column)?
         } else {
             let earlier = self.positions.iter().position(|earlier| *earlier == position);
             let before = earlier.map(|at| (self.positions.remove(at), self.values.remove(at)).1);
             let before = before.unwrap_or(Expr::constant(Datum::Null, column.full_type()));
-            binder.assign_subscripted(before, subscripts, value, column)?
+            part.assign(before, value, column, binder)?
         };
         self.values.push(value);
         self.positions.push(position);
@@ -216,8 +216,8 @@ fn from_values(
     if values.rows.iter().any(|row| row.len() != width) {
         return Err(SqlError::syntax("VALUES lists must all be the same length"));
     }
-    let is_given = |(place, (_, subscripts)): &(usize, TargetColumn<'_>)| {
-        !subscripts.is_empty() || !values.rows.iter().all(|row| is_default(&row[*place]))
+    let is_given = |(place, (_, part)): &(usize, TargetColumn<'_>)| {
+        !part.is_whole() || !values.rows.iter().all(|row| is_default(&row[*place]))
     };
     let targets: Vec<_> = targets(insert, table, width)?.into_iter().enumerate().filter(is_given).collect();
     let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
@@ -225,10 +225,10 @@ fn from_values(
     for row in &values.rows {
         given.positions.clear();
         binder.in_clause(clause, |binder| {
-            targets.iter().try_for_each(|&(place, target @ (position, subscripts))| {
-                let value = match is_default(&row[place]) && subscripts.is_empty() {
+            targets.iter().try_for_each(|&(place, target @ (position, part))| {
+                let value = match is_default(&row[place]) && part.is_whole() {
                     true => default_of(&table.columns[position], binder.context.catalog, binder.context.session)?,
-                    false => bind_part(&row[place], binder)?,
+                    false => part.bind(&row[place], binder)?,
                 };
                 given.push(target, value, table, binder)
             })

@@ -111,7 +111,7 @@ pub fn default_of(
             binder("").assign(Expr::new(Op::Effect(Effect::NextVal), vec![sequence], PgType::Int8), column)
         }
         (None, Some(text)) => binder(text).bind_assigned(&parse_expression(text)?, column),
-        (None, None) => Ok(Expr::constant(Datum::Null, column.full_type())),
+        (None, None) => binder("").default_of_type(column),
     }
 }
 

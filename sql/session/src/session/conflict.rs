@@ -19,7 +19,11 @@ impl Session {
                 .map_or_else(|| self.shared.manager.current(), |handle| handle.catalog().clone());
             error = catalog.schema_by_id(id).into_iter().fold(error, |error, schema| error.schema(&schema.name));
         }
-        let Some(conflict) = error.take_conflict() else { return error };
+        let Some(conflict) = error.take_conflict() else {
+            // Where an error arises, types that users have made may be known only by their OIDs.
+            let view = self.view();
+            return error.reworded(|text| view.types.name_types(text));
+        };
         let other = match conflict.other {
             Some(other) => self.transaction_words(other).await,
             None => "another transaction".to_owned(),

@@ -23,6 +23,7 @@ mod schema;
 mod sequence;
 mod split;
 mod truncate;
+mod user_type;
 mod zone;
 
 use std::sync::Arc;
@@ -83,15 +84,16 @@ impl Session {
 
     /// The transaction and what it changes. REQUIRES: `begin_ddl`.
     fn ddl(&mut self) -> (&mut Handle, Arc<Catalog>, Arc<SessionView>) {
+        let view = self.view();
         let handle = self.open_handle();
         let catalog = handle.catalog().clone();
-        let view = handle.view.clone();
         (handle, catalog, view)
     }
 
     /// Writes an object. A table's version rises, and its lock goes.
     async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
-        let handle = self.open_handle();
+        let (handle, catalog, session) = self.ddl();
+        user_type::note_dependencies(&mut descriptor, &pg_catalog::Context { catalog, session })?;
         let ddl = handle.ddl.as_mut().ok_or_else(|| SqlError::internal("the catalog is changed unprepared"))?;
         if let Descriptor::Table(table) = &mut descriptor {
             table.version += 1;

@@ -291,6 +291,8 @@ impl Session {
             return deadline.hold(&options.cancel, run).await;
         }
         let planned = deadline.hold(&options.cancel, self.begin(prepared)).await?;
+        let reread = prepared.reread(params, || self.view())?;
+        let params = reread.as_ref().unwrap_or(params);
         let lock_timeout = self.settings.timeouts().lock;
         let handle = self.handle().await?;
         let transaction = handle.transaction.clone();
@@ -429,7 +431,12 @@ impl Session {
             let settled =
                 self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) || self.open.as_of.is_some();
             if !missing || refreshed || settled {
-                return result.map(Arc::new);
+                let mut planned = result?;
+                if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
+                    // What it was bound to may be rolled back, and must not pass for the version that it was made from.
+                    planned.catalog_version = 0;
+                }
+                return Ok(Arc::new(planned));
             }
             // Another node may have created what is missing a moment ago.
             refreshed = true;
@@ -470,6 +477,8 @@ fn is_missing(error: &SqlError) -> bool {
     matches!(
         error.code,
         code::UNDEFINED_TABLE | code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME | code::UNDEFINED_COLUMN
+// The label of an enum.
+| code::INVALID_TEXT_REPRESENTATION
     )
 }
 
@@ -508,6 +517,7 @@ impl Plan {
                     &**statement.kind,
                     StatementKind::SetClusterSetting { .. }
                         | StatementKind::ConfigureZone { .. }
+                        | StatementKind::Type(_)
                         | StatementKind::PartitionBy { .. }
                 ) =>
             {

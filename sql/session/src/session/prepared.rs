@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use sql_context::Column;
+use sql_context::{Column, SessionView};
+use sql_error::SqlError;
 use sql_parser::Statement;
-use sql_types::PgType;
+use sql_types::{Datum, PgType, decode_binary, encode_binary};
 use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
@@ -35,6 +36,28 @@ impl Prepared {
             given: planned.params.iter().copied().map(Some).collect(),
             planned: ArcSwap::new(planned),
         }
+    }
+
+    /// The parameters by the types as they are now, if any is of a type that a user has made. They were read before the statement
+    /// took its catalog: a label may have been rolled back since, and a row that had it could never be read again.
+    pub(crate) fn reread(
+        &self,
+        params: &[Datum],
+        view: impl FnOnce() -> Arc<SessionView>,
+    ) -> Result<Option<Arc<[Datum]>>, SqlError> {
+        if self.params.iter().all(|ty| ty.user_oid().is_none()) {
+            return Ok(None);
+        }
+        let view = view();
+        let reread = |(value, ty): (&Datum, &PgType)| {
+            if value.is_null() || ty.user_oid().is_none() {
+                return Ok(value.clone());
+            }
+            let (ty, mut bytes) = (view.types.user_types.resolve(&(*ty).into())?.base, Vec::new());
+            encode_binary(value, ty, -1, &mut bytes)?;
+            decode_binary(&bytes, ty, -1, &view.types)
+        };
+        params.iter().zip(&self.params).map(reread).collect::<Result<_, _>>().map(Some)
     }
 
     /// Whether executing it may change rows that other statements of its transaction are still reading.

@@ -172,7 +172,8 @@ impl Settings {
 
     /// The settings as a transaction sees them that began at this time, with the names of this catalog.
     pub fn view(&self, transaction_micros: i64, catalog: &Arc<Catalog>) -> SessionView {
-        let types = TypeSettings { timezone: self.base.timezone, transaction_micros, names: None };
+        let user_types = catalog.user_types().clone();
+        let types = TypeSettings { timezone: self.base.timezone, transaction_micros, names: None, user_types };
         let mut view = SessionView { base: self.base.clone(), types };
         let mut known = self.names.lock();
         let names = match &*known {

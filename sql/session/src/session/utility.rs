@@ -6,12 +6,12 @@ mod show;
 
 use std::sync::Arc;
 
-use sql_bind::{Binder, normalize};
+use sql_bind::{Binder, find_type, normalize};
 use sql_catalog::pg_catalog;
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, StatementKind};
-use sql_types::{Datum, from_sqlparser};
+use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
 use super::settings::boolean;
@@ -44,6 +44,7 @@ impl Session {
                 }
                 done(*tag)
             }
+            StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
             | StatementKind::ShowObjects { .. }
@@ -89,9 +90,10 @@ impl Session {
             }
             ast::Statement::Discard { object_type } => self.run_discard(object_type),
             ast::Statement::Prepare { name, data_types, statement: inner } => {
+                let sql_execute::Running { catalog, view, .. } = self.running(Arc::from([]));
                 let given = data_types
                     .iter()
-                    .map(|data_type| from_sqlparser(data_type).map(|(ty, _)| Some(ty)))
+                    .map(|data_type| find_type(&catalog, &view, data_type).map(|ty| Some(ty.declared())))
                     .collect::<Result<Vec<_>, _>>()?;
                 if !can_be_prepared(inner) {
                     return Err(SqlError::syntax(
@@ -242,7 +244,8 @@ impl Session {
         let mut values = Vec::with_capacity(arguments.len());
         for (argument, ty) in arguments.iter().zip(&prepared.params) {
             let value = binder.bind(argument)?;
-            let value = binder.assign_to(value, &(*ty).into(), || format!("parameter ${}", values.len() + 1))?;
+            let ty = running.catalog.user_types().resolve(&(*ty).into())?;
+            let value = binder.assign_to(value, &ty, || format!("parameter ${}", values.len() + 1))?;
             values.push(value.eval(&running.eval_context())?);
         }
         Ok(values)

@@ -9,7 +9,7 @@ use sql_error::SqlError;
 
 use super::{decode_binary, encode_binary, fixed, insufficient, take_word};
 use crate::range::{span, union};
-use crate::{Cut, Datum, PgType, RangeValue, Span};
+use crate::{Cut, Datum, PgType, RangeValue, Span, TypeSettings};
 
 const EMPTY: u8 = 1;
 const LOWER_INCLUSIVE: u8 = 2;
@@ -33,7 +33,7 @@ pub(super) fn decode(mut input: &[u8], ty: PgType, subtype: PgType) -> Result<Da
 fn decode_range(mut input: &[u8], subtype: PgType) -> Result<Option<Span>, SqlError> {
     let flags = *input.split_off_first().ok_or_else(insufficient)?;
     let mut bound = |infinite: u8| match flags & (EMPTY | infinite) {
-        0 => decode_binary(take_sized(&mut input)?, subtype, -1),
+        0 => decode_binary(take_sized(&mut input)?, subtype, -1, &TypeSettings::default()),
         _ => Ok(Datum::Null),
     };
     let lower = Cut::lower(bound(LOWER_INFINITE)?, flags & LOWER_INCLUSIVE != 0);

@@ -11,7 +11,9 @@ use crate::pg_catalog::rows::{Signature, function_signature};
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition { name: "format_type", result: PgType::Text, arguments: (2, 2), takes_null: true, compute: format_type },
     // Expressions are kept as text.
-    strict("pg_get_expr", PgType::Text, (2, 3), |_, arguments| optional(arguments[0].as_str())),
+    strict("pg_get_expr", PgType::Text, (2, 3), |context, arguments| {
+        optional(arguments[0].as_str().map(|expression| context.shown_expression(expression)))
+    }),
     strict("pg_get_indexdef", PgType::Text, (1, 3), get_index_definition),
     strict("pg_get_constraintdef", PgType::Text, (1, 2), |context, arguments| {
         let pretty = arguments.get(1) == Some(&Datum::Bool(true));
@@ -49,17 +51,17 @@ fn signature(arguments: &[Datum]) -> Option<&'static Signature> {
 }
 
 /// NULL for the modifier, unlike -1, asks for the type's name as one declares it.
-fn format_type(_: &Context, arguments: &[Datum]) -> Datum {
+fn format_type(context: &Context, arguments: &[Datum]) -> Datum {
     if arguments[0].is_null() {
         return Datum::Null;
     }
     let typmod = arguments[1].as_i64().and_then(|typmod| i32::try_from(typmod).ok());
     Datum::Text(match (oid_argument(arguments, 0), typmod) {
         (Some(0) | None, _) => "-".to_owned(),
-        (Some(oid), typmod) => match (PgType::from_oid(oid), typmod) {
+        (Some(oid), typmod) => match (context.catalog.user_types().by_oid(oid), typmod) {
             (Some(PgType::Bpchar), None) => "character".to_owned(),
             (Some(PgType::BpcharArray), None) => "character[]".to_owned(),
-            (Some(ty), typmod) => sql_types::format_type(ty, typmod.unwrap_or(-1)),
+            (Some(ty), typmod) => context.type_name(ty, typmod.unwrap_or(-1)),
             (None, _) => "???".to_owned(),
         },
     })

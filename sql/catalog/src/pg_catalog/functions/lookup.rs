@@ -1,6 +1,6 @@
 //! From names to OIDs and back, and what the search path shows.
 
-use sql_types::{Datum, Names, PgType, from_sql_name};
+use sql_types::{Datum, Names, PgType};
 
 use super::{Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
@@ -12,9 +12,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
         relation.map_or(Datum::Null, |relation| Datum::Bool(context.is_visible(&relation)))
     }),
-    strict("pg_type_is_visible", PgType::Bool, (1, 1), |_, arguments| {
-        let known = oid_argument(arguments, 0).and_then(PgType::from_oid);
-        known.map_or(Datum::Null, |_| Datum::Bool(true))
+    strict("pg_type_is_visible", PgType::Bool, (1, 1), |context, arguments| {
+        let known = oid_argument(arguments, 0).and_then(|oid| context.catalog.user_types().by_oid(oid));
+        let of_user = known.and_then(|ty| context.catalog.type_by_id(ty.user_oid()?));
+        known.map_or(Datum::Null, |_| Datum::Bool(of_user.is_none_or(|ty| context.is_type_visible(ty))))
     }),
     strict("pg_function_is_visible", PgType::Bool, (1, 1), |_, arguments| {
         let known = oid_argument(arguments, 0).and_then(function_name);
@@ -34,9 +35,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("to_regclass", PgType::Regclass, (1, 1), |context, arguments| {
         relation_argument(context, arguments, 0).map_or(Datum::Null, Datum::Oid)
     }),
-    strict("to_regtype", PgType::Regtype, (1, 1), |_, arguments| {
-        let ty = arguments[0].as_str().and_then(from_sql_name);
-        ty.map_or(Datum::Null, |ty| Datum::Oid(ty.oid()))
+    strict("to_regtype", PgType::Regtype, (1, 1), |context, arguments| {
+        arguments[0].as_str().and_then(|name| context.session.types.type_oid(name)).map_or(Datum::Null, Datum::Oid)
     }),
     strict("to_regnamespace", PgType::Regnamespace, (1, 1), |context, arguments| {
         let schema = arguments[0].as_str().and_then(|name| context.schema_id_of(name.trim_matches('"')));

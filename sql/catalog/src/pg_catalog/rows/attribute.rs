@@ -1,7 +1,7 @@
 //! Columns and their defaults.
 
 use sql_context::Row;
-use sql_types::{Datum, PgType, format_type};
+use sql_types::{Datum, PgType, Type};
 
 use super::super::context::{collation_id, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable, layout};
@@ -17,8 +17,7 @@ struct Attribute<'a> {
     relation: u32,
     number: usize,
     name: &'a str,
-    ty: PgType,
-    typmod: i32,
+    ty: Type,
     not_null: bool,
     has_default: bool,
     has_missing: bool,
@@ -26,13 +25,12 @@ struct Attribute<'a> {
 }
 
 impl<'a> Attribute<'a> {
-    fn plain(relation: u32, number: usize, name: &'a str, ty: PgType) -> Self {
+    fn plain(relation: u32, number: usize, name: &'a str, ty: impl Into<Type>) -> Self {
         Attribute {
             relation,
             number,
             name,
-            ty,
-            typmod: -1,
+            ty: ty.into(),
             not_null: false,
             has_default: false,
             has_missing: false,
@@ -42,7 +40,6 @@ impl<'a> Attribute<'a> {
 
     fn of(relation: u32, column: &'a ColumnDescriptor) -> Self {
         Attribute {
-            typmod: column.typmod,
             not_null: !column.nullable,
             has_default: has_default(column),
             has_missing: column.missing.is_some(),
@@ -51,7 +48,7 @@ impl<'a> Attribute<'a> {
                 Some(Identity::ByDefault) => "d",
                 None => "",
             },
-            ..Attribute::plain(relation, column.id as usize, &column.name, column.ty)
+            ..Attribute::plain(relation, column.id as usize, &column.name, column.full_type())
         }
     }
 }
@@ -86,17 +83,18 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
         ],
     );
     for attribute in attributes(context) {
-        let (by_value, align, storage) = physical(attribute.ty);
+        let (by_value, align, storage) = physical(attribute.ty.base);
+        let declared = attribute.ty.declared();
         rows.push([
             oid(attribute.relation),
             text(attribute.name),
-            oid(attribute.ty.oid()),
-            Datum::Int2(attribute.ty.typlen()),
+            oid(declared.oid()),
+            Datum::Int2(attribute.ty.base.typlen()),
             int2(attribute.number),
-            Datum::Int4(attribute.typmod),
+            Datum::Int4(declared_typmod(&attribute.ty)),
             Datum::Int4(-1),
             Datum::Int4(-1),
-            int4(usize::from(attribute.ty.is_array())),
+            int4(usize::from(declared.is_array())),
             Datum::Bool(by_value),
             char(align),
             char(storage),
@@ -105,7 +103,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             Datum::Bool(attribute.has_missing),
             text(attribute.identity),
             TRUE,
-            oid(collation_id(attribute.ty)),
+            oid(collation_id(attribute.ty.base)),
         ]);
     }
     rows.finish()
@@ -121,11 +119,16 @@ fn attributes(context: &Context) -> Vec<Attribute<'_>> {
         all.extend(shown_columns(table).map(|column| Attribute::of(table.id, column)));
         for index in shown_indexes(table) {
             let columns = index_columns(table, index).into_iter().enumerate();
-            all.extend(columns.map(|(at, column)| Attribute {
-                typmod: column.typmod,
-                ..Attribute::plain(index.id, at + 1, &column.name, column.ty)
-            }));
+            all.extend(
+                columns.map(|(at, column)| Attribute::plain(index.id, at + 1, &column.name, column.full_type())),
+            );
         }
+    }
+    for ty in context.composites() {
+        let fields = (1..).zip(ty.attributes());
+        all.extend(
+            fields.map(|(number, field)| Attribute::plain(ty.relation_id(), number, &field.name, field.ty.clone())),
+        );
     }
     for sequence in context.sequences() {
         let columns = SEQUENCE_COLUMNS.iter().enumerate();
@@ -139,8 +142,13 @@ fn attributes(context: &Context) -> Vec<Attribute<'_>> {
     all
 }
 
+/// The modifier that a type was declared with: that of a domain's base belongs to the domain.
+pub(super) fn declared_typmod(ty: &Type) -> i32 {
+    if ty.domain.is_some() { -1 } else { ty.typmod }
+}
+
 /// How PostgreSQL would store a value: by value or not, aligned to what, and how if it is large.
-fn physical(ty: PgType) -> (bool, char, char) {
+pub(super) fn physical(ty: PgType) -> (bool, char, char) {
     match (ty, ty.typlen()) {
         (_, 1) => (true, 'c', 'p'),
         (_, 2) => (true, 's', 'p'),
@@ -149,6 +157,7 @@ fn physical(ty: PgType) -> (bool, char, char) {
         (PgType::Interval, _) => (false, 'd', 'p'),
         (PgType::Name | PgType::Uuid, _) => (false, 'c', 'p'),
         (PgType::Int2Vector | PgType::OidVector, _) => (false, 'i', 'p'),
+        (ty, _) if ty.element().unwrap_or(ty).is_row() => (false, 'd', 'x'),
         (PgType::Numeric, _) => (false, 'i', 'm'),
         _ if ty.subtype().is_some_and(|subtype| subtype.typlen() == 8) => (false, 'd', 'x'),
         (_, -2) => (false, 'c', 'p'),
@@ -165,7 +174,7 @@ pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
                 oid(default_id(user.id, column.id)),
                 oid(user.id),
                 int2(column.id as usize),
-                text(shown_default(column, default)),
+                text(shown_default(context, column.ty, default)),
             ]);
         }
     }
@@ -173,8 +182,8 @@ pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 /// A default as PostgreSQL prints it: a literal with the type it is stored as.
-pub(in crate::pg_catalog) fn shown_default(column: &ColumnDescriptor, default: &str) -> String {
-    let ty = || format_type(column.ty, -1);
+pub(in crate::pg_catalog) fn shown_default(context: &Context, ty: PgType, default: &str) -> String {
+    let ty = || context.type_name(ty, -1);
     let is_literal = |text: &str| {
         text.strip_prefix('\'')
             .and_then(|rest| rest.strip_suffix('\''))
@@ -186,7 +195,7 @@ pub(in crate::pg_catalog) fn shown_default(column: &ColumnDescriptor, default: &
     } else if is_negative {
         format!("'{default}'::{}", ty())
     } else {
-        default.to_owned()
+        context.shown_expression(default)
     }
 }
 

@@ -63,7 +63,7 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
             push(check.id, &check.name, 'c', 0, key, text(check.expression.as_str()), !check.not_valid);
         }
     }
-    rows.finish()
+    [rows.finish(), super::user_types::domain_constraints(table, context)].concat()
 }
 
 /// Whether an expression names a column: the name stands in it as a word.

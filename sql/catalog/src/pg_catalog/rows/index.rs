@@ -81,6 +81,9 @@ fn comparison_type(ty: PgType) -> u32 {
     match ty {
         PgType::Varchar => PgType::Text.oid(),
         ty if ty.is_oid() && ty != PgType::Xid => PgType::Oid.oid(),
+        // anyenum
+        ty if ty.category() == 'E' => 3500,
+        ty if ty.is_row() => PgType::Record.oid(),
         // anyarray
         ty if ty.is_array() && ty != PgType::OidVector => 2277,
         // anymultirange, anyrange

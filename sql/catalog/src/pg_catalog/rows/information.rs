@@ -2,6 +2,7 @@
 
 mod columns;
 mod constraints;
+mod user_types;
 
 use sql_context::Row;
 use sql_types::{Datum, format_type};
@@ -15,6 +16,11 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
     Some(match table.name {
         "tables" => tables,
         "columns" => columns::columns,
+        "domains" => user_types::domains,
+        "domain_constraints" => user_types::domain_constraints,
+        "column_domain_usage" => user_types::column_domain_usage,
+        "user_defined_types" => user_types::user_defined_types,
+        "attributes" => user_types::attributes,
         "views" => views,
         "schemata" => schemata,
         "sequences" => sequences,

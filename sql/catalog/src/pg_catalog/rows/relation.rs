@@ -1,5 +1,7 @@
 //! Tables, indexes and sequences as relations.
 
+use std::collections::BTreeMap;
+
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
@@ -48,8 +50,10 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             "relpersistence",
             "relispopulated",
             "relreplident",
+            "reltype",
         ],
     );
+    let row_types: BTreeMap<u32, u32> = context.composites().map(|ty| (ty.relation_id(), ty.id)).collect();
     for class in classes(context) {
         let is_table = class.kind == 'r';
         rows.push([
@@ -69,6 +73,7 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             char('p'),
             TRUE,
             char(if is_table { 'd' } else { 'n' }),
+            oid(row_types.get(&class.id).copied().unwrap_or(0)),
         ]);
     }
     rows.finish()
@@ -102,6 +107,19 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
         access_method: 0,
         kind: 'S',
         columns: 3,
+        checks: 0,
+        has_indexes: false,
+        options: Datum::Null,
+    }));
+    classes.extend(context.composites().map(|ty| Class {
+        id: ty.relation_id(),
+        place: 0,
+        name: &ty.name,
+        schema_id: ty.schema_id,
+        owner: owner_id(&ty.owner),
+        access_method: 0,
+        kind: 'c',
+        columns: ty.attributes().len(),
         checks: 0,
         has_indexes: false,
         options: Datum::Null,

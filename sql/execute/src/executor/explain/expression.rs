@@ -3,7 +3,7 @@
 use sql_bind::tree::{Bound, ColumnId, Equal, Expr, Node, Op, Path, Rel, SortKey, SubqueryKind};
 use sql_catalog::Table;
 use sql_error::stack::level;
-use sql_types::{Datum, format_type, to_text};
+use sql_types::{Datum, to_text};
 
 use super::Printer;
 
@@ -81,13 +81,16 @@ impl Printer<'_, '_> {
             Op::IsNull | Op::FieldsAreNull(true) => format!("({} IS NULL)", args[0]),
             Op::FieldsAreNull(false) => format!("({} IS NOT NULL)", args[0]),
             Op::Is(value) => format!("({} IS {value})", args[0]),
-            Op::Cast(_) => format!("({})::{}", args[0], format_type(expr.ty.base, expr.ty.typmod)),
+            Op::Cast(_) | Op::Constrain(_) => {
+                format!("({})::{}", args[0], self.run.running.view.types.type_name(expr.ty.declared(), expr.ty.typmod))
+            }
             Op::Call(function) if args.len() == 2 && !function.name.starts_with(char::is_alphabetic) => {
                 infix(function.name)
             }
             Op::Call(function) => call(function.name),
             Op::In { .. } => format!("({} = ANY ({}))", args[0], args[1]),
             Op::Field(place) => format!("({}).f{}", args[0], place + 1),
+            Op::WithField(_) => infix(":="),
             Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
             Op::Subquery(subquery) if subquery.kind == SubqueryKind::In => {
                 format!("({} IN (SubPlan {}))", call(""), subquery.id)

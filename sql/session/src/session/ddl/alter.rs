@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::tree::EvalContext;
-use sql_bind::{name_parts, normalize};
+use sql_bind::{find_type, name_parts, normalize};
 use sql_catalog::{Descriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
@@ -12,7 +12,7 @@ use sql_execute::dml::rules::{Rules, default_of};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
 use sql_types::numeric::precision_and_scale;
-use sql_types::{Datum, PgType, to_text};
+use sql_types::{Datum, PgType, Type, to_text};
 use sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation as Operation, ColumnOption, RenameTableNameKind, TableConstraint,
 };
@@ -101,6 +101,7 @@ impl Session {
                 if catalog.relation(table.schema_id, &name).is_some() {
                     return Err(exists_already(&name));
                 }
+                super::user_type::check_no_type(&catalog, table.schema_id, &name)?;
                 let mut descriptor = table.descriptor().clone();
                 descriptor.name = name;
                 self.put_table(descriptor).await
@@ -154,7 +155,11 @@ impl Session {
         let column = descriptor.columns.last_mut().ok_or_else(|| SqlError::internal("no column was added"))?;
         let default = default_of(column, &catalog, &view)?;
         if !default.is_volatile() && !makes_key {
-            let value = default.eval(&EvalContext::new(FunctionContext { catalog: &catalog, session: &view }))?;
+            let value = match default.eval(&EvalContext::new(FunctionContext { catalog: &catalog, session: &view })) {
+                // A domain refuses only what a row would get.
+                Err(error) if error.code.starts_with("23") && !self.has_rows(table).await? => Datum::Null,
+                value => value?,
+            };
             let plain = sql_types::TypeSettings::default();
             column.missing = (!value.is_null()).then(|| to_text(&value, column.ty, column.typmod, &plain));
             let refuses_null = !column.nullable && value.is_null();
@@ -163,8 +168,8 @@ impl Session {
                 if refuses_null {
                     return Err(null_in(&column_name, &table.name));
                 }
-                let new = Arc::new(Table::new(descriptor.clone(), table.valid_from));
-                self.verify_rows(&new).await?;
+                let new = self.put_table(descriptor).await?;
+                return self.verify_rows(&new).await.map(|()| new);
             }
             return self.put_table(descriptor).await;
         }
@@ -192,7 +197,12 @@ impl Session {
         Ok(new)
     }
 
-    async fn drop_column(&mut self, table: &Arc<Table>, name: &str, if_exists: bool) -> Result<Arc<Table>, SqlError> {
+    pub(super) async fn drop_column(
+        &mut self,
+        table: &Arc<Table>,
+        name: &str,
+        if_exists: bool,
+    ) -> Result<Arc<Table>, SqlError> {
         let Some(column) = table.column(name).filter(|column| !column.hidden) else {
             if if_exists {
                 self.notice(format!("column \"{name}\" of relation \"{}\" does not exist, skipping", table.name));
@@ -360,17 +370,18 @@ impl Session {
                 self.verify_rows(&new).await?;
             }
             AlterColumnOperation::SetDataType { data_type, using: None, .. } => {
-                let (ty, typmod) = sql_types::from_sqlparser(data_type)?;
+                let (_, catalog, view) = self.ddl();
+                let Type { base: ty, typmod, domain, .. } = find_type(&catalog, &view, data_type)?;
                 let wider = ty == column.ty && holds_all(ty, column.typmod, typmod)
                     || matches!(
                         (column.ty, ty),
                         (PgType::Int2, PgType::Int4 | PgType::Int8) | (PgType::Int4, PgType::Int8)
                     )
                     || column.ty.is_string() && ty == PgType::Text;
-                if !wider || ty == PgType::Bpchar {
+                if !wider || ty == PgType::Bpchar || domain.is_some_and(|domain| Some(domain) != column.domain) {
                     return Err(SqlError::unsupported("changing a column's type where rows must be rewritten"));
                 }
-                (column.ty, column.typmod) = (ty, typmod);
+                (column.ty, column.typmod, column.domain) = (ty, typmod, domain);
             }
             other => return Err(SqlError::unsupported(format!("ALTER COLUMN {other}"))),
         }

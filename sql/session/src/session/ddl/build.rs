@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_bind::{Binder, Clause, check_collation, normalize};
+use sql_bind::{Binder, Clause, check_collation, find_type, normalize};
 use sql_catalog::{
     Catalog, CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, Identity, IndexColumn, IndexDescriptor,
     SequenceDescriptor, TableDescriptor,
 };
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
-use sql_types::{PgType, from_sqlparser};
+use sql_types::{PgType, Type};
 use sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
 
 use super::free_name;
@@ -67,6 +67,7 @@ impl<'a> TableBuilder<'a> {
             indexes: Vec::new(),
             checks: Vec::new(),
             options: Vec::new(),
+            types: Vec::new(),
             lock: None,
             zone: Default::default(),
         };
@@ -87,9 +88,9 @@ impl<'a> TableBuilder<'a> {
             return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
         }
         let serial = serial_type(&definition.data_type);
-        let (ty, typmod) = match serial {
-            Some(ty) => (ty, -1),
-            None => from_sqlparser(&definition.data_type)?,
+        let Type { base: ty, typmod, domain, .. } = match serial {
+            Some(ty) => ty.into(),
+            None => find_type(self.catalog, self.view, &definition.data_type)?,
         };
         let id = self.table.next_column_id;
         self.table.next_column_id += 1;
@@ -97,6 +98,7 @@ impl<'a> TableBuilder<'a> {
             id,
             name: name.clone(),
             ty,
+            domain,
             typmod,
             nullable: serial.is_none(),
             default: None,
@@ -151,7 +153,7 @@ impl<'a> TableBuilder<'a> {
                     GeneratedAs::ByDefault => Identity::ByDefault,
                     GeneratedAs::ExpStored => return Err(SqlError::unsupported("a generated column")),
                 };
-                let ty = self.column_mut(column)?.ty;
+                let ty = self.column_mut(column)?.full_type().declared();
                 let options = sequence_options.clone().unwrap_or_default();
                 self.add_sequence(column, ty, &options, manager).await?;
                 let place = self.column_mut(column)?;
@@ -306,6 +308,7 @@ impl<'a> TableBuilder<'a> {
                 id,
                 name: name.to_owned(),
                 ty: PgType::Int8,
+                domain: None,
                 typmod: -1,
                 nullable: false,
                 default: None,
@@ -357,6 +360,7 @@ impl<'a> TableBuilder<'a> {
             if matches!(column.ty, PgType::Json | PgType::Jsonb) {
                 return Err(SqlError::unsupported(format!("an index on {}", column.ty.typname())));
             }
+            super::user_type::check_indexable(self.catalog, column)?;
             if parts.iter().any(|part| part.column_id == column.id) {
                 return Err(SqlError::new(
                     code::DUPLICATE_COLUMN,

@@ -35,6 +35,7 @@ impl Session {
             }
             return Err(exists_already(&name));
         }
+        super::user_type::check_no_type(&catalog, schema_id, &name)?;
         let manager = self.shared.manager.clone();
         let id = manager.allocate_id().await?;
         let mut builder = TableBuilder::new(id, schema_id, &name, &view, &catalog, &statement.text);

@@ -1,16 +1,17 @@
 //! A table as the CREATE TABLE statement that would make it.
 
 use sql_catalog::{IndexDescriptor, Table};
-use sql_types::format_type;
+use sql_types::TypeSettings;
 
 use super::build::quoted;
 
 /// The statement.
-pub(crate) fn create_statement(table: &Table) -> String {
+pub(crate) fn create_statement(table: &Table, types: &TypeSettings) -> String {
     let mut lines = Vec::new();
     for position in &table.visible_positions {
         let column = &table.columns[*position];
-        let mut line = format!("{} {}", quoted(&column.name), format_type(column.ty, column.typmod));
+        let mut line =
+            format!("{} {}", quoted(&column.name), types.type_name(column.full_type().declared(), column.typmod));
         if !column.nullable {
             line.push_str(" NOT NULL");
         }

@@ -1,5 +1,6 @@
 //! DROP.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_bind::name_parts;
@@ -25,7 +26,7 @@ impl Session {
                 ObjectType::Sequence => self.drop_sequence(name, *cascade).await?,
                 ObjectType::Schema => self.drop_schema(name, *cascade).await?,
                 ObjectType::Database => self.drop_database(name).await?,
-                ObjectType::View | ObjectType::MaterializedView | ObjectType::Type => false,
+                ObjectType::View | ObjectType::MaterializedView => false,
                 other => return Err(SqlError::unsupported(format!("DROP {other}"))),
             };
             if !dropped {
@@ -33,9 +34,7 @@ impl Session {
                 let (code, message) = match object_type {
                     ObjectType::Schema => (code::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")),
                     ObjectType::Database => (code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")),
-                    ObjectType::Index | ObjectType::Type => {
-                        (code::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist"))
-                    }
+                    ObjectType::Index => (code::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist")),
                     _ => (code::UNDEFINED_TABLE, format!("{kind} \"{name}\" does not exist")),
                 };
                 if !if_exists {
@@ -157,7 +156,8 @@ impl Session {
         let name = name_parts(name)?.pop().unwrap_or_default();
         let Some(schema) = catalog.schema(view.database_id, &name).cloned() else { return Ok(false) };
         let relations: Vec<RelationRef> = catalog.relations_in(schema.id).map(|(_, relation)| relation).collect();
-        if !relations.is_empty() && !cascade {
+        let types: BTreeSet<u32> = catalog.types().filter(|ty| ty.schema_id == schema.id).map(|ty| ty.id).collect();
+        if !(cascade || (relations.is_empty() && types.is_empty())) {
             return Err(SqlError::new(
                 code::DEPENDENT_OBJECTS_STILL_EXIST,
                 format!("cannot drop schema {name} because other objects depend on it"),
@@ -165,6 +165,7 @@ impl Session {
             .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
         self.drop_relations(&relations).await?;
+        self.drop_types(types).await?;
         self.delete_descriptor(schema.id).await?;
         Ok(true)
     }
@@ -199,6 +200,9 @@ impl Session {
         for schema in schemas {
             let relations: Vec<RelationRef> = catalog.relations_in(schema).map(|(_, relation)| relation).collect();
             self.drop_relations(&relations).await?;
+            for ty in catalog.types().filter(|ty| ty.schema_id == schema) {
+                self.delete_descriptor(ty.id).await?;
+            }
             self.delete_descriptor(schema).await?;
         }
         self.delete_descriptor(database.id).await?;

@@ -9,7 +9,7 @@ use sql_context::{Column, Row};
 use sql_error::SqlError;
 use sql_execute::RowStream;
 use sql_parser::StatementKind;
-use sql_types::{Datum, PgType, format_type};
+use sql_types::{Datum, PgType, TypeSettings};
 use sqlparser::ast;
 
 use super::super::settings::Settings;
@@ -177,6 +177,7 @@ impl Session {
                         let kind = match relation {
                             RelationRef::Table(_) if what == "tables" => "table",
                             RelationRef::Sequence(_) => "sequence",
+                            RelationRef::Composite(_) => "type",
                             _ => continue,
                         };
                         if what == "tables" || kind == "sequence" {
@@ -191,14 +192,14 @@ impl Session {
                 let name = table.ok_or_else(|| SqlError::syntax(format!("SHOW {what} needs FROM and a table")))?;
                 {
                     let table = self.shown_table(name)?;
-                    about_table(&table, what)
+                    about_table(&table, what, &self.view().types)
                 }
             }
         })
     }
 }
 
-fn about_table(table: &Table, what: &str) -> Vec<Row> {
+fn about_table(table: &Table, what: &str, types: &TypeSettings) -> Vec<Row> {
     match what {
         "indexes" => table
             .primary_key()
@@ -218,10 +219,15 @@ fn about_table(table: &Table, what: &str) -> Vec<Row> {
                 let column = &table.columns[*at];
                 let default = column.default.as_ref().map_or(Datum::Null, |value| text(value));
                 let nullable = if column.nullable { "t" } else { "f" };
-                vec![text(&column.name), text(&format_type(column.ty, column.typmod)), text(nullable), default]
+                vec![
+                    text(&column.name),
+                    text(&types.type_name(column.full_type().declared(), column.typmod)),
+                    text(nullable),
+                    default,
+                ]
             })
             .collect(),
-        _ => vec![vec![text(&table.name), text(&crate::session::ddl::create_statement(table))]],
+        _ => vec![vec![text(&table.name), text(&crate::session::ddl::create_statement(table, types))]],
     }
 }
 

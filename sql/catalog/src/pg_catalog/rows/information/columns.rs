@@ -7,7 +7,7 @@ use super::{Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, sho
 use crate::pg_catalog::rows::{has_default, optional, shown_default};
 use crate::{ColumnDescriptor, Identity};
 
-const NAMES: [&str; 27] = [
+const NAMES: [&str; 30] = [
     "table_catalog",
     "table_schema",
     "table_name",
@@ -22,6 +22,9 @@ const NAMES: [&str; 27] = [
     "numeric_precision_radix",
     "numeric_scale",
     "datetime_precision",
+    "domain_catalog",
+    "domain_schema",
+    "domain_name",
     "udt_catalog",
     "udt_schema",
     "udt_name",
@@ -53,6 +56,7 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
                 id: at as u32 + 1,
                 name: column.name.to_owned(),
                 ty: column.ty,
+                domain: None,
                 typmod: -1,
                 nullable: true,
                 default: None,
@@ -75,9 +79,17 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
 
 fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -> [Datum; NAMES.len()] {
     let number = Datum::Int4(column.id as i32);
-    let sizes = Sizes::of(column.ty, column.typmod);
+    let declared = column.full_type();
+    let domain = context.catalog.domains_of(declared.declared()).next().map(|(_, domain)| domain);
+    let shown = domain.map_or(&declared, |domain| &domain.over);
+    let [domain_catalog, domain_schema, domain_name] = match domain {
+        Some(_) => type_identifier(context, declared.declared()),
+        None => [Datum::Null, Datum::Null, Datum::Null],
+    };
+    let [udt_catalog, udt_schema, udt_name] = type_identifier(context, shown.declared());
+    let sizes = Sizes::of(shown.declared(), shown.typmod);
     let default = column.default.as_deref().filter(|_| has_default(column));
-    let default = default.map(|default| shown_default(column, default));
+    let default = default.map(|default| shown_default(context, column.ty, default));
     let sequence = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id));
     let bound =
         |value: fn(&crate::SequenceDescriptor) -> i64| optional(sequence.map(|sequence| value(sequence).to_string()));
@@ -85,7 +97,6 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         Identity::Always => "ALWAYS",
         Identity::ByDefault => "BY DEFAULT",
     });
-    let of_array = column.ty.is_array() && !matches!(column.ty, PgType::Int2Vector | PgType::OidVector);
     [
         catalog(context),
         place.schema.clone(),
@@ -93,17 +104,20 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         text(column.name.as_str()),
         number.clone(),
         optional(default),
-        yes_or_no(column.nullable),
-        text(if of_array { "ARRAY".to_owned() } else { format_type(column.ty, -1) }),
+        yes_or_no(column.nullable && domain.is_none_or(|domain| !domain.not_null)),
+        data_type(shown.declared()),
         sizes.characters,
         sizes.octets,
         sizes.precision,
         sizes.radix,
         sizes.scale,
         sizes.datetime,
-        catalog(context),
-        text("pg_catalog"),
-        text(column.ty.typname()),
+        domain_catalog,
+        domain_schema,
+        domain_name,
+        udt_catalog,
+        udt_schema,
+        udt_name,
         text(column.id.to_string()),
         yes_or_no(false),
         yes_or_no(column.identity.is_some()),
@@ -117,8 +131,23 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
     ]
 }
 
+/// What the standard calls a type.
+pub(super) fn data_type(ty: PgType) -> Datum {
+    match ty {
+        PgType::User(..) => text("USER-DEFINED"),
+        ty if ty.is_array() && !matches!(ty, PgType::Int2Vector | PgType::OidVector) => text("ARRAY"),
+        ty => text(format_type(ty, -1)),
+    }
+}
+
+/// A type's database, schema and name.
+pub(super) fn type_identifier(context: &Context, ty: PgType) -> [Datum; 3] {
+    let (schema_id, name) = context.type_place(ty);
+    [catalog(context), schema(context, schema_id), text(name)]
+}
+
 /// How large values of a column can be.
-struct Sizes {
+pub(super) struct Sizes {
     characters: Datum,
     octets: Datum,
     precision: Datum,
@@ -128,6 +157,12 @@ struct Sizes {
 }
 
 impl Sizes {
+    /// In the order in which all views have them.
+    pub(super) fn listed(ty: PgType, typmod: i32) -> [Datum; 6] {
+        let Sizes { characters, octets, precision, radix, scale, datetime } = Sizes::of(ty, typmod);
+        [characters, octets, precision, radix, scale, datetime]
+    }
+
     fn of(ty: PgType, typmod: i32) -> Self {
         let null = || Datum::Null;
         let mut sizes = Sizes {

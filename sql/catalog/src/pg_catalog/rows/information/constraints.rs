@@ -165,11 +165,17 @@ pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<R
             rows.push([catalog(context), place.clone(), text(name), text(clause)]);
         };
         for check in &user.checks {
-            push(&check.name, format!("({})", check.expression));
+            push(&check.name, format!("({})", context.shown_expression(&check.expression)));
         }
         for column in shown_columns(user).filter(|column| !column.nullable) {
             let clause = format!("{} IS NOT NULL", quote_identifier(&column.name));
             push(&not_null_name(user, column.id), clause);
+        }
+    }
+    for ty in context.types() {
+        for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
+            let clause = format!("(({}))", context.shown_expression(&check.expression));
+            rows.push([catalog(context), schema(context, ty.schema_id), text(&*check.name), text(clause)]);
         }
     }
     rows.finish()

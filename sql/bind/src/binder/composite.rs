@@ -1,0 +1,82 @@
+//! Composite types: their fields, rows that are cast to them, assignments to their fields.
+
+use sql_catalog::ColumnDescriptor;
+use sql_error::stack::{KEPT_LEVELS_MAX, too_deep};
+use sql_error::{SqlError, code};
+use sql_types::{CastContext, Field, Type};
+
+use super::coerce::can_cast;
+use super::expression::row;
+use super::{Binder, Result, fail};
+use crate::tree::{Expr, Op};
+
+impl Binder<'_> {
+    /// A type with its fields, if it is a composite type.
+    pub(super) fn with_fields(&self, ty: &Type) -> Type {
+        let fields = self.context.catalog.user_types().fields(ty.base).cloned();
+        Type { fields: fields.or_else(|| ty.fields.clone()), ..ty.clone() }
+    }
+
+    /// A row that is written field by field, with each of them cast to the type that it has in a composite type. That gives
+    /// literals and parameters among them their types.
+    pub(super) fn fit_row(&mut self, value: Expr, to: &Type, how: CastContext) -> Result<Expr> {
+        let Some(fields) = self.context.catalog.user_types().fields(to.base).filter(|_| value.op == Op::Row) else {
+            return Ok(value);
+        };
+        let refused = |why: String| {
+            SqlError::new(code::CANNOT_COERCE, format!("cannot cast type record to {}", to.base)).detail(why)
+        };
+        if value.args.len() != fields.len() {
+            let count = if value.args.len() < fields.len() { "few" } else { "many" };
+            return Err(refused(format!("Input has too {count} columns.")));
+        }
+        let mut args = Vec::with_capacity(fields.len());
+        for (arg, Field { ty, .. }) in value.args.into_iter().zip(fields.iter()) {
+            if !can_cast(&arg, ty.base, how) {
+                return Err(refused(format!(
+                    "Cannot cast type {} to {} in column {}.",
+                    arg.ty.base,
+                    ty.base,
+                    args.len() + 1
+                )));
+            }
+            args.push(self.convert(arg, &Type::new(ty.base, ty.typmod), how)?);
+        }
+        Ok(row(args))
+    }
+
+    /// What a column holds after `SET column.a.b = value`, given what it held before.
+    pub fn assign_field(
+        &mut self,
+        mut before: Expr,
+        names: &[String],
+        value: Expr,
+        column: &ColumnDescriptor,
+    ) -> Result<Expr> {
+        // Each assignment to the same column makes the expression a level deeper than its statement is.
+        if std::iter::successors(Some(&before), |expr| expr.args.first()).count() > KEPT_LEVELS_MAX {
+            return Err(too_deep());
+        }
+        let (mut name, mut ty, mut path, mut is_in_domain) = (&column.name, column.full_type(), Vec::new(), false);
+        for next in names {
+            let (start, of) =
+                (format!("cannot assign to field \"{next}\" of column \"{name}\" because"), ty.declared());
+            let Some(fields) = self.context.catalog.user_types().fields(ty.base) else {
+                return fail(code::DATATYPE_MISMATCH, format!("{start} its type {of} is not a composite type"));
+            };
+            let Some(place) = fields.iter().position(|field| field.name == *next) else {
+                return fail(code::UNDEFINED_COLUMN, format!("{start} there is no such column in data type {of}"));
+            };
+            is_in_domain |= ty.domain.is_some();
+            path.push(place);
+            (name, ty) = (next, fields[place].ty.clone());
+        }
+        let value = self.assign_to(value, &ty, || format!("subfield \"{name}\""))?;
+        // A domain over the row judges it only once all its fields are assigned.
+        if matches!(before.op, Op::Constrain(_)) {
+            (before, is_in_domain) = (before.args.remove(0), true);
+        }
+        let after = Expr::new(Op::WithField(path.into()), vec![before, value], column.ty);
+        if is_in_domain { self.constrained(after, &column.full_type()) } else { Ok(after) }
+    }
+}

@@ -1,0 +1,95 @@
+//! Domains: a value that becomes one, or an array or a composite with one in it, passes an [`Op::Constrain`].
+//!
+//! Constraints are not folded, as PostgreSQL does not fold them: a value that is never computed is never refused.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_catalog::ColumnDescriptor;
+use sql_error::SqlError;
+use sql_parser::parse_expression;
+use sql_types::{PgType, Type};
+
+use super::literal::null;
+use super::scope::Item;
+use super::{Binder, Clause, Output, Result};
+use crate::tree::{Constraints, Expr, Op, Traits};
+
+/// The constraints that a statement has bound already, by declared type; `None` where there are none.
+pub(super) type KnownConstraints = BTreeMap<PgType, Option<Arc<Constraints>>>;
+
+impl Binder<'_> {
+    /// A value that was read as the base of a type, as a value of the type itself.
+    pub fn constrained(&mut self, value: Expr, to: &Type) -> Result<Expr> {
+        let ty = Type { domain: to.domain, ..value.ty.clone() };
+        match self.constraints_of(to.declared())? {
+            Some(constraints) => Ok(Expr::new(Op::Constrain(constraints), vec![value], ty)),
+            None if to.domain.is_some() => self.relabel(value, ty),
+            None => Ok(value),
+        }
+    }
+
+    /// What the domains in a declared type demand; `None` if they demand nothing.
+    pub fn constraints_of(&mut self, declared: PgType) -> Result<Option<Arc<Constraints>>> {
+        if declared.user_oid().is_none() {
+            return Ok(None);
+        }
+        if let Some(known) = self.constraints.get(&declared) {
+            return Ok(known.clone());
+        }
+        let bound = self.bind_constraints(declared)?;
+        let demands =
+            bound.not_null || !bound.checks.is_empty() || bound.elements.is_some() || !bound.fields.is_empty();
+        let bound = demands.then(|| Arc::new(bound));
+        self.constraints.insert(declared, bound.clone());
+        Ok(bound)
+    }
+
+    /// The condition of a CHECK constraint of a domain over this type. The value is its only column.
+    pub fn domain_check(&mut self, text: &str, over: &Type) -> Result<Expr> {
+        let (expr, mut binder) = (parse_expression(text)?, Binder::new(self.context, "", &[]));
+        let id = binder.new_column(over.clone());
+        let columns = vec![Output { name: "value".to_owned(), expr: binder.column(id) }];
+        binder.add_item(Item { columns, ..Item::default() }, None)?;
+        binder.constraints = std::mem::take(&mut self.constraints);
+        let condition = binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"));
+        self.constraints = binder.constraints;
+        let condition = condition?;
+        if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
+            return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
+        }
+        Ok(condition)
+    }
+
+    /// The value of a column that has no default of its own: that of its domain, or NULL.
+    pub fn default_of_type(&mut self, column: &ColumnDescriptor) -> Result<Expr> {
+        let domain = self.context.catalog.domains_of(column.full_type().declared()).next();
+        match domain.and_then(|(_, domain)| domain.default.as_ref()) {
+            Some(text) => self.bind_assigned(&parse_expression(text)?, column),
+            None => self.assign(null(), column),
+        }
+    }
+
+    /// The constraints of the innermost domain come first, and those of one domain in the order of their names.
+    fn bind_constraints(&mut self, ty: PgType) -> Result<Constraints> {
+        let catalog = self.context.catalog;
+        let domains: Vec<_> = catalog.domains_of(ty).map(|(_, domain)| domain).collect();
+        let (mut checks, mut fields) = (Vec::new(), Vec::new());
+        for domain in domains.iter().rev() {
+            let first = checks.len();
+            for check in &domain.checks {
+                checks.push((check.name.clone(), self.domain_check(&check.expression, &domain.over)?));
+            }
+            checks[first..].sort_by(|one, other| one.0.cmp(&other.0));
+        }
+        let base = domains.last().map_or(ty, |domain| domain.over.declared());
+        let elements = base.element().map(|element| self.constraints_of(element)).transpose()?.flatten();
+        for (place, field) in catalog.user_types().fields(base).into_iter().flat_map(|all| all.iter()).enumerate() {
+            fields.extend(self.constraints_of(field.ty.declared())?.map(|constraints| (place, constraints)));
+        }
+        let of_parts = elements.iter().chain(fields.iter().map(|(_, field)| field)).map(|part| part.traits);
+        let traits =
+            checks.iter().map(|(_, check)| check.traits).chain(of_parts).fold(Traits::default(), |all, one| all | one);
+        Ok(Constraints { ty, not_null: domains.iter().any(|domain| domain.not_null), checks, elements, fields, traits })
+    }
+}

@@ -1,0 +1,55 @@
+//! The names of types: built-in ones first, then those of the catalog along the search path.
+
+use sql_catalog::{Catalog, RelationRef};
+use sql_context::SessionView;
+use sql_error::{SqlError, code};
+use sql_types::{PgType, Type, from_sqlparser};
+use sqlparser::ast::{ArrayElemTypeDef, DataType};
+
+use super::{Result, fail, name_parts};
+
+/// The type that a statement names.
+///
+/// # Errors
+/// 42704 when there is none; 0A000 for one of PostgreSQL's that is not here; 42601 for a modifier that it does not take.
+pub fn find_type(catalog: &Catalog, view: &SessionView, data_type: &DataType) -> Result<Type> {
+    let (mut element, mut is_array) = (data_type, false);
+    while let DataType::Array(ArrayElemTypeDef::SquareBracket(inner, _)) = element {
+        (element, is_array) = (inner, true);
+    }
+    let built_in = from_sqlparser(data_type).map(|(base, typmod)| Type::new(base, typmod));
+    let (parts, has_modifiers) = match (element, &built_in) {
+        (DataType::Custom(name, modifiers), _) => (name_parts(name)?, !modifiers.is_empty()),
+        // sqlparser knows the words that other databases have for their types.
+        (other, Err(error)) if error.code == code::UNDEFINED_OBJECT => (vec![other.to_string().to_lowercase()], false),
+        _ => return built_in,
+    };
+    if matches!(&parts[..], [only] if PgType::from_typname(only).is_some()) {
+        return built_in;
+    }
+    let Some(found) = find_type_named(catalog, view, &parts)? else {
+        return built_in.map_err(|error| {
+            if error.code == code::UNDEFINED_OBJECT { missing(catalog, view, &parts, is_array) } else { error }
+        });
+    };
+    if has_modifiers {
+        return fail(code::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{}\"", parts.join(".")));
+    }
+    catalog.user_types().resolve(&found.array().filter(|_| is_array).unwrap_or(found).into())
+}
+
+/// The type of a possibly qualified name among those that users have made, and the arrays of them.
+///
+/// # Errors
+/// 3F000 for an unknown schema, 0A000 for a name in another database.
+pub fn find_type_named(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Option<PgType>> {
+    catalog.resolve_type(view.database_id, &view.search_path, &parts.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+fn missing(catalog: &Catalog, view: &SessionView, parts: &[String], is_array: bool) -> SqlError {
+    let (name, names) = (parts.join("."), parts.iter().map(String::as_str).collect::<Vec<_>>());
+    if let Ok(Some(RelationRef::Table(_))) = catalog.resolve(view.database_id, &view.search_path, &names) {
+        return SqlError::unsupported(format!("the row type of the table \"{name}\""));
+    }
+    SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{name}{}\" does not exist", if is_array { "[]" } else { "" }))
+}

@@ -1,0 +1,163 @@
+//! What the catalog says of the types that users make.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use sql_types::{EnumValue, Field, PgType, Type, UserKind, UserType};
+
+use super::CheckDescriptor;
+
+/// An enum, a composite type or a domain.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TypeDescriptor {
+    /// OID: the first of [`TypeDescriptor::OIDS`].
+    pub id: u32,
+    /// Its schema.
+    pub schema_id: u32,
+    /// Name, unique in the schema among types and tables; that of a composite type among all relations.
+    pub name: String,
+    /// The role that owns it.
+    pub owner: String,
+    /// What it consists of.
+    pub definition: TypeDefinition,
+    /// The OIDs of the types that its expressions name.
+    #[serde(default)]
+    pub named_types: Vec<u32>,
+}
+
+/// What a type consists of.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TypeDefinition {
+    /// The labels, in the order of their keys.
+    Enum(Vec<EnumLabel>),
+    /// The attributes, in the order in which their values are stored.
+    Composite(Vec<Field>),
+    /// Another type with constraints.
+    Domain(DomainDefinition),
+}
+
+/// A value of an enum.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EnumLabel {
+    /// OID.
+    pub id: u32,
+    /// Unique in the enum.
+    pub label: String,
+    /// What rows and indexes hold: the digits of a fraction in base 256. None ends in 0, so that there is another between any two.
+    pub key: Vec<u8>,
+}
+
+/// A domain.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DomainDefinition {
+    /// The type that it was declared over, which may be a domain too.
+    pub over: Type,
+    /// Whether it refuses NULL itself.
+    pub not_null: bool,
+    /// The default's SQL text.
+    pub default: Option<String>,
+    /// Its own constraints, in which the value is called `VALUE`.
+    pub checks: Vec<CheckDescriptor>,
+}
+
+impl TypeDescriptor {
+    /// How many OIDs in a row a type takes: its own, that of its array type, that of its row in `pg_class`.
+    pub const OIDS: u32 = 3;
+
+    /// The OID under which a composite type is a relation.
+    pub fn relation_id(&self) -> u32 {
+        self.id + 2
+    }
+
+    /// How declarations refer to it.
+    pub fn pg_type(&self) -> PgType {
+        let kind = match self.definition {
+            TypeDefinition::Enum(_) => UserKind::Enum,
+            TypeDefinition::Composite(_) => UserKind::Composite,
+            TypeDefinition::Domain(_) => UserKind::Domain,
+        };
+        PgType::User(kind, self.id)
+    }
+
+    /// What it is as a domain, if it is one.
+    pub fn domain(&self) -> Option<&DomainDefinition> {
+        if let TypeDefinition::Domain(domain) = &self.definition { Some(domain) } else { None }
+    }
+
+    /// The attributes of a composite type; none of any other.
+    pub fn attributes(&self) -> &[Field] {
+        if let TypeDefinition::Composite(attributes) = &self.definition { attributes } else { &[] }
+    }
+
+    /// The OIDs of the users' types that its values are made of, directly.
+    pub fn parts(&self) -> impl Iterator<Item = u32> {
+        let types = self.attributes().iter().map(|field| &field.ty).chain(self.domain().map(|domain| &domain.over));
+        types.filter_map(|ty| ty.declared().user_oid())
+    }
+
+    /// Those, and the ones that its expressions name.
+    pub fn dependencies(&self) -> impl Iterator<Item = u32> {
+        self.parts().chain(self.named_types.iter().copied())
+    }
+
+    /// As much of it as it takes to read its values.
+    pub fn user_type(&self) -> UserType {
+        let value = |label: &EnumLabel| {
+            Arc::new(EnumValue { type_oid: self.id, key: label.key.clone(), label: label.label.clone() })
+        };
+        match &self.definition {
+            TypeDefinition::Enum(labels) => UserType::Enum(labels.iter().map(value).collect()),
+            TypeDefinition::Composite(attributes) => UserType::Composite(attributes[..].into()),
+            TypeDefinition::Domain(domain) => UserType::Domain(domain.over.clone()),
+        }
+    }
+}
+
+impl EnumLabel {
+    /// The key of the label at this place, from 0, among so many of a new enum. Keys are spread evenly, and as short as they can be.
+    pub fn initial_key(place: usize, count: usize) -> Vec<u8> {
+        let (place, gaps) = (place as u64, count as u64 + 1);
+        let width = gaps.ilog(255) + 1;
+        let number = 255_u64.pow(width) / gaps * (place + 1);
+        (0..width).rev().map(|digit| (number / 255_u64.pow(digit) % 255) as u8 + 1).collect()
+    }
+
+    /// A key above `low`, which is empty for the start, and below `high`, if there is one.
+    pub fn key_between(low: &[u8], mut high: Option<&[u8]>) -> Vec<u8> {
+        // Labels are mostly added at the end, where small steps keep the keys short for longest.
+        let is_last = high.is_none();
+        let mut key = Vec::new();
+        loop {
+            let floor = low.get(key.len()).map_or(0, |digit| u16::from(*digit));
+            let ceiling = high.and_then(|high| high.get(key.len())).map_or(256, |digit| u16::from(*digit));
+            if floor + 1 < ceiling {
+                key.push(if is_last { floor + 1 } else { floor.midpoint(ceiling) } as u8);
+                return key;
+            }
+            key.push(floor as u8);
+            high = high.filter(|_| floor == ceiling);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EnumLabel;
+
+    #[test]
+    fn keys_stay_in_order_wherever_labels_are_added() {
+        let places: [fn(usize) -> usize; 5] =
+            [|_| 0, |all| all, |all| all / 2, |all| all.min(1), |all| all * 7919 % 257 % (all + 1)];
+        for (count, place) in [0, 1, 3, 253, 254, 255, 700].into_iter().flat_map(|count| places.map(|at| (count, at))) {
+            let mut keys: Vec<Vec<u8>> = (0..count).map(|at| EnumLabel::initial_key(at, count)).collect();
+            for _ in 0..300 {
+                let at = place(keys.len());
+                let low = keys[..at].last().map_or(&[][..], Vec::as_slice);
+                keys.insert(at, EnumLabel::key_between(low, keys.get(at).map(Vec::as_slice)));
+            }
+            assert!(keys.is_sorted_by(|one, next| one < next), "{count} labels at first");
+            assert!(keys.iter().all(|key| key.len() < 48 && key.last() != Some(&0)), "{count} labels at first");
+        }
+    }
+}

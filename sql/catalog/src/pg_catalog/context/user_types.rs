@@ -1,0 +1,69 @@
+//! The types that users have made in the session's database, and what they are called there.
+
+use std::sync::Arc;
+
+use sql_types::PgType;
+
+use super::{Context, quote_identifier, split_name};
+use crate::{PG_CATALOG_OID, TypeDescriptor};
+
+impl Context {
+    /// A type's name with its schema, quoted where it must be.
+    pub fn type_qualified_name(&self, ty: &TypeDescriptor) -> String {
+        let schema = self.schema_name_of(ty.schema_id).unwrap_or_default();
+        format!("{}.{}", quote_identifier(schema), quote_identifier(&ty.name))
+    }
+
+    /// A kept expression as the session would write it: the types that the search path shows stand without their schemas.
+    pub fn shown_expression(&self, expression: &str) -> String {
+        let visible = self.types().filter(|ty| expression.contains(&ty.name) && self.is_type_visible(ty));
+        visible.fold(expression.to_owned(), |text, ty| {
+            text.replace(&format!("::{}", self.type_qualified_name(ty)), &format!("::{}", quote_identifier(&ty.name)))
+        })
+    }
+
+    pub(in crate::pg_catalog) fn types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+        self.catalog.types().filter(|ty| self.is_own_schema(ty.schema_id))
+    }
+
+    pub(in crate::pg_catalog) fn composites(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+        self.types().filter(|ty| ty.pg_type().is_row())
+    }
+
+    /// Whether an unqualified name finds this type.
+    pub(in crate::pg_catalog) fn is_type_visible(&self, ty: &TypeDescriptor) -> bool {
+        let has_one = |schema: &u32| match *schema {
+            PG_CATALOG_OID => PgType::from_typname(&ty.name).is_some(),
+            schema => self.catalog.type_in(schema, &ty.name).is_some(),
+        };
+        self.searched_schemas().into_iter().find(has_one) == Some(ty.schema_id)
+    }
+
+    /// The name of any type, as `format_type` gives it.
+    pub(in crate::pg_catalog) fn type_name(&self, ty: PgType, typmod: i32) -> String {
+        match ty.user_oid().and_then(|id| self.catalog.type_by_id(id)) {
+            Some(found) => self.type_display_name(found) + if ty.is_array() { "[]" } else { "" },
+            None => sql_types::format_type(ty, typmod),
+        }
+    }
+
+    /// The schema and the name that any type has in `pg_type`.
+    pub(in crate::pg_catalog) fn type_place(&self, ty: PgType) -> (u32, String) {
+        match ty.user_oid().and_then(|id| self.catalog.type_by_id(id)) {
+            Some(found) => (found.schema_id, format!("{}{}", if ty.is_array() { "_" } else { "" }, found.name)),
+            None => (PG_CATALOG_OID, ty.typname().to_owned()),
+        }
+    }
+
+    pub(super) fn type_display_name(&self, ty: &TypeDescriptor) -> String {
+        if self.is_type_visible(ty) { quote_identifier(&ty.name) } else { self.type_qualified_name(ty) }
+    }
+
+    pub(super) fn find_type(&self, text: &str) -> Option<PgType> {
+        let element = text.trim_end_matches("[]");
+        let parts = split_name(element)?;
+        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let found = self.catalog.resolve_type(self.session.database_id, &self.session.search_path, &parts).ok()??;
+        if element.len() < text.len() { found.array() } else { Some(found) }
+    }
+}

@@ -1,0 +1,107 @@
+//! The types that users have made: by OID, by name, and by what depends on what.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_error::{SqlError, code};
+use sql_types::{PgType, UserKind, UserTypes};
+
+use super::{Catalog, RelationRef};
+use crate::{DomainDefinition, TypeDescriptor};
+
+impl Catalog {
+    /// The types of all databases, by OID.
+    pub fn types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+        self.types.values()
+    }
+
+    /// The type with that OID.
+    pub fn type_by_id(&self, id: u32) -> Option<&Arc<TypeDescriptor>> {
+        self.types.get(&id)
+    }
+
+    /// The type of that name in a schema.
+    pub fn type_in(&self, schema_id: u32, name: &str) -> Option<&Arc<TypeDescriptor>> {
+        self.type_by_id(*self.type_names.get(&schema_id)?.get(name)?)
+    }
+
+    /// What they all consist of.
+    pub fn user_types(&self) -> &Arc<UserTypes> {
+        &self.user_types
+    }
+
+    /// The type of a possibly qualified name, looked for along the search path. With `_` before it, a name is that of the array type.
+    ///
+    /// # Errors
+    /// Those of [`Catalog::resolve`].
+    pub fn resolve_type(
+        &self,
+        database_id: u32,
+        search_path: &[String],
+        parts: &[&str],
+    ) -> Result<Option<PgType>, SqlError> {
+        self.resolve(database_id, search_path, parts)?;
+        let (schemas, name) = match parts {
+            [.., schema, name] => (vec![*schema], name),
+            [name] => (search_path.iter().map(String::as_str).collect(), name),
+            [] => return Err(SqlError::new(code::SYNTAX_ERROR, "a type has no name")),
+        };
+        Ok(schemas.into_iter().filter_map(|schema| self.schema(database_id, schema)).find_map(|schema| {
+            let named = |name: &str| self.type_in(schema.id, name).map(|ty| ty.pg_type());
+            named(name).or_else(|| named(name.strip_prefix('_')?)?.array())
+        }))
+    }
+
+    /// The domain that a type is, then the one that it is declared over, and so on; none if it is no domain.
+    pub fn domains_of(&self, declared: PgType) -> impl Iterator<Item = (u32, &DomainDefinition)> {
+        let domain = |ty: PgType| match ty {
+            PgType::User(UserKind::Domain, id) => Some((id, self.type_by_id(id)?.domain()?)),
+            _ => None,
+        };
+        std::iter::successors(domain(declared), move |(_, last)| domain(last.over.declared()))
+    }
+
+    /// These types, and all that they depend on.
+    pub fn with_dependencies(&self, ids: impl IntoIterator<Item = u32>) -> BTreeSet<u32> {
+        self.reachable(ids, TypeDescriptor::dependencies)
+    }
+
+    /// Whether values of a declared type are of the type of this OID, or have parts that are.
+    pub fn is_made_of(&self, declared: PgType, id: u32) -> bool {
+        self.reachable(declared.user_oid(), TypeDescriptor::parts).contains(&id)
+    }
+
+    fn reachable<'a, Next: Iterator<Item = u32>>(
+        &'a self,
+        ids: impl IntoIterator<Item = u32>,
+        next: impl Fn(&'a TypeDescriptor) -> Next,
+    ) -> BTreeSet<u32> {
+        let (mut found, mut pending) = (BTreeSet::new(), Vec::from_iter(ids));
+        while let Some(id) = pending.pop() {
+            if found.insert(id) {
+                pending.extend(self.type_by_id(id).into_iter().flat_map(|ty| next(ty)));
+            }
+        }
+        found
+    }
+
+    pub(super) fn insert_type(&mut self, ty: TypeDescriptor) {
+        if ty.pg_type().is_row() {
+            self.relations.entry(ty.schema_id).or_default().insert(ty.name.clone(), RelationRef::Composite(ty.id));
+        }
+        self.type_names.entry(ty.schema_id).or_default().insert(ty.name.clone(), ty.id);
+        Arc::make_mut(&mut self.user_types).insert(ty.id, ty.user_type());
+        self.types.insert(ty.id, Arc::new(ty));
+    }
+
+    pub(super) fn remove_type(&mut self, id: u32) {
+        let Some(ty) = self.types.remove(&id) else { return };
+        if let Some(names) = self.relations.get_mut(&ty.schema_id).filter(|_| ty.pg_type().is_row()) {
+            names.remove(&ty.name);
+        }
+        if let Some(names) = self.type_names.get_mut(&ty.schema_id) {
+            names.remove(&ty.name);
+        }
+        Arc::make_mut(&mut self.user_types).remove(id);
+    }
+}

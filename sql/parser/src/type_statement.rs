@@ -1,0 +1,84 @@
+//! The statements about types and domains, of which sqlparser knows only some forms.
+
+use sqlparser::ast::{ColumnDef, ColumnOption, ColumnOptionDef, DataType, Expr, Ident, ObjectName, Owner};
+
+/// CREATE, ALTER or DROP of a type or a domain.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum TypeStatement {
+    /// `CREATE TYPE name AS ENUM (labels)`.
+    CreateEnum { name: ObjectName, labels: Vec<String> },
+    /// `CREATE TYPE name AS (attributes)`.
+    CreateComposite { name: ObjectName, attributes: Vec<ColumnDef> },
+    /// `CREATE DOMAIN name [AS] over options`.
+    CreateDomain { name: ObjectName, over: DataType, options: Vec<ColumnOptionDef> },
+    /// `ALTER {TYPE | DOMAIN} name change`.
+    Alter { is_domain: bool, name: ObjectName, change: TypeChange },
+    /// `DROP {TYPE | DOMAIN} [IF EXISTS] names [CASCADE | RESTRICT]`.
+    Drop { is_domain: bool, if_exists: bool, names: Vec<ObjectName>, cascade: bool },
+    /// A form that PostgreSQL has and Meridian has not, in words.
+    Unsupported(&'static str),
+}
+
+/// What ALTER does to a type or a domain.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum TypeChange {
+    /// `RENAME TO name`.
+    Rename(Ident),
+    /// `SET SCHEMA name`.
+    SetSchema(Ident),
+    /// `OWNER TO role`.
+    SetOwner(Owner),
+    /// `ADD VALUE [IF NOT EXISTS] label [{BEFORE | AFTER} neighbor]`.
+    AddValue { if_not_exists: bool, label: String, is_before: bool, neighbor: Option<String> },
+    /// `RENAME VALUE old TO new`.
+    RenameValue { old: String, new: String },
+    /// `RENAME ATTRIBUTE old TO new`.
+    RenameAttribute { old: Ident, new: Ident },
+    /// `{ADD | DROP} ATTRIBUTE …, …`.
+    Attributes(Vec<AttributeChange>),
+    /// `SET DEFAULT expression`, `DROP DEFAULT`.
+    SetDefault(Option<Box<Expr>>),
+    /// `{SET | DROP} NOT NULL`.
+    SetNotNull(bool),
+    /// `ADD [CONSTRAINT name] CHECK (condition) [NOT VALID]`.
+    AddCheck { name: Option<Ident>, condition: Box<Expr>, not_valid: bool },
+    /// `DROP CONSTRAINT [IF EXISTS] name`.
+    DropCheck { if_exists: bool, name: Ident },
+    /// `RENAME CONSTRAINT old TO new`.
+    RenameCheck { old: Ident, new: Ident },
+    /// `VALIDATE CONSTRAINT name`.
+    ValidateCheck(Ident),
+}
+
+/// What ALTER TYPE does to one attribute.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum AttributeChange {
+    /// `ADD ATTRIBUTE name type`.
+    Add(ColumnDef),
+    /// `DROP ATTRIBUTE [IF EXISTS] name`.
+    Drop { if_exists: bool, name: Ident },
+}
+
+impl TypeStatement {
+    /// The expressions in it.
+    pub(crate) fn expressions(&self) -> Vec<&Expr> {
+        match self {
+            TypeStatement::CreateDomain { options, .. } => {
+                let expressions = options.iter().filter_map(|option| match &option.option {
+                    ColumnOption::Default(default) => Some(default),
+                    ColumnOption::Check(check) => Some(&*check.expr),
+                    _ => None,
+                });
+                expressions.collect()
+            }
+            TypeStatement::Alter {
+                change: TypeChange::SetDefault(Some(expr)) | TypeChange::AddCheck { condition: expr, .. },
+                ..
+            } => vec![expr],
+            _ => Vec::new(),
+        }
+    }
+}

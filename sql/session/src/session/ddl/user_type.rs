@@ -1,0 +1,159 @@
+//! CREATE, ALTER and DROP of enums, composite types and domains.
+//!
+//! ```text
+//!   ALTER   lock the tables that depend on the type ─▶ new type ─▶ those tables, each with a copy of it ─▶ commit shows all at once
+//! ```
+//!
+//! A type has no lock of its own. Its stored values are all in tables, and those are locked as by ALTER TABLE: a node whose catalog is
+//! behind sees the lock and waits, and so never reads a label that it does not know, nor writes what a new constraint refuses. No table
+//! comes to depend on the type meanwhile, because one transaction at a time changes a database.
+//!
+//! Invariant: no type depends on itself, and no chain of dependencies is longer than `DEPTH_MAX`.
+
+mod alter;
+mod composite;
+mod domain;
+mod drop;
+mod enums;
+mod expressions;
+
+use std::collections::BTreeMap;
+
+use sql_bind::{find_type_named, name_parts};
+use sql_catalog::{Catalog, ColumnDescriptor, Descriptor, RelationRef, TypeDefinition, TypeDescriptor};
+use sql_error::{SqlError, code};
+use sql_parser::TypeStatement;
+use sql_types::PgType;
+use sqlparser::ast::ObjectName;
+
+pub(super) use expressions::note_dependencies;
+
+use super::{exists_already, place};
+use crate::session::{Outcome, Session, done};
+
+/// How deep types may be made of each other. Values are read, written and verified by recursion over their types.
+const DEPTH_MAX: usize = 10;
+
+impl Session {
+    /// Executes a statement about a type or a domain.
+    pub(crate) async fn run_type_statement(&mut self, statement: &TypeStatement) -> Result<Outcome, SqlError> {
+        self.handle().await?;
+        let (verb, is_domain) = match statement {
+            TypeStatement::CreateEnum { name, labels } => {
+                let definition = self.new_enum(labels).await?;
+                self.create_type(name, definition).await.map(|()| ("CREATE", false))?
+            }
+            TypeStatement::CreateComposite { name, attributes } => {
+                let definition = self.new_composite(attributes).await?;
+                self.create_type(name, definition).await.map(|()| ("CREATE", false))?
+            }
+            TypeStatement::CreateDomain { name, over, options } => {
+                let definition = self.new_domain(name, over, options).await?;
+                self.create_type(name, definition).await.map(|()| ("CREATE", true))?
+            }
+            TypeStatement::Alter { is_domain, name, change } => {
+                self.alter_type(name, *is_domain, change).await.map(|()| ("ALTER", *is_domain))?
+            }
+            TypeStatement::Drop { is_domain, if_exists, names, cascade } => {
+                self.drop_types_named(names, *is_domain, *if_exists, *cascade).await.map(|()| ("DROP", *is_domain))?
+            }
+            TypeStatement::Unsupported(what) => return Err(SqlError::unsupported(what)),
+        };
+        done(format!("{verb} {}", if is_domain { "DOMAIN" } else { "TYPE" }))
+    }
+
+    async fn create_type(&mut self, name: &ObjectName, definition: TypeDefinition) -> Result<(), SqlError> {
+        self.begin_ddl().await?;
+        let (_, catalog, view) = self.ddl();
+        let (schema_id, name) = place(&catalog, &view, name)?;
+        let id = self.shared.manager.allocate_ids(TypeDescriptor::OIDS).await?;
+        let ty = TypeDescriptor { id, schema_id, name, owner: view.user.clone(), definition, named_types: Vec::new() };
+        check_name_is_free(&catalog, &ty)?;
+        self.put_type(ty).await
+    }
+
+    /// Writes a type, and refuses it if it makes types depend on each other too deeply.
+    async fn put_type(&mut self, ty: TypeDescriptor) -> Result<(), SqlError> {
+        let (id, is_domain) = (ty.id, ty.domain().is_some());
+        self.put_descriptor(Descriptor::Type(ty)).await?;
+        let (_, catalog, _) = self.ddl();
+        let Some(ty) = catalog.type_by_id(id) else { return Ok(()) };
+        if catalog.with_dependencies(ty.dependencies()).contains(&id) {
+            let message = format!("composite type {} cannot be made a member of itself", ty.pg_type());
+            return Err(match is_domain {
+                true => SqlError::unsupported("a default or a constraint of a domain that depends on that domain"),
+                false => SqlError::new(code::INVALID_TABLE_DEFINITION, message),
+            });
+        }
+        let mut known = BTreeMap::new();
+        if catalog.types().any(|ty| depth(&catalog, ty.id, &mut known) > DEPTH_MAX) {
+            let message = format!("types may be nested at most {DEPTH_MAX} levels deep");
+            return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        Ok(())
+    }
+
+    /// The type of this name among those that users have made, once nobody else can change the database. The tables that are known to
+    /// depend on it are locked first, if asked: ALTER TABLE takes the two in that order, and would wait in a circle otherwise.
+    async fn type_named(&mut self, name: &ObjectName, locks_tables: bool) -> Result<Option<PgType>, SqlError> {
+        let parts = name_parts(name)?;
+        let (_, catalog, view) = self.ddl();
+        if let (true, Ok(Some(ty))) = (locks_tables, find_type_named(&catalog, &view, &parts)) {
+            for table in catalog.tables().filter(|table| table.uses_type(ty.oid())) {
+                match self.lock_for_ddl(table).await {
+                    Err(error) if error.code == code::UNDEFINED_TABLE => {}
+                    locked => locked?,
+                }
+            }
+        }
+        self.begin_ddl().await?;
+        let (_, catalog, view) = self.ddl();
+        find_type_named(&catalog, &view, &parts)
+    }
+}
+
+/// Refuses to give a table a name that a type has: in PostgreSQL each table is a type too.
+pub(super) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Result<(), SqlError> {
+    let hint = "A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.";
+    catalog.type_in(schema_id, name).map_or(Ok(()), |_| Err(type_exists(name).hint(hint)))
+}
+
+/// Refuses an index on a composite type with JSON in it, as one on JSON itself is refused.
+pub(super) fn check_indexable(catalog: &Catalog, column: &ColumnDescriptor) -> Result<(), SqlError> {
+    let parts = catalog.with_dependencies(column.ty.user_oid());
+    let mut fields = parts.iter().filter_map(|id| catalog.type_by_id(*id)).flat_map(|ty| ty.attributes());
+    match fields.any(|field| matches!(field.ty.base.element().unwrap_or(field.ty.base), PgType::Json | PgType::Jsonb)) {
+        true => Err(SqlError::unsupported("an index on a composite type with json or jsonb in it")),
+        false => Ok(()),
+    }
+}
+
+fn check_name_is_free(catalog: &Catalog, ty: &TypeDescriptor) -> Result<(), SqlError> {
+    match (catalog.type_in(ty.schema_id, &ty.name), catalog.relation(ty.schema_id, &ty.name)) {
+        (Some(_), _) | (_, Some(RelationRef::Table(_))) => Err(type_exists(&ty.name)),
+        (_, Some(_)) if ty.pg_type().is_row() => Err(exists_already(&ty.name)),
+        _ => Ok(()),
+    }
+}
+
+fn type_exists(name: &str) -> SqlError {
+    SqlError::new(code::DUPLICATE_OBJECT, format!("type \"{name}\" already exists"))
+}
+
+fn undefined_type(name: &ObjectName) -> Result<SqlError, SqlError> {
+    Ok(SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", name_parts(name)?.join("."))))
+}
+
+/// Whether no value can be stored as this type.
+fn is_pseudo_type(ty: PgType) -> bool {
+    matches!(ty.element().unwrap_or(ty).category(), 'P' | 'X')
+}
+
+/// How long the longest chain of dependencies is that begins with a type. REQUIRES: none is a circle.
+fn depth(catalog: &Catalog, id: u32, known: &mut BTreeMap<u32, usize>) -> usize {
+    if let Some(depth) = known.get(&id) {
+        return *depth;
+    }
+    let below = catalog.type_by_id(id).and_then(|ty| ty.dependencies().map(|id| depth(catalog, id, known)).max());
+    *known.entry(id).or_insert(1 + below.unwrap_or(0))
+}

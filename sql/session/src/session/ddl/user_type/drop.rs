@@ -1,0 +1,189 @@
+//! DROP TYPE and DROP DOMAIN, and what goes with a type.
+//!
+//! | what depends on the type | what CASCADE drops |
+//! |---|---|
+//! | a domain, by its base or its default | the domain, and what depends on that |
+//! | a column, an attribute | that alone |
+//! | a check, a column's default | that alone |
+
+use std::collections::BTreeSet;
+
+use sql_bind::name_parts;
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{CheckDescriptor, Descriptor, RelationRef, TypeDefinition};
+use sql_error::{SqlError, code};
+use sql_types::{PgType, Type, from_sql_name};
+use sqlparser::ast::ObjectName;
+
+use super::super::resolve;
+use super::expressions::respell_types;
+use super::undefined_type;
+use crate::session::Session;
+
+/// Types that are dropped, and the catalog that they are in.
+struct Doomed {
+    ids: BTreeSet<u32>,
+    context: Context,
+}
+
+impl Session {
+    pub(super) async fn drop_types_named(
+        &mut self,
+        names: &[ObjectName],
+        is_domain: bool,
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<(), SqlError> {
+        let mut ids = BTreeSet::new();
+        for name in names {
+            match self.type_to_drop(name, is_domain, cascade).await {
+                Err(error) if if_exists && matches!(error.code, code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME) => {
+                    self.notice(format!("{}, skipping", error.message));
+                }
+                id => drop(ids.insert(id?)),
+            }
+        }
+        let doomed = self.doomed(ids.clone());
+        let dependents = doomed.dependents(&ids);
+        if !dependents.is_empty() && !cascade {
+            let only = ids.first().filter(|_| ids.len() == 1).and_then(|id| doomed.context.catalog.type_by_id(*id));
+            let message = match only {
+                Some(ty) => format!("cannot drop type {} because other objects depend on it", ty.pg_type()),
+                None => "cannot drop desired object(s) because other objects depend on them".to_owned(),
+            };
+            let lines: Vec<String> =
+                dependents.iter().map(|(what, on)| format!("{what} depends on type {on}")).collect();
+            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .detail(lines.join("\n"))
+                .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+        }
+        self.drop_types(ids).await?;
+        match &dependents[..] {
+            [] => {}
+            [(only, _)] => self.notice(doomed.context.session.types.name_types(&format!("drop cascades to {only}"))),
+            all => self.notice(format!("drop cascades to {} other objects", all.len())),
+        }
+        Ok(())
+    }
+
+    /// Drops types with all that depends on them. REQUIRES: `begin_ddl`.
+    pub(in crate::session::ddl) async fn drop_types(&mut self, ids: BTreeSet<u32>) -> Result<(), SqlError> {
+        let doomed = self.doomed(ids);
+        let catalog = &doomed.context.catalog;
+        for table in catalog.tables().filter(|table| table.types.iter().any(|ty| doomed.ids.contains(&ty.id))) {
+            let mut table = self.table_to_change_by_id(table.id).await?;
+            for column in table.clone().columns.iter().filter(|column| doomed.of_type(&column.full_type()).is_some()) {
+                table = self.drop_column(&table, &column.name, false).await?;
+            }
+            let mut table = table.descriptor().clone();
+            table.checks.retain(|check| doomed.named_in(&check.expression).is_none());
+            for column in &mut table.columns {
+                column.default.take_if(|default| doomed.named_in(default).is_some());
+            }
+            self.put_descriptor(Descriptor::Table(Box::new(table))).await?;
+        }
+        let staying = catalog.types().filter(|ty| !doomed.ids.contains(&ty.id));
+        for ty in staying.filter(|ty| ty.dependencies().any(|id| doomed.ids.contains(&id))) {
+            let mut alteration = self.begin_alteration(ty.pg_type()).await?;
+            if let TypeDefinition::Domain(domain) = &mut alteration.ty.definition {
+                domain.checks.retain(|check| doomed.named_in(&check.expression).is_none());
+            }
+            for field in ty.attributes().iter().filter(|field| doomed.of_type(&field.ty).is_some()) {
+                alteration.drop_attribute(&field.name)?;
+            }
+            self.finish_alteration(alteration, ty.pg_type().is_row()).await?;
+        }
+        for id in doomed.ids {
+            self.delete_descriptor(id).await?;
+        }
+        Ok(())
+    }
+
+    async fn type_to_drop(&mut self, name: &ObjectName, is_domain: bool, cascade: bool) -> Result<u32, SqlError> {
+        let found = self.type_named(name, cascade).await?;
+        let (_, catalog, view) = self.ddl();
+        let written = name_parts(name)?.join(".");
+        let (ty, why) = match found.or_else(|| from_sql_name(&written)) {
+            Some(ty) if is_domain && catalog.domains_of(ty).next().is_none() => {
+                return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{written}\" is not a domain")));
+            }
+            Some(PgType::User(_, id)) => return Ok(id),
+            Some(ty @ PgType::UserArray(kind, id)) => {
+                (ty.to_string(), format!("type {} requires it", PgType::User(kind, id)))
+            }
+            Some(ty) => (ty.to_string(), "it is required by the database system".to_owned()),
+            None if matches!(resolve(&catalog, &view, name)?.0, Some(RelationRef::Table(_))) => {
+                (written.clone(), format!("table {written} requires it"))
+            }
+            None => return Err(undefined_type(name)?),
+        };
+        Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, format!("cannot drop type {ty} because {why}")))
+    }
+
+    /// These types, and the domains that cannot stay without them.
+    fn doomed(&mut self, ids: BTreeSet<u32>) -> Doomed {
+        let (_, catalog, session) = self.ddl();
+        let mut doomed = Doomed { ids, context: Context { catalog: catalog.clone(), session } };
+        loop {
+            let staying = catalog.types().filter(|ty| !doomed.ids.contains(&ty.id));
+            let more: Vec<u32> = staying.filter(|ty| doomed.takes_along(ty).is_some()).map(|ty| ty.id).collect();
+            if more.is_empty() {
+                return doomed;
+            }
+            doomed.ids.extend(more);
+        }
+    }
+}
+
+impl Doomed {
+    /// What goes besides the types that were asked for, in words, each with the type that it depends on.
+    fn dependents(&self, asked: &BTreeSet<u32>) -> Vec<(String, PgType)> {
+        let (catalog, mut all) = (&self.context.catalog, Vec::new());
+        let of_checks = |checks: &[CheckDescriptor], place: &str| -> Vec<(String, PgType)> {
+            let words = |check: &CheckDescriptor| format!("constraint {}{place}", check.name);
+            checks.iter().filter_map(|check| Some((words(check), self.named_in(&check.expression)?))).collect()
+        };
+        for ty in
+            catalog.types().filter(|ty| !asked.contains(&ty.id) && ty.dependencies().any(|id| self.ids.contains(&id)))
+        {
+            match (self.takes_along(ty), ty.domain()) {
+                (Some(on), _) => all.push((format!("type {}", ty.pg_type()), on)),
+                (None, Some(domain)) => all.extend(of_checks(&domain.checks, "")),
+                (None, None) => all.extend(ty.attributes().iter().filter_map(|field| {
+                    Some((
+                        format!("column {} of composite type {}", field.name, ty.pg_type()),
+                        self.of_type(&field.ty)?,
+                    ))
+                })),
+            }
+        }
+        for table in catalog.tables().filter(|table| table.types.iter().any(|ty| self.ids.contains(&ty.id))) {
+            for column in &table.columns {
+                let words = format!("column {} of table {}", column.name, table.name);
+                let of_default =
+                    || Some((format!("default value for {words}"), self.named_in(column.default.as_ref()?)?));
+                all.extend(self.of_type(&column.full_type()).map(|on| (words.clone(), on)).or_else(of_default));
+            }
+            all.extend(of_checks(&table.checks, &format!(" on table {}", table.name)));
+        }
+        all
+    }
+
+    /// The one of them that a domain cannot stay without.
+    fn takes_along(&self, ty: &sql_catalog::TypeDescriptor) -> Option<PgType> {
+        let domain = ty.domain().filter(|_| ty.dependencies().any(|id| self.ids.contains(&id)))?;
+        self.of_type(&domain.over).or_else(|| self.named_in(domain.default.as_ref()?))
+    }
+
+    /// The type as it was declared, if that is one of them or an array of one.
+    fn of_type(&self, ty: &Type) -> Option<PgType> {
+        Some(ty.declared()).filter(|declared| declared.user_oid().is_some_and(|id| self.ids.contains(&id)))
+    }
+
+    /// One of them that an expression names.
+    fn named_in(&self, expression: &str) -> Option<PgType> {
+        let named = respell_types(&mut expression.to_owned(), &self.context, None).ok()?;
+        let id = named.into_iter().find(|id| self.ids.contains(id))?;
+        self.context.catalog.type_by_id(id).map(|ty| ty.pg_type())
+    }
+}

@@ -1,0 +1,76 @@
+//! Values of enums and composite types as tables store them: without a name, so that renaming rewrites no row.
+//!
+//! ```text
+//!   enum        a bytea: the value's key
+//!   composite   a bytea: kind payload · kind payload · …      fields that were added to the type since are NULL
+//!   array       an array of these
+//! ```
+
+use sql_error::SqlError;
+use sql_types::{Datum, PgType, UserTypes};
+
+use super::{corrupt, put_datum, take_datum, take_varint};
+
+/// Appends the value of a column or a field of this type.
+#[inline]
+pub(super) fn put_stored(out: &mut Vec<u8>, header: u64, datum: &Datum, ty: PgType) {
+    match ty.user_oid() {
+        None => put_datum(out, header, datum),
+        Some(_) => put_datum(out, header, &stored(datum)),
+    }
+}
+
+/// Takes what [`put_stored`] has put.
+#[inline]
+pub(super) fn take_stored(input: &mut &[u8], kind: u64, ty: PgType, types: &UserTypes) -> Result<Datum, SqlError> {
+    match ty {
+        PgType::User(..) => restored(take_datum(input, kind, PgType::Bytea)?, ty, types),
+        PgType::UserArray(..) => restored(take_datum(input, kind, PgType::ByteaArray)?, ty, types),
+        _ => take_datum(input, kind, ty),
+    }
+}
+
+fn stored(datum: &Datum) -> Datum {
+    match datum {
+        Datum::Enum(value) => Datum::Bytea(value.key.clone()),
+        Datum::Record(record) => {
+            let mut bytes = Vec::new();
+            for (field, value) in record.fields.iter().zip(&record.values) {
+                put_stored(&mut bytes, 0, value, field.ty.base);
+            }
+            Datum::Bytea(bytes)
+        }
+        Datum::Array(array) => {
+            let mut array = array.clone();
+            array.element = PgType::Bytea;
+            array.values.iter_mut().for_each(|value| *value = stored(value));
+            Datum::Array(array)
+        }
+        other => other.clone(),
+    }
+}
+
+fn restored(datum: Datum, ty: PgType, types: &UserTypes) -> Result<Datum, SqlError> {
+    match datum {
+        Datum::Array(mut array) => {
+            array.element = ty.element().ok_or_else(corrupt)?;
+            for value in &mut array.values {
+                *value = restored(std::mem::take(value), array.element, types)?;
+            }
+            Ok(Datum::Array(array))
+        }
+        Datum::Bytea(bytes) if ty.is_row() => {
+            let (fields, mut input) = (types.fields(ty).ok_or_else(corrupt)?, &bytes[..]);
+            let mut values = vec![Datum::Null; fields.len()];
+            for (field, value) in fields.iter().zip(&mut values) {
+                if !input.is_empty() {
+                    let kind = take_varint(&mut input)? & 7;
+                    *value = take_stored(&mut input, kind, field.ty.base, types)?;
+                }
+            }
+            Datum::record(fields.clone(), values)
+        }
+        Datum::Bytea(key) => types.value_by_key(ty, &key).ok_or_else(corrupt),
+        other => Ok(other),
+    }
+}
