@@ -18,6 +18,7 @@ pub mod code {
     pub const NUMERIC_VALUE_OUT_OF_RANGE: &str = "22003";
     pub const DIVISION_BY_ZERO: &str = "22012";
     pub const INVALID_PARAMETER_VALUE: &str = "22023";
+    pub const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
     pub const INVALID_REGULAR_EXPRESSION: &str = "2201B";
     pub const INVALID_TEXT_REPRESENTATION: &str = "22P02";
     pub const INVALID_BINARY_REPRESENTATION: &str = "22P03";
@@ -251,6 +252,14 @@ impl SqlError {
 
     fn met(mut self, conflict: Box<txn::Conflict>) -> Self {
         self.0.conflict = Some(conflict);
+        self
+    }
+
+    /// The error with its message and its detail put in other words.
+    #[must_use]
+    pub fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {
+        self.0.message = reword(&self.0.message);
+        self.0.detail = self.0.detail.as_deref().map(reword);
         self
     }
 

@@ -31,6 +31,11 @@ fn items(datum: &Datum) -> &[Datum] {
     }
 }
 
+/// The elements of an array that may have no more than one dimension.
+fn list(array: &Datum) -> Result<&[Datum], SqlError> {
+    if array.dimensions().len() > 1 { Err(super::arrays::wrong_subscripts()) } else { Ok(array.elements()) }
+}
+
 pub(super) fn register(r: &mut Registry) {
     containment(r);
     changes(r);
@@ -103,7 +108,7 @@ fn changes(r: &mut Registry) {
     });
     r.strict("-", &[Jsonb, TextArray], Jsonb, |_, a| {
         let mut value = parse(&a[0])?;
-        path(items(&a[1])).iter().try_for_each(|key| remove(&mut value, key))?;
+        path(list(&a[1])?).iter().try_for_each(|key| remove(&mut value, key))?;
         give(&value)
     });
     r.strict("-", &[Jsonb, Int4], Jsonb, |_, a| {
@@ -153,7 +158,7 @@ enum Edit {
 
 /// The first argument, changed where the second leads; the third is the new value. A path that leads nowhere changes nothing.
 fn edit(a: &[Datum], edit: Edit) -> Result<Datum, SqlError> {
-    let (mut whole, path) = (parse(&a[0])?, items(&a[1]));
+    let (mut whole, path) = (parse(&a[0])?, list(&a[1])?);
     let adds = !matches!(edit, Edit::Delete | Edit::Set { creates: false });
     match &whole {
         Value::Array(items) if items.is_empty() && !adds => return Ok(a[0].clone()),
@@ -219,7 +224,7 @@ pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &sql_types::TypeSetti
         Datum::Json(text) | Datum::Jsonb(text) => json::parse(text)?,
         Datum::Array(array) => {
             let values = array.values.iter().map(|value| to_json(value, array.element, settings));
-            Value::Array(values.collect::<Result<_, _>>()?)
+            Value::Array(array.nest(values.collect::<Result<_, _>>()?, Value::Array))
         }
         Datum::Record(record) => {
             let members = record.fields.iter().zip(&record.values);

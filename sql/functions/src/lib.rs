@@ -15,6 +15,7 @@
 mod aggregate;
 mod arrays;
 mod digest;
+mod enums;
 mod extract;
 mod format;
 mod json;
@@ -26,6 +27,7 @@ mod make;
 mod math;
 mod moments;
 mod ordered_set;
+mod ranges;
 mod regexp;
 mod registry;
 mod resolve;

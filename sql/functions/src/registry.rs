@@ -9,8 +9,8 @@ use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type, TypeSettings};
 
 use super::{
-    arrays, digest, extract, json, json_build, json_parts, json_path, like, make, math, moments, ordered_set, regexp,
-    series, strings, system, template,
+    arrays, digest, enums, extract, json, json_build, json_parts, json_path, like, make, math, moments, ordered_set,
+    ranges, regexp, series, strings, system, template,
 };
 
 /// What functions know of where they are called.
@@ -73,6 +73,12 @@ pub(super) enum Arg {
     /// An array, and an element, of the type that all arguments so marked have in common.
     AnyArray,
     Element,
+    /// A range, a multirange, and a bound, all of the same subtype. Only what has no type yet is cast to one.
+    Range,
+    Multirange,
+    Bound,
+    /// A value of the enum that all arguments so marked have in common.
+    Enum,
 }
 
 /// What a function gives.
@@ -82,6 +88,12 @@ pub(super) enum Ret {
     /// The type of an argument, and that of its elements.
     Same(usize),
     ElementOf(usize),
+    /// That of an array of an argument.
+    ArrayOf(usize),
+    /// Of an argument that is a range or a multirange: the range type, the multirange type, and the subtype.
+    RangeOf(usize),
+    MultirangeOf(usize),
+    BoundOf(usize),
     /// A value under this name, or a row if there are several.
     Columns(&'static [(&'static str, PgType)]),
 }
@@ -183,14 +195,14 @@ impl Overload {
     }
 }
 
-/// The functions that may run on a thread that serves clients, besides those of dates and of the session.
+/// The functions that may run on a thread that serves clients, besides those of dates, of ranges and of the session.
 const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
-    right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] cardinality array_length array_append unnest \
+    right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
     generate_series";
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     let mut registry = Registry::default();
-    [moments::register, extract::register, make::register, template::register, system::register]
+    [moments::register, extract::register, make::register, template::register, system::register, ranges::register]
         .iter()
         .for_each(|register| register(&mut registry));
     registry.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
@@ -204,7 +216,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         json_parts::register,
         json_path::register,
     ];
-    let others = [math::register, series::register, arrays::register, ordered_set::register];
+    let others = [math::register, series::register, arrays::register, ordered_set::register, enums::register];
     of_text.iter().chain(&others).for_each(|register| register(&mut registry));
     for function in pg_catalog::functions() {
         for count in function.arguments.0..=function.arguments.1 {
@@ -218,7 +230,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
 
 /// The elements of an array; none of NULL.
 pub(super) fn elements(array: Datum) -> Rows {
-    Box::new(if let Datum::Array(array) = array { array.values } else { Vec::new() }.into_iter().map(Ok))
+    Box::new(array.into_elements().into_iter().map(Ok))
 }
 
 /// The function of one call site.

@@ -1,10 +1,10 @@
 use proptest::prelude::*;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Interval, Numeric, PgType, compare};
+use sql_types::{Cut, Datum, Dimension, Interval, Numeric, PgType, compare, range};
 
 use super::*;
 
-const TYPES: [PgType; 21] = [
+const TYPES: [PgType; 25] = [
     PgType::Bool,
     PgType::Int2,
     PgType::Int4,
@@ -26,6 +26,10 @@ const TYPES: [PgType; 21] = [
     PgType::Oid,
     PgType::Int4Array,
     PgType::TextArray,
+    PgType::Int8Range,
+    PgType::NumRange,
+    PgType::NumMultirange,
+    PgType::NumRangeArray,
 ];
 
 fn numeric() -> impl Strategy<Value = Numeric> {
@@ -59,14 +63,43 @@ fn datum(ty: PgType) -> BoxedStrategy<Datum> {
         PgType::Json => Just(Datum::Json("{\"a\": 1}".into())).boxed(),
         PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".into())).boxed(),
         PgType::Oid => any::<u32>().prop_map(Datum::Oid).boxed(),
+        ty if let Some(subtype) = ty.subtype() => ranges(ty, subtype).boxed(),
         ty => match ty.element() {
-            Some(element) => proptest::collection::vec(datum(element), 0..4)
-                .prop_map(move |values| Datum::array(element, values))
-                .boxed(),
+            Some(element) => array(element).boxed(),
             None => "\\PC{0,8}".prop_map(Datum::Text).boxed(),
         },
     };
     prop_oneof![1 => Just(Datum::Null), 6 => value].boxed()
+}
+
+fn ranges(ty: PgType, subtype: PgType) -> impl Strategy<Value = Datum> {
+    let bound = || (datum(subtype), any::<bool>());
+    proptest::collection::vec((bound(), bound()), 1..if ty.is_multirange() { 4 } else { 2 }).prop_map(move |bounds| {
+        let spans = bounds.into_iter().filter_map(|((lower, has_lower), (upper, has_upper))| {
+            range::span(Cut::lower(lower, has_lower), Cut::upper(upper, has_upper)).ok()?
+        });
+        Datum::range(ty, range::union(spans.collect()))
+    })
+}
+
+/// Arrays of many shapes; often of NULLs alone, so that the shapes decide their order.
+fn array(element: PgType) -> impl Strategy<Value = Datum> {
+    let dimension = (-1..3, 0..4).prop_map(|(lower, length)| Dimension { lower, length });
+    let values = prop_oneof![proptest::collection::vec(datum(element), 9), Just(vec![Datum::Null; 9])];
+    (proptest::collection::vec(dimension, 1..3), values).prop_map(move |(dimensions, mut values)| {
+        values.truncate(Dimension::count_elements(&dimensions).expect("a small array"));
+        Datum::shaped_array(element, values, &dimensions).expect("as many values as it has")
+    })
+}
+
+#[test]
+fn arrays_from_1_have_no_shape_in_their_bytes() {
+    let (ty, array) = (PgType::BoolArray, Datum::array(PgType::Bool, vec![Datum::Bool(true), Datum::Null]));
+    let codec = RowCodec::new([column(1, ty, Datum::Null)]);
+    assert_eq!(codec.encode(std::slice::from_ref(&array)), [12, 3, 2, 6, 0]);
+    let mut key = Vec::new();
+    encode_key(&mut key, &array, &KeyColumn::ascending(ty));
+    assert_eq!(key, [2, 0x11, 2, 0xff, 1]);
 }
 
 fn column(id: u32, ty: PgType, missing: Datum) -> StoredColumn {

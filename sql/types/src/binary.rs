@@ -1,5 +1,7 @@
 //! Values in PostgreSQL's binary format (`typsend`, `typreceive`). Integers are big-endian; dates and timestamps count from 2000-01-01.
 
+mod range;
+
 use sql_error::SqlError;
 
 use super::datetime::{
@@ -7,7 +9,7 @@ use super::datetime::{
 };
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, pad};
-use super::{ArrayValue, Datum, Interval, Numeric, PgType, TypeSettings, json, parse_text};
+use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, UserKind, json, parse_text, user};
 
 fn insufficient() -> SqlError {
     SqlError::new("08P01", "insufficient data left in message")
@@ -35,7 +37,7 @@ pub fn utf8(bytes: &[u8]) -> Result<&str, SqlError> {
 }
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
-pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, SqlError> {
+pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
     Ok(match ty {
         PgType::Bool => Datum::Bool(fixed::<1>(bytes)?[0] != 0),
         PgType::Int2 => Datum::Int2(i16::from_be_bytes(fixed(bytes)?)),
@@ -84,9 +86,18 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32) -> Result<Datum, Sql
             None => return Err(insufficient()),
         },
         PgType::Void => Datum::Text(String::new()),
+        PgType::User(..) => user::decode_binary(bytes, ty, settings)?,
+        PgType::UserArray(kind @ UserKind::Domain, oid) => {
+            let mut value = decode_array(bytes, ty, PgType::User(kind, oid), -1, settings)?;
+            if let Datum::Array(array) = &mut value {
+                array.element = settings.user_types.resolve(&array.element.into())?.base;
+            }
+            value
+        }
         ty if ty.is_oid() => Datum::Oid(u32::from_be_bytes(fixed(bytes)?)),
+        ty if let Some(subtype) = ty.subtype() => range::decode(bytes, ty, subtype)?,
         ty => match ty.element() {
-            Some(element) => decode_array(bytes, element, typmod)?,
+            Some(element) => decode_array(bytes, ty, element, typmod, settings)?,
             None => return Err(SqlError::unsupported(format!("binary input of type {}", ty.typname()))),
         },
     })
@@ -120,6 +131,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Numeric(value) => value.encode_binary(out),
         Datum::Record(record) => record.encode_binary(out)?,
+        Datum::Enum(value) => out.extend_from_slice(value.label.as_bytes()),
         Datum::Text(value) if ty == PgType::Bpchar => {
             let mut padded = value.clone();
             pad(value, typmod, &mut padded);
@@ -146,6 +158,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         }
         Datum::Oid(oid) => out.extend_from_slice(&oid.to_be_bytes()),
         Datum::Array(array) => encode_array(array, ty, typmod, out)?,
+        Datum::Range(value) => range::encode(value, out)?,
     }
     Ok(())
 }
@@ -156,16 +169,15 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
 /// ```
 fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) -> Result<(), SqlError> {
     let element = ty.element().unwrap_or(array.element);
-    let vector = matches!(ty, PgType::Int2Vector | PgType::OidVector);
-    let dimensions = i32::from(!array.values.is_empty() || vector);
+    let dimensions = match array.dimensions() {
+        none if none.is_empty() && ty.is_vector() => vec![Dimension { lower: 0, length: 0 }].into(),
+        dimensions => dimensions,
+    };
     let has_nulls = i32::from(array.values.iter().any(Datum::is_null));
-    out.extend_from_slice(&dimensions.to_be_bytes());
+    out.extend_from_slice(&(dimensions.len() as i32).to_be_bytes());
     out.extend_from_slice(&has_nulls.to_be_bytes());
     out.extend_from_slice(&element.oid().to_be_bytes());
-    if dimensions > 0 {
-        out.extend_from_slice(&(array.values.len() as i32).to_be_bytes());
-        out.extend_from_slice(&i32::from(!vector).to_be_bytes());
-    }
+    out.extend(dimensions.iter().flat_map(|one| [one.length, one.lower]).flat_map(i32::to_be_bytes));
     for value in &array.values {
         if value.is_null() {
             out.extend_from_slice(&(-1i32).to_be_bytes());
@@ -173,47 +185,66 @@ fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         }
         let at = out.len();
         out.extend_from_slice(&[0; 4]);
-        encode_binary(value, element, typmod, out)?;
+        encode_binary(value, array.element, typmod, out)?;
         let length = (out.len() - at - 4) as i32;
         out[at..at + 4].copy_from_slice(&length.to_be_bytes());
     }
     Ok(())
 }
 
-fn decode_array(bytes: &[u8], element: PgType, typmod: i32) -> Result<Datum, SqlError> {
-    let mut rest = bytes;
-    let mut take = |count: usize| {
-        let (head, tail) = rest.split_at_checked(count).ok_or_else(insufficient)?;
-        rest = tail;
-        Ok::<&[u8], SqlError>(head)
-    };
-    let mut word = || Ok::<i32, SqlError>(i32::from_be_bytes(fixed(take(4)?)?));
-    let (dimensions, _has_nulls, oid) = (word()?, word()?, word()? as u32);
+fn decode_array(
+    mut bytes: &[u8],
+    ty: PgType,
+    element: PgType,
+    typmod: i32,
+    settings: &TypeSettings,
+) -> Result<Datum, SqlError> {
+    let input = &mut bytes;
+    let (count, flags, oid) = (take_word(input)?, take_word(input)?, take_word(input)? as u32);
+    let count = usize::try_from(count).map_err(|_| invalid(format!("invalid number of dimensions: {count}")))?;
+    Dimension::check_count(count)?;
+    if !matches!(flags, 0 | 1) {
+        return Err(invalid("invalid array flags"));
+    }
     if oid != element.oid() && PgType::from_oid(oid).is_none_or(|found| !found.is_string() || !element.is_string()) {
         return Err(SqlError::new("42804", "wrong element type"));
     }
-    let length = match dimensions {
-        0 => 0,
-        1 => {
-            let (length, _lower_bound) = (word()?, word()?);
-            usize::try_from(length).map_err(|_| SqlError::new("22P03", "invalid array size"))?
-        }
-        _ => return Err(SqlError::unsupported("an array of more than one dimension")),
-    };
-    let mut values = Vec::with_capacity(length.min(bytes.len() / 4));
+    let dimensions = (0..count).map(|_| Ok(Dimension { length: take_word(input)?, lower: take_word(input)? }));
+    let dimensions = dimensions.collect::<Result<Vec<_>, SqlError>>()?;
+    let length = Dimension::count_elements(&dimensions)?;
+    let mut values = Vec::with_capacity(length.min(input.len() / 4));
     for _ in 0..length {
-        let size = i32::from_be_bytes(fixed(take(4)?)?);
-        values.push(match usize::try_from(size) {
-            Err(_) => Datum::Null,
-            Ok(size) => decode_binary(take(size)?, element, typmod)?,
+        values.push(match take_word(input)? {
+            -1 => Datum::Null,
+            size => {
+                let bytes = usize::try_from(size).ok().and_then(|size| input.split_off(..size));
+                decode_binary(
+                    bytes.ok_or_else(|| invalid("insufficient data left in message"))?,
+                    element,
+                    typmod,
+                    settings,
+                )?
+            }
         });
     }
-    Ok(Datum::array(element, values))
+    fixed::<0>(input)?;
+    if ty.is_vector() && (!matches!(dimensions[..], [Dimension { lower: 0, .. }]) || values.contains(&Datum::Null)) {
+        return Err(invalid(format!("invalid {ty} data")));
+    }
+    Datum::shaped_array(element, values, &dimensions)
+}
+
+pub(super) fn take_word(input: &mut &[u8]) -> Result<i32, SqlError> {
+    fixed(input.split_off(..4).ok_or_else(insufficient)?).map(i32::from_be_bytes)
+}
+
+pub(super) fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new("22P03", message)
 }
 
 /// A parameter as it comes from a client: by its format code, 0 for text and 1 for binary.
 pub fn decode(bytes: &[u8], binary: bool, ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
-    if binary { decode_binary(bytes, ty, typmod) } else { parse_text(utf8(bytes)?, ty, typmod, settings) }
+    if binary { decode_binary(bytes, ty, typmod, settings) } else { parse_text(utf8(bytes)?, ty, typmod, settings) }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! | strings → anything | explicit, through the text format |
 //! | date → timestamp → timestamptz | implicit; back by assignment |
 //! | int → oid, regclass | implicit |
+//! | range → multirange | explicit |
 //!
 //! A literal of no type yet (`unknown`) becomes anything implicitly.
 //!
@@ -22,7 +23,7 @@ use super::datetime::{
 use super::float::{parse_f32, parse_f64};
 use super::interval::Qualifier;
 use super::text::{char_byte, char_text, fit_string, truncate_name};
-use super::{Datum, Interval, Numeric, PgType, TypeSettings, format_type, json, parse_text, to_text};
+use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, format_type, json, parse_text, to_text, user};
 
 /// Where a cast is applied without being asked for; each level includes those before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +59,7 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         return Some(if a < b { Implicit } else { Assignment });
     }
     if let (Some(a), Some(b)) = (from.element(), to.element()) {
-        return cast_context(a, b);
+        return cast_context(a, b).filter(|_| !to.is_vector());
     }
     match (from, to) {
         (PgType::Name, PgType::Text) | (PgType::Text | PgType::Varchar | PgType::Bpchar, PgType::Name) => {
@@ -85,6 +86,9 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         | (PgType::Jsonb, PgType::Json) => Some(Assignment),
         (PgType::Jsonb, PgType::Bool) => Some(Explicit),
         (PgType::Jsonb, b) if b.is_number() => Some(Explicit),
+        (a, b) if a.multirange() == Some(b) => Some(Explicit),
+        (PgType::User(UserKind::Composite, _), PgType::Record) => Some(Implicit),
+        (PgType::Record, PgType::User(UserKind::Composite, _)) => Some(Assignment),
         (_, PgType::Void | PgType::Record) => None,
         (_, b) if b.is_string() => Some(Assignment),
         (a, _) if a.is_string() => Some(Explicit),
@@ -130,10 +134,7 @@ fn convert(
         return Ok(datum);
     }
     if let (Datum::Array(array), Some(element)) = (&datum, to.element()) {
-        let values = array.values.iter().cloned();
-        let cast: Result<Vec<Datum>, SqlError> =
-            values.map(|value| convert(value, array.element, element, typmod, cut, settings)).collect();
-        return Ok(Datum::array(element, cast?));
+        return array.map(element, |value| convert(value.clone(), array.element, element, typmod, cut, settings));
     }
     if to.is_string() {
         return to_string(datum, from, to, typmod, cut, settings).map(Datum::Text);
@@ -148,6 +149,7 @@ fn convert(
             Qualifier::of_typmod(typmod).apply(super::interval::parse(text, -1)?).map(Datum::Interval)
         }
         (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
+        (Datum::Record(record), PgType::User(..)) => user::cast_record(record, to, cut, settings),
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
         (Datum::Jsonb(text), PgType::Bool) => match text.as_str() {
             "true" => Ok(Datum::Bool(true)),
@@ -156,6 +158,7 @@ fn convert(
         },
         (Datum::Json(text), PgType::Jsonb) => json::canonical(text).map(Datum::Jsonb),
         (Datum::Jsonb(text), PgType::Json) => Ok(Datum::Json(text.clone())),
+        (Datum::Range(range), to) => Ok(Datum::range(to, range.spans.clone())),
         (Datum::Oid(_), to) if to.is_oid() => Ok(datum),
         (number, to) if to.is_oid() => {
             let value = number.as_i64().unwrap_or(-1);

@@ -1,6 +1,12 @@
 //! One value.
 
-use super::{Field, Numeric, PgType, RecordValue};
+mod array;
+mod range;
+
+pub use array::{ArrayValue, Dimension};
+pub use range::{Cut, RangeValue, Span};
+
+use super::{EnumValue, Field, Numeric, PgType, RecordValue, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -45,21 +51,16 @@ pub enum Datum {
     Json(String),
     /// jsonb: the canonical text (keys ordered and unique, one space after `:` and `,`).
     Jsonb(String),
-    /// A one-dimensional array.
+    /// An array.
     Array(Box<ArrayValue>),
+    /// A range or a multirange.
+    Range(Box<RangeValue>),
     /// oid, regclass, regtype, regproc, regnamespace, regrole, xid.
     Oid(u32),
     /// A row.
     Record(Box<RecordValue>),
-}
-
-/// A one-dimensional array, counted from 1 as PostgreSQL does by default.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ArrayValue {
-    /// The type of the elements.
-    pub element: PgType,
-    /// The elements, NULLs included.
-    pub values: Vec<Datum>,
+    /// A value of an enum.
+    Enum(std::sync::Arc<EnumValue>),
 }
 
 /// A span of time whose months, days and microseconds stay apart, because months and days vary in length.
@@ -87,6 +88,9 @@ impl Datum {
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Record(record) => row_bytes(&record.values),
             Datum::Array(array) => row_bytes(&array.values),
+            Datum::Range(range) => {
+                range.cuts().map(|cut| size_of::<Cut>() + cut.value().map_or(0, Datum::heap_bytes)).sum()
+            }
             Datum::Numeric(Numeric::Finite { unscaled, .. }) => (unscaled.bits() / 8) as usize,
             _ => 0,
         }
@@ -95,11 +99,6 @@ impl Datum {
     /// Whether this is NULL.
     pub const fn is_null(&self) -> bool {
         matches!(self, Datum::Null)
-    }
-
-    /// An array of `element`s.
-    pub fn array(element: PgType, values: Vec<Datum>) -> Datum {
-        Datum::Array(Box::new(ArrayValue { element, values }))
     }
 
     /// The type this value has by itself: the plainest of those that share the variant; none for NULL.
@@ -124,8 +123,10 @@ impl Datum {
             Datum::Json(_) => PgType::Json,
             Datum::Jsonb(_) => PgType::Jsonb,
             Datum::Array(array) => return array.element.array(),
+            Datum::Range(range) => range.ty,
             Datum::Oid(_) => PgType::Oid,
             Datum::Record(_) => PgType::Record,
+            Datum::Enum(value) => PgType::User(UserKind::Enum, value.type_oid),
         })
     }
 
@@ -146,11 +147,6 @@ impl Datum {
     /// 54000 when rows are nested too deeply.
     pub fn record(fields: std::sync::Arc<[Field]>, values: Vec<Datum>) -> Result<Datum, sql_error::SqlError> {
         RecordValue::check_depth(&values, 1).map(|()| Datum::Record(Box::new(RecordValue { fields, values })))
-    }
-
-    /// The elements of an array; none of anything else.
-    pub fn elements(&self) -> &[Datum] {
-        if let Datum::Array(array) = self { &array.values } else { &[] }
     }
 
     /// The value of a boolean.

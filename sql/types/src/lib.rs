@@ -33,24 +33,27 @@ pub mod interval;
 pub mod json;
 pub mod numeric;
 mod pg_type;
+pub mod range;
 mod record;
 mod settings;
 mod sql_name;
 mod text;
 mod time_zone;
+mod user;
 
 pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
 };
 pub use binary::{decode, decode_binary, encode_binary, utf8};
 pub use cast::{CastContext, cast, cast_context};
-pub use compare::{compare, compare_sql};
+pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::row_bytes;
-pub use datum::{ArrayValue, Datum, Interval};
+pub use datum::{ArrayValue, Cut, Datum, Dimension, Interval, RangeValue, Span};
 pub use numeric::Numeric;
-pub use pg_type::PgType;
+pub use pg_type::{PgType, UserKind};
 pub use record::{Field, RecordValue, Type, common_type};
 pub use settings::{Names, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
 pub use text::{format_text, parse_text, to_text};
 pub use time_zone::{TimeZone, parse_offset};
+pub use user::{Domain, EnumValue, UserType, UserTypes};

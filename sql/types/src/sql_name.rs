@@ -82,7 +82,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 40] = [
+const ABSENT: [&str; 29] = [
     "aclitem",
     "bit",
     "bit varying",
@@ -91,21 +91,13 @@ const ABSENT: [&str; 40] = [
     "cid",
     "circle",
     "cstring",
-    "datemultirange",
-    "daterange",
     "inet",
-    "int4multirange",
-    "int4range",
-    "int8multirange",
-    "int8range",
     "jsonpath",
     "line",
     "lseg",
     "macaddr",
     "macaddr8",
     "money",
-    "nummultirange",
-    "numrange",
     "path",
     "pg_lsn",
     "pg_snapshot",
@@ -116,10 +108,7 @@ const ABSENT: [&str; 40] = [
     "time with time zone",
     "timetz",
     "tid",
-    "tsmultirange",
     "tsquery",
-    "tsrange",
-    "tstzrange",
     "tsvector",
     "varbit",
     "xml",
@@ -223,6 +212,7 @@ fn seconds_modifier(precision: &Option<u64>) -> Result<i32, SqlError> {
 }
 
 /// The SQL name as `format_type(oid, typmod)` prints it: `character varying(20)`, `timestamp(3) with time zone`, `integer[]`.
+/// A type that a user has made gets a placeholder: see [`super::TypeSettings::type_name`].
 pub fn format_type(ty: PgType, typmod: i32) -> String {
     if let (Some(element), false) = (ty.element(), matches!(ty, PgType::Int2Vector | PgType::OidVector)) {
         return format!("{}[]", format_type(element, typmod));
@@ -248,6 +238,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::TimestampTz => format!("timestamp{seconds} with time zone"),
         PgType::Time => format!("time{seconds} without time zone"),
         PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
+        PgType::User(_, oid) => format!("{}{oid}", super::user::PLACEHOLDER),
         other => other.typname().into(),
     }
 }

@@ -1,12 +1,12 @@
-//! Expressions of every kind: where each is bound, and casts, arrays and rows.
+//! Expressions of every kind: where each is bound, and casts and rows.
 
+use sql_error::code;
 use sql_error::stack::level;
-use sql_error::{SqlError, code};
-use sql_types::{CastContext, Datum, PgType, Type, from_sqlparser};
-use sqlparser::ast::{self, AccessExpr, Expr as Ast, Subscript};
+use sql_types::{CastContext, Datum, PgType, Type};
+use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
-use super::literal::{integer, interval_literal};
-use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
+use super::literal::interval_literal;
+use super::{Binder, Output, Result, check_collation, fail, find_type, name_parts, normalize};
 use crate::tree::{Expr, Op, SubqueryKind};
 
 impl Binder<'_> {
@@ -87,7 +87,7 @@ impl Binder<'_> {
     fn null_test(&mut self, inner: &Ast, wanted: bool) -> Result<Expr> {
         let value = self.bind(inner)?;
         match value.ty.base {
-            PgType::Record => self.test(Op::FieldsAreNull(wanted), vec![value]),
+            ty if ty.is_row() => self.test(Op::FieldsAreNull(wanted), vec![value]),
             _ => self.not_if(!wanted, self.test(Op::IsNull, vec![value])?),
         }
     }
@@ -115,28 +115,13 @@ impl Binder<'_> {
     }
 
     fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
-        let (base, typmod) = from_sqlparser(to)?;
-        let value = match (unnested(expr), base.element()) {
+        let to = find_type(self.context.catalog, self.context.session, to)?;
+        let value = match (unnested(expr), to.base.element()) {
             (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
             _ => self.bind(expr)?,
         };
-        self.cast(value, &Type::new(base, typmod), CastContext::Explicit)
-    }
-
-    fn array(&mut self, elements: &[Ast], cast_to: Option<PgType>) -> Result<Expr> {
-        let is_nested = elements.iter().any(|element| matches!(element, Ast::Array(_)));
-        super::refuse_any(&[(is_nested, "an array of arrays")])?;
-        let elements = self.bind_all(elements)?;
-        elements.iter().try_for_each(|element| element.ty.array().map(drop))?;
-        let (elements, ty) = match cast_to {
-            Some(ty) => (elements.into_iter().map(|one| self.coerce(one, ty)).collect::<Result<_>>()?, ty.into()),
-            None if elements.is_empty() => {
-                return Err(SqlError::new(code::INDETERMINATE_DATATYPE, "cannot determine type of empty array")
-                    .hint("Explicitly cast to the desired type, for example ARRAY[]::integer[]."));
-            }
-            None => self.unify(elements, "ARRAY")?,
-        };
-        self.make(Op::Array, elements, ty.array()?)
+        let value = self.cast(value, &to, CastContext::Explicit)?;
+        if value.ty.domain == to.domain { Ok(value) } else { self.relabel(value, to) }
     }
 
     /// Subscripts and fields.
@@ -152,39 +137,19 @@ impl Binder<'_> {
             }
             other => self.bind(other)?,
         };
-        for access in chain {
-            value = match access {
-                AccessExpr::Dot(Ast::Identifier(name)) => field_named(value, &normalize(name))?,
+        let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
+        for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
+            value = match &accesses[0] {
+                AccessExpr::Dot(Ast::Identifier(name)) => {
+                    field_named(self.with_fields(&value.ty), value, &normalize(name))?
+                }
                 AccessExpr::Dot(other) => {
                     return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\""));
                 }
-                AccessExpr::Subscript(subscript) => self.subscript(value, subscript)?,
+                AccessExpr::Subscript(_) => self.subscripted(value, accesses)?,
             };
         }
         Ok(value)
-    }
-
-    fn subscript(&mut self, value: Expr, subscript: &Subscript) -> Result<Expr> {
-        let ty = value.ty.base;
-        let mut bound = |index: Option<&Ast>, absent: i32| match index {
-            Some(index) => self.bind_as(index, PgType::Int4, "an array subscript"),
-            None => Ok(integer(absent)),
-        };
-        let args = match subscript {
-            Subscript::Index { index } if ty == PgType::Jsonb => {
-                let path = self.array(std::slice::from_ref(index), Some(PgType::Text))?;
-                return self.call("#>", vec![value, path]);
-            }
-            Subscript::Index { index } if ty.is_array() => vec![value, bound(Some(index), 0)?],
-            Subscript::Slice { lower_bound, upper_bound, stride: None } if ty.is_array() => {
-                vec![value, bound(lower_bound.as_ref(), 0)?, bound(upper_bound.as_ref(), i32::MAX)?]
-            }
-            _ => {
-                let message = format!("cannot subscript type {ty} because it does not support subscripting");
-                return fail(code::DATATYPE_MISMATCH, message);
-            }
-        };
-        self.call("[]", args)
     }
 }
 
@@ -202,8 +167,8 @@ pub(super) fn row(fields: Vec<Expr>) -> Expr {
 }
 
 /// The fields of a row, each by itself.
-pub(super) fn fields_of(value: &Expr) -> Result<Vec<Output>> {
-    let fields = value.ty.fields.as_ref().filter(|_| value.ty.base == PgType::Record);
+pub(super) fn fields_of(binder: &Binder<'_>, value: &Expr) -> Result<Vec<Output>> {
+    let fields = binder.with_fields(&value.ty).fields.filter(|_| value.ty.base.is_row());
     let Some(fields) = fields else {
         return fail(code::WRONG_OBJECT_TYPE, format!("type {} is not composite", value.ty.base));
     };
@@ -218,15 +183,18 @@ pub(super) fn fields_of(value: &Expr) -> Result<Vec<Output>> {
     Ok(fields.iter().enumerate().map(field).collect())
 }
 
-fn field_named(value: Expr, name: &str) -> Result<Expr> {
-    if value.ty.base != PgType::Record {
+fn field_named(ty: Type, value: Expr, name: &str) -> Result<Expr> {
+    if !ty.base.is_row() {
         let message =
             format!("column notation .{name} applied to type {}, which is not a composite type", value.ty.base);
         return fail(code::WRONG_OBJECT_TYPE, message);
     }
-    let fields = value.ty.fields.clone().unwrap_or_default();
+    let fields = ty.fields.unwrap_or_default();
     match fields.iter().position(|field| field.name == name) {
         Some(place) => Ok(Expr::new(Op::Field(place), vec![value], fields[place].ty.clone())),
+        None if ty.base != PgType::Record => {
+            fail(code::UNDEFINED_COLUMN, format!("column \"{name}\" not found in data type {}", ty.base))
+        }
         None => fail(code::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type")),
     }
 }

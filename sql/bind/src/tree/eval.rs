@@ -129,6 +129,7 @@ impl Expr {
             (Op::Cast(how), [value]) => {
                 cast(take(value), self.args[0].ty.base, self.ty.base, self.ty.typmod, *how, settings)?
             }
+            (Op::Constrain(constraints), [value]) => constraints.verify(value, context).map(|()| take(value))?,
             (Op::Call(function), values) => function.call(context.functions, &take_all(values))?,
             (Op::In { is_sorted }, [value, array]) => match &**array {
                 Datum::Array(array) => truth(is_among(value, &array.values, *is_sorted)),
@@ -142,12 +143,18 @@ impl Expr {
             (Op::Let, values) => {
                 self.args[values.len()].eval(&EvalContext { operands: &take_all(values), ..*context })?
             }
+            (Op::Array, values) if self.args.first().is_some_and(|first| first.ty.base == self.ty.base) => {
+                Datum::nested_array(self.ty.base.element().unwrap_or(PgType::Text), take_all(values))?
+            }
             (Op::Array, values) => Datum::array(self.ty.base.element().unwrap_or(PgType::Text), take_all(values)),
             (Op::Row, values) => Datum::record(self.ty.fields.clone().unwrap_or_default(), take_all(values))?,
             (Op::Field(place), [value]) => match &**value {
                 Datum::Record(record) => record.values.get(*place).cloned().unwrap_or_default(),
                 _ => Datum::Null,
             },
+            (Op::WithField(path), [row, value]) => {
+                settings.user_types.with_field(take(row), self.ty.base, path, take(value))?
+            }
             (Op::Effect(_), _) => {
                 return Err(SqlError::unsupported("a function of sequences or of the clock in this place"));
             }

@@ -55,10 +55,10 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 TRUE,
                 TRUE,
                 TRUE,
-                Datum::array(PgType::Int2, columns.iter().map(|column| int2(column.id as usize)).collect()),
-                Datum::array(PgType::Oid, columns.iter().map(|column| oid(collation_id(column.ty))).collect()),
-                Datum::array(PgType::Oid, columns.iter().map(|column| oid(class(column.ty))).collect()),
-                Datum::array(PgType::Int2, options.collect()),
+                Datum::vector(PgType::Int2, columns.iter().map(|column| int2(column.id as usize)).collect()),
+                Datum::vector(PgType::Oid, columns.iter().map(|column| oid(collation_id(column.ty))).collect()),
+                Datum::vector(PgType::Oid, columns.iter().map(|column| oid(class(column.ty))).collect()),
+                Datum::vector(PgType::Int2, options.collect()),
             ]);
         }
     }
@@ -81,8 +81,14 @@ fn comparison_type(ty: PgType) -> u32 {
     match ty {
         PgType::Varchar => PgType::Text.oid(),
         ty if ty.is_oid() && ty != PgType::Xid => PgType::Oid.oid(),
+        // anyenum
+        ty if ty.category() == 'E' => 3500,
+        ty if ty.is_row() => PgType::Record.oid(),
         // anyarray
         ty if ty.is_array() && ty != PgType::OidVector => 2277,
+        // anymultirange, anyrange
+        ty if ty.is_multirange() => 4537,
+        ty if ty.range().is_some() => 3831,
         ty => ty.oid(),
     }
 }
