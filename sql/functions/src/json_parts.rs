@@ -7,8 +7,7 @@ use PgType::{Int4, Json, Jsonb, Text, TextArray};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, json};
 
-use super::registry::{Arg, Call, Registry, Ret, Rows};
-use super::resolve::fields_of;
+use super::registry::{Arg, Call, Registry, Ret, Rows, fields_of};
 
 const JSON_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Json)];
 const JSONB_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];

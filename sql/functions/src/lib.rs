@@ -14,6 +14,7 @@
 
 mod aggregate;
 mod arrays;
+mod builtin;
 mod digest;
 mod enums;
 mod extract;

@@ -1,17 +1,12 @@
-//! The table of functions and operators, and the call of one.
+//! How a function or an operator is declared, and the call of one.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::{SessionView, interrupt};
 use sql_error::SqlError;
-use sql_types::{Datum, PgType, Type, TypeSettings};
-
-use super::{
-    arrays, digest, enums, extract, json, json_build, json_parts, json_path, like, make, math, moments, ordered_set,
-    ranges, regexp, series, strings, system, template,
-};
+use sql_types::{Datum, Field, PgType, Type, TypeSettings};
 
 /// What functions know of where they are called.
 #[derive(Clone, Copy)]
@@ -159,6 +154,22 @@ impl Registry {
         self.add(name, args.to_vec(), result, Implementation::Value(body))
     }
 
+    /// The functions of the system catalogs, which take their arguments as they come.
+    pub fn add_catalog_functions(&mut self) {
+        for function in pg_catalog::functions() {
+            for count in function.arguments.0..=function.arguments.1 {
+                let body = Implementation::Catalog(function.compute);
+                let overload = self.add(function.name, vec![Arg::Any; count], Ret::Is(function.result), body);
+                overload.stable().is_strict = !function.takes_null;
+            }
+        }
+    }
+
+    /// Says of all functions so far that they may run on a thread that serves clients.
+    pub fn mark_all_cheap(&mut self) {
+        self.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
+    }
+
     /// A function that gives any number of values.
     pub fn set(&mut self, name: &'static str, args: &[Arg], result: Ret, body: Body<Rows>) -> &mut Overload {
         self.add(name, args.to_vec(), result, Implementation::Rows(body))
@@ -200,33 +211,10 @@ const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length cha
     right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
     generate_series";
 
-pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
-    let mut registry = Registry::default();
-    [moments::register, extract::register, make::register, template::register, system::register, ranges::register]
-        .iter()
-        .for_each(|register| register(&mut registry));
-    registry.0.values_mut().flatten().for_each(|overload| overload.is_cheap = true);
-    let of_text = [
-        strings::register,
-        like::register,
-        regexp::register,
-        digest::register,
-        json::register,
-        json_build::register,
-        json_parts::register,
-        json_path::register,
-    ];
-    let others = [math::register, series::register, arrays::register, ordered_set::register, enums::register];
-    of_text.iter().chain(&others).for_each(|register| register(&mut registry));
-    for function in pg_catalog::functions() {
-        for count in function.arguments.0..=function.arguments.1 {
-            let body = Implementation::Catalog(function.compute);
-            registry.add(function.name, vec![Arg::Any; count], Ret::Is(function.result), body).stable().is_strict =
-                !function.takes_null;
-        }
-    }
-    registry
-});
+/// The fields of the rows that [`Ret::Columns`] declares.
+pub(super) fn fields_of(columns: &[(&str, PgType)]) -> Arc<[Field]> {
+    columns.iter().map(|(name, ty)| Field { name: (*name).to_owned(), ty: (*ty).into() }).collect()
+}
 
 /// The elements of an array; none of NULL.
 pub(super) fn elements(array: Datum) -> Rows {

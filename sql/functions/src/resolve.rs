@@ -6,9 +6,10 @@
 //! Source: PostgreSQL 15 manual, 10.2 (operators) and 10.3 (functions).
 
 use sql_error::{SqlError, code};
-use sql_types::{CastContext, Field, PgType, Type, cast_context, common_type};
+use sql_types::{CastContext, PgType, Type, cast_context, common_type};
 
-use super::registry::{Arg, Overload, Resolved, Ret, TABLE};
+use super::builtin::TABLE;
+use super::registry::{Arg, Overload, Resolved, Ret, fields_of};
 
 /// What PostgreSQL has and the table has not: a name a line.
 const ABSENT: &str = include_str!("absent.txt");
@@ -63,10 +64,6 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
     Ok(Resolved { name, overload, types, typmods, result })
-}
-
-pub(super) fn fields_of(columns: &[(&str, PgType)]) -> std::sync::Arc<[Field]> {
-    columns.iter().map(|(name, ty)| Field { name: (*name).to_owned(), ty: (*ty).into() }).collect()
 }
 
 fn declared(overload: &Overload, place: usize) -> Arg {
