@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use super::registry::Registry;
 use super::{
-    arrays, digest, enums, extract, json, json_build, json_parts, json_path, like, make, math, moments, ordered_set,
-    ranges, regexp, series, strings, system, template,
+    arrays, digest, enums, extract, format, json, json_build, json_parts, json_path, like, make, math, moments,
+    ordered_set, ranges, regexp, series, strings, system, template,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -14,7 +14,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         [moments::register, extract::register, make::register, template::register, system::register, ranges::register];
     cheap.iter().for_each(|register| register(&mut registry));
     registry.mark_all_cheap();
-    let of_text = [strings::register, like::register, regexp::register, digest::register];
+    let of_text = [strings::register, format::register, like::register, regexp::register, digest::register];
     let of_json = [json::register, json_build::register, json_parts::register, json_path::register];
     let others = [math::register, series::register, arrays::register, ordered_set::register, enums::register];
     of_text.iter().chain(&of_json).chain(&others).for_each(|register| register(&mut registry));

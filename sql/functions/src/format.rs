@@ -4,15 +4,22 @@ use sql_catalog::pg_catalog::quote_identifier;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, parse_text};
 
-use super::registry::Call;
+use super::registry::{Arg, Call, Registry, Ret};
 use super::strings::{bounded, quote_literal};
 
 fn wrong(message: impl Into<std::borrow::Cow<'static, str>>) -> SqlError {
     SqlError::new("22023", message.into().into_owned())
 }
 
+pub(super) fn register(r: &mut Registry) {
+    r.polymorphic("format", &[Arg::Is(PgType::Text), Arg::Any], Ret::Is(PgType::Text), format)
+        .variadic()
+        .called_on_null()
+        .stable();
+}
+
 /// `format('%s %I %L %2$s %-10s %*s %%')`.
-pub(super) fn format(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+fn format(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let Some(template) = a[0].as_str() else { return Ok(Datum::Null) };
     let mut out = String::new();
     let mut next = 1;

@@ -1,9 +1,11 @@
 //! Functions and operators that compare and change jsonb.
 
+use std::borrow::Cow;
+
 use PgType::{Bool, Int4, Jsonb, Text, TextArray};
 use serde_json::Value;
 use sql_error::SqlError;
-use sql_types::{Datum, PgType, json, to_text};
+use sql_types::{Datum, PgType, Type, TypeSettings, json, to_text};
 
 use super::registry::Registry;
 
@@ -217,7 +219,7 @@ fn strip_nulls(value: &mut Value) {
 }
 
 /// Any value as JSON.
-pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &sql_types::TypeSettings) -> Result<Value, SqlError> {
+pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<Value, SqlError> {
     Ok(match datum {
         Datum::Null => Value::Null,
         Datum::Bool(value) => Value::Bool(*value),
@@ -228,8 +230,9 @@ pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &sql_types::TypeSetti
         }
         Datum::Record(record) => {
             let members = record.fields.iter().zip(&record.values);
-            let members =
-                members.map(|(field, value)| Ok((field.name.clone(), to_json(value, field.ty.base, settings)?)));
+            let members = members.map(|(field, value)| {
+                Ok((field.name.clone(), to_json(&padded(value, &field.ty, settings), field.ty.base, settings)?))
+            });
             Value::Object(members.collect::<Result<_, SqlError>>()?)
         }
         Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_) | Datum::Float4(_) | Datum::Float8(_) => {
@@ -284,4 +287,12 @@ fn pretty(value: &Value, depth: usize, out: &mut String) -> Result<(), SqlError>
         other => out.push_str(&json::to_canonical(other)?),
     }
     Ok(())
+}
+
+/// The value of a row's field with the blanks that character(n) shows.
+pub(super) fn padded<'v>(value: &'v Datum, ty: &Type, settings: &TypeSettings) -> Cow<'v, Datum> {
+    match (value, ty.base) {
+        (Datum::Text(_), PgType::Bpchar) => Cow::Owned(Datum::Text(to_text(value, ty.base, ty.typmod, settings))),
+        _ => Cow::Borrowed(value),
+    }
 }

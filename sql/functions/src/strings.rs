@@ -5,7 +5,6 @@ use sql_context::interrupt;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::format::format;
 use super::registry::{Arg, Call, Registry, Ret};
 
 fn text(datum: &Datum) -> &str {
@@ -286,7 +285,6 @@ fn joins(r: &mut Registry) {
     .variadic()
     .called_on_null()
     .stable();
-    r.polymorphic("format", &[Arg::Is(Text), Arg::Any], Ret::Is(Text), format).variadic().called_on_null().stable();
 }
 
 fn quotes(r: &mut Registry) {

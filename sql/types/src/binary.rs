@@ -1,6 +1,7 @@
 //! Values in PostgreSQL's binary format (`typsend`, `typreceive`). Integers are big-endian; dates and timestamps count from 2000-01-01.
 
 mod range;
+mod user;
 
 use sql_error::SqlError;
 
@@ -9,7 +10,7 @@ use super::datetime::{
 };
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, pad};
-use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, UserKind, json, parse_text, user};
+use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, UserKind, json, parse_text};
 
 fn insufficient() -> SqlError {
     SqlError::new("08P01", "insufficient data left in message")
@@ -86,7 +87,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
             None => return Err(insufficient()),
         },
         PgType::Void => Datum::Text(String::new()),
-        PgType::User(..) => user::decode_binary(bytes, ty, settings)?,
+        PgType::User(..) => user::decode(bytes, ty, settings)?,
         PgType::UserArray(kind @ UserKind::Domain, oid) => {
             let mut value = decode_array(bytes, ty, PgType::User(kind, oid), -1, settings)?;
             if let Datum::Array(array) = &mut value {
@@ -130,7 +131,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Float4(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Numeric(value) => value.encode_binary(out),
-        Datum::Record(record) => record.encode_binary(out)?,
+        Datum::Record(record) => user::encode_record(record, out)?,
         Datum::Enum(value) => out.extend_from_slice(value.label.as_bytes()),
         Datum::Text(value) if ty == PgType::Bpchar => {
             let mut padded = value.clone();

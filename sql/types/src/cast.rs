@@ -14,16 +14,18 @@
 //!
 //! Sources: `pg_cast` of PostgreSQL 15.
 
+mod record;
+
 use sql_error::SqlError;
 
 use super::arithmetic::narrow;
 use super::datetime::{
     date_to_timestamp, is_infinite, local_to_utc, round_micros, round_timestamp, split, timestamp_to_date, utc_to_local,
 };
-use super::float::{parse_f32, parse_f64};
 use super::interval::Qualifier;
+use super::text::float::{parse_f32, parse_f64};
 use super::text::{char_byte, char_text, fit_string, truncate_name};
-use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, format_type, json, parse_text, to_text, user};
+use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, format_type, json, parse_text, to_text};
 
 /// Where a cast is applied without being asked for; each level includes those before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -149,7 +151,7 @@ fn convert(
             Qualifier::of_typmod(typmod).apply(super::interval::parse(text, -1)?).map(Datum::Interval)
         }
         (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
-        (Datum::Record(record), PgType::User(..)) => user::cast_record(record, to, cut, settings),
+        (Datum::Record(row), PgType::User(..)) => record::cast_record(row, to, cut, settings),
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
         (Datum::Jsonb(text), PgType::Bool) => match text.as_str() {
             "true" => Ok(Datum::Bool(true)),
@@ -321,6 +323,21 @@ fn to_moment(datum: &Datum, to: PgType, typmod: i32, settings: &TypeSettings) ->
         }
         _ => return None,
     })
+}
+
+/// The type that CASE, UNION and their like choose for values of these; text if all are unknown.
+///
+/// # Errors
+/// The candidate, and a type that does not go with it.
+pub fn common_type(types: impl Iterator<Item = PgType> + Clone) -> Result<PgType, (PgType, PgType)> {
+    let casts = |from, to| cast_context(from, to) == Some(CastContext::Implicit);
+    let mut known = types.filter(|ty| *ty != PgType::Unknown);
+    let wider = |so_far: PgType, next| {
+        if !so_far.is_preferred() && casts(so_far, next) && !casts(next, so_far) { next } else { so_far }
+    };
+    let common = known.clone().reduce(wider).unwrap_or(PgType::Text);
+    let is_kin = |ty: PgType| ty.category() == common.category() || (ty.is_string() && common.is_string());
+    known.find(|ty| !is_kin(*ty) || !casts(*ty, common)).map_or(Ok(common), |other| Err((common, other)))
 }
 
 #[cfg(test)]

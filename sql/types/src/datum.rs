@@ -2,11 +2,13 @@
 
 mod array;
 mod range;
+mod record;
 
 pub use array::{ArrayValue, Dimension};
 pub use range::{Cut, RangeValue, Span};
+pub use record::RecordValue;
 
-use super::{EnumValue, Field, Numeric, PgType, RecordValue, UserKind};
+use super::{Field, Numeric, PgType, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -61,6 +63,17 @@ pub enum Datum {
     Record(Box<RecordValue>),
     /// A value of an enum.
     Enum(std::sync::Arc<EnumValue>),
+}
+
+/// A value of an enum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EnumValue {
+    /// The OID of its type.
+    pub type_oid: u32,
+    /// What is stored of it. Keys compare as the values were declared; a value keeps its key for ever.
+    pub key: Vec<u8>,
+    /// What it is called.
+    pub label: String,
 }
 
 /// A span of time whose months, days and microseconds stay apart, because months and days vary in length.

@@ -19,14 +19,13 @@
 //! Sources: PostgreSQL 15 manual, chapters 8 (data types), 9 (functions and operators), 10 (type conversion).
 
 mod arithmetic;
-mod array;
 mod binary;
 mod bytea;
 mod cast;
 mod compare;
 pub mod datetime;
 mod datum;
-mod float;
+mod full_type;
 #[cfg(test)]
 mod golden;
 pub mod interval;
@@ -34,7 +33,6 @@ pub mod json;
 pub mod numeric;
 mod pg_type;
 pub mod range;
-mod record;
 mod settings;
 mod sql_name;
 mod text;
@@ -45,15 +43,15 @@ pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
 };
 pub use binary::{decode, decode_binary, encode_binary, utf8};
-pub use cast::{CastContext, cast, cast_context};
+pub use cast::{CastContext, cast, cast_context, common_type};
 pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::row_bytes;
-pub use datum::{ArrayValue, Cut, Datum, Dimension, Interval, RangeValue, Span};
+pub use datum::{ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span};
+pub use full_type::{Domain, Field, Type};
 pub use numeric::Numeric;
 pub use pg_type::{PgType, UserKind};
-pub use record::{Field, RecordValue, Type, common_type};
 pub use settings::{Names, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
 pub use text::{format_text, parse_text, to_text};
 pub use time_zone::{TimeZone, parse_offset};
-pub use user::{Domain, EnumValue, UserType, UserTypes};
+pub use user::{UserType, UserTypes};

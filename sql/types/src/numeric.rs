@@ -179,14 +179,6 @@ impl Numeric {
         }
     }
 
-    /// As an integer of any size, rounded half away from zero; none when it is not finite.
-    pub fn to_bigint(&self) -> Option<BigInt> {
-        match self {
-            Numeric::Finite { unscaled, scale } => Some(rescale(unscaled, *scale, 0)),
-            _ => None,
-        }
-    }
-
     /// Without trailing zeros after the point (`trim_scale`).
     pub fn trim_scale(&self) -> Numeric {
         let Numeric::Finite { unscaled, scale } = self else { return self.clone() };

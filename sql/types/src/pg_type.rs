@@ -3,6 +3,8 @@
 //! One table holds every fact; each line makes a scalar type and its array type. A type that a user has made is only named here,
 //! by its kind and OID: what it consists of is in [`crate::UserTypes`].
 
+mod user;
+
 /// What a type is that a user has made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum UserKind {

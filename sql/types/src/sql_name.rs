@@ -3,9 +3,12 @@
 use sql_error::SqlError;
 use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
 
-use super::PgType;
 use super::interval::Qualifier;
 use super::numeric::{numeric_typmod, precision_and_scale};
+use super::{PgType, TypeSettings};
+
+/// With an OID behind it, stands for the name of a type where no catalog is at hand.
+const PLACEHOLDER: &str = "type#";
 
 /// A type and its modifier by any of its SQL names without modifiers: `integer`, `_text`, `timestamp with time zone`, `int4[]`.
 pub fn from_sql_name(name: &str) -> Option<PgType> {
@@ -238,7 +241,42 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::TimestampTz => format!("timestamp{seconds} with time zone"),
         PgType::Time => format!("time{seconds} without time zone"),
         PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
-        PgType::User(_, oid) => format!("{}{oid}", super::user::PLACEHOLDER),
+        PgType::User(_, oid) => format!("{}{oid}", PLACEHOLDER),
         other => other.typname().into(),
+    }
+}
+
+impl std::fmt::Display for PgType {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&format_type(*self, -1))
+    }
+}
+
+impl TypeSettings {
+    /// As [`format_type`], with the names of the types that users have made.
+    pub fn type_name(&self, ty: PgType, typmod: i32) -> String {
+        self.name_types(&format_type(ty, typmod))
+    }
+
+    /// A text in which the placeholders that [`format_type`] has left are replaced by names.
+    pub fn name_types(&self, text: &str) -> String {
+        let mut parts = text.split(PLACEHOLDER);
+        let mut out = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (digits, rest) = part.split_at(part.bytes().take_while(u8::is_ascii_digit).count());
+            match digits.parse().ok().and_then(|oid| self.names.as_ref()?.user_type_name(oid)) {
+                Some(name) => out.extend([&name, rest]),
+                None => out.extend([PLACEHOLDER, part]),
+            }
+        }
+        out
+    }
+
+    /// The OID of the type of this name.
+    pub fn type_oid(&self, name: &str) -> Option<u32> {
+        let of_user = || self.names.as_ref()?.user_type_oid(name);
+        // In quotes, a name such as "Date" is not the built-in one.
+        let quoted = if name.contains('"') { of_user() } else { None };
+        quoted.or_else(|| from_sql_name(name).map(PgType::oid)).or_else(of_user)
     }
 }

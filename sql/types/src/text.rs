@@ -1,14 +1,15 @@
 //! Values in PostgreSQL's text format, and the dispatch to the types' own pages.
 
+mod array;
+pub(super) mod float;
 mod range;
+mod user;
 
 use std::fmt::Write as _;
 
 use sql_error::SqlError;
 
-use super::{
-    Datum, Numeric, PgType, TypeSettings, UserKind, array, bytea, datetime, float, format_type, interval, json, user,
-};
+use super::{Datum, Numeric, PgType, TypeSettings, UserKind, bytea, datetime, format_type, interval, json};
 
 /// Reads a value in text format, applying the modifier (-1 for none).
 ///
@@ -91,7 +92,7 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
             Ok(())
         }
         Datum::Record(record) => {
-            record.format(settings, out);
+            user::format_record(record, settings, out);
             Ok(())
         }
         Datum::Enum(value) => out.write_str(&value.label),

@@ -2,8 +2,8 @@
 
 use sql_error::{SqlError, code};
 
-use super::text::{format_text, parse_text};
-use super::{ArrayValue, Datum, Dimension, PgType, TypeSettings};
+use super::{format_text, parse_text};
+use crate::{ArrayValue, Datum, Dimension, PgType, TypeSettings};
 
 /// Reads an array literal.
 pub fn parse(text: &str, element: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {

@@ -2,7 +2,7 @@
 
 use sql_error::SqlError;
 
-use super::text::invalid_syntax;
+use super::invalid_syntax;
 
 /// `double precision` in text.
 pub fn format_f64(value: f64) -> String {

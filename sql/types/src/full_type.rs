@@ -1,0 +1,103 @@
+//! Types with all that is known of them.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
+
+use super::{PgType, UserKind};
+
+/// A type with its modifier and, for rows and arrays of them, their fields.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Type {
+    /// The type itself.
+    pub base: PgType,
+    /// PostgreSQL's type modifier; -1 for none.
+    pub typmod: i32,
+    /// `None` too for rows whose fields may differ from one to the next. Those of a composite type are in [`super::UserTypes`].
+    #[serde(skip)]
+    pub fields: Option<Arc<[Field]>>,
+    /// The domain that it, or each of its elements, was declared as.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<Domain>,
+}
+
+/// A domain, as a [`Type`] refers to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Domain {
+    /// Its OID.
+    pub oid: u32,
+    /// The type of its values, which tells an array of the domain from a domain over an array, and both from their elements.
+    pub base: PgType,
+}
+
+/// A field of a row.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Field {
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub ty: Type,
+}
+
+impl From<PgType> for Type {
+    fn from(base: PgType) -> Type {
+        Type::new(base, -1)
+    }
+}
+
+impl Type {
+    /// One without fields.
+    pub fn new(base: PgType, typmod: i32) -> Type {
+        Type { base, typmod, fields: None, domain: None }
+    }
+
+    /// That of rows with these fields.
+    pub fn record(fields: Arc<[Field]>) -> Type {
+        Type { fields: Some(fields), ..PgType::Record.into() }
+    }
+
+    /// That of an array of these.
+    ///
+    /// # Errors
+    /// 42704 for an array.
+    pub fn array(&self) -> Result<Type, SqlError> {
+        let missing = || SqlError::new("42704", format!("could not find array type for data type {}", self.base));
+        Ok(Type { base: self.base.array().ok_or_else(missing)?, ..self.clone() })
+    }
+
+    /// Whether it is an array, of which a larger one is made by adding a dimension, and is of the same type.
+    pub fn is_nested_in_arrays(&self) -> bool {
+        self.base.is_array() && !self.base.is_vector()
+    }
+
+    /// Whether its values have an equality and an order.
+    pub fn is_comparable(&self) -> bool {
+        !matches!(self.base, PgType::Json | PgType::JsonArray | PgType::Void)
+            && self.fields.iter().all(|fields| fields.iter().all(|field| field.ty.is_comparable()))
+    }
+
+    /// Whether the fields of both have the same types, as far as they are known.
+    pub fn has_fields_like(&self, other: &Type) -> bool {
+        let (Some(ours), Some(theirs)) = (&self.fields, &other.fields) else { return true };
+        let is_like =
+            |(one, other): (&Field, &Field)| one.ty.base == other.ty.base && one.ty.has_fields_like(&other.ty);
+        ours.len() == theirs.len() && ours.iter().zip(theirs.iter()).all(is_like)
+    }
+}
+
+impl Type {
+    /// The type as it was declared: its domain, or an array of that, if it has one.
+    pub fn declared(&self) -> PgType {
+        match self.domain {
+            Some(Domain { oid, base }) if base == self.base => PgType::User(UserKind::Domain, oid),
+            Some(Domain { oid, base }) if base.array() == Some(self.base) => PgType::UserArray(UserKind::Domain, oid),
+            _ => self.base,
+        }
+    }
+
+    /// The type that a client is told for a column: the base of a domain, but an array of a domain as it is.
+    pub fn on_the_wire(&self) -> PgType {
+        if let array @ PgType::UserArray(..) = self.declared() { array } else { self.base }
+    }
+}
