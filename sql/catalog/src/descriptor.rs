@@ -1,6 +1,7 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
 use serde::{Deserialize, Serialize};
+use sql_context::names::is_named;
 use sql_types::PgType;
 use txn::zone::ZoneOptions;
 
@@ -256,7 +257,7 @@ impl IndexDescriptor {
 impl TableDescriptor {
     /// The column of that name.
     pub fn column(&self, name: &str) -> Option<&ColumnDescriptor> {
-        self.columns.iter().find(|column| column.name == name)
+        self.columns.iter().find(|column| is_named(&column.name, name))
     }
 
     /// The column of that ID.

@@ -1,9 +1,11 @@
 //! The whole catalog as of one version, in memory.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use clock::Timestamp;
+use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 
 use super::{DatabaseDescriptor, Descriptor, SchemaDescriptor, SequenceDescriptor, Table};
@@ -53,7 +55,7 @@ impl Catalog {
 
     /// The database of that name.
     pub fn database(&self, name: &str) -> Option<&Arc<DatabaseDescriptor>> {
-        self.databases.values().find(|database| database.name == name)
+        self.databases.values().find(|database| is_named(&database.name, name))
     }
 
     /// The database with that OID.
@@ -68,7 +70,7 @@ impl Catalog {
 
     /// The schema of that name in a database.
     pub fn schema(&self, database_id: u32, name: &str) -> Option<&Arc<SchemaDescriptor>> {
-        self.schemas.values().find(|schema| schema.database_id == database_id && schema.name == name)
+        self.schemas.values().find(|schema| schema.database_id == database_id && is_named(&schema.name, name))
     }
 
     /// The schema with that OID.
@@ -106,7 +108,10 @@ impl Catalog {
 
     /// What a name in a schema stands for.
     pub fn relation(&self, schema_id: u32, name: &str) -> Option<RelationRef> {
-        self.relations.get(&schema_id)?.get(name).copied()
+        // Of the names that begin so, the very one comes first; else perhaps one that an earlier build kept whole.
+        let from = (Bound::Included(name), Bound::Unbounded);
+        let (kept, relation) = self.relations.get(&schema_id)?.range::<str, _>(from).next()?;
+        is_named(kept, name).then_some(*relation)
     }
 
     /// The names in a schema, in order, with what they stand for.

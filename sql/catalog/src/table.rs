@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
+use sql_context::names::is_named;
 use sql_storage::{RowCodec, StoredColumn};
 use sql_types::{Datum, TypeSettings, parse_text};
 
@@ -67,7 +68,7 @@ impl Table {
 
     /// Where the column of that name stands in `columns`.
     pub fn position(&self, name: &str) -> Option<usize> {
-        self.descriptor.columns.iter().position(|column| column.name == name)
+        self.descriptor.columns.iter().position(|column| is_named(&column.name, name))
     }
 
     /// Where the column of that ID stands in `columns`.

@@ -1,6 +1,6 @@
 //! What a statement runs in, whichever room works on it: its session's settings, its cancel token and deadline, its memory, its thread.
 //!
-//! Knows nothing of tables, syntax and plans.
+//! Also the rules for names, which all rooms share. Knows nothing of tables, syntax trees and plans.
 
 pub mod activity;
 pub mod apart;
@@ -8,6 +8,7 @@ mod cancel;
 mod column;
 pub mod interrupt;
 pub mod memory;
+pub mod names;
 pub mod timeouts;
 mod view;
 

@@ -1,10 +1,11 @@
 //! `format`: text by template.
 
+use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_types::Datum;
 
 use super::registry::Call;
-use super::strings::{quote_identifier, quote_literal};
+use super::strings::quote_literal;
 
 fn wrong(message: impl Into<std::borrow::Cow<'static, str>>) -> SqlError {
     SqlError::new("22023", message.into().into_owned())

@@ -286,20 +286,7 @@ fn joins(r: &mut Registry) {
     r.strict("name", &[Text], Name, |_, a| Ok(a[0].clone()));
 }
 
-/// An identifier, in quotes if it needs them.
-pub(super) fn quote_identifier(name: &str) -> String {
-    let plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
-        && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_');
-    const RESERVED: [&str; 18] = [
-        "all", "and", "as", "case", "default", "desc", "from", "group", "in", "limit", "not", "null", "order",
-        "select", "table", "user", "where", "with",
-    ];
-    match plain && !RESERVED.contains(&name) {
-        true => name.to_owned(),
-        false => format!("\"{}\"", name.replace('"', "\"\"")),
-    }
-}
-
+/// A string as a literal.
 pub(super) fn quote_literal(value: &str) -> String {
     let quoted = value.replace('\'', "''");
     match quoted.contains('\\') {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sql_context::SessionView;
+use sql_context::names::quote_identifier;
 use sql_types::{Names, PgType};
 
 use super::rows::{function_id, function_name};
@@ -293,22 +294,4 @@ pub(super) fn split_name(text: &str) -> Option<Vec<String>> {
             None => return None,
         }
     }
-}
-
-/// PostgreSQL's `quote_ident`: quoted only where needed.
-pub(super) fn quote_identifier(name: &str) -> String {
-    let plain = name.chars().enumerate().all(|(at, c)| match c {
-        'a'..='z' | '_' => true,
-        '0'..='9' => at > 0,
-        _ => false,
-    });
-    if plain && !name.is_empty() && !is_reserved(name) {
-        return name.to_owned();
-    }
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-/// Whether PostgreSQL 15 needs quotes for a name because it is a keyword.
-fn is_reserved(name: &str) -> bool {
-    include_str!("keywords.txt").lines().any(|keyword| keyword == name)
 }

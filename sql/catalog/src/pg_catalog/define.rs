@@ -1,7 +1,9 @@
 //! Objects written down as the SQL that would make them.
 
+use sql_context::names::quote_identifier;
+
 use super::Context;
-use super::context::{Relation, quote_identifier, shown_indexes};
+use super::context::{Relation, shown_indexes};
 use crate::{IndexDescriptor, Table};
 
 /// `CREATE INDEX …`, the table's name always qualified.

@@ -1,10 +1,11 @@
 //! From names to OIDs and back, and what the search path shows.
 
+use sql_context::names::quote_identifier;
 use sql_types::{Datum, Names, PgType, from_sql_name};
 
 use super::{Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
-use crate::pg_catalog::context::{quote_identifier, role_name};
+use crate::pg_catalog::context::role_name;
 use crate::pg_catalog::rows::{function_id, function_name};
 
 pub(super) const FUNCTIONS: &[Definition] = &[

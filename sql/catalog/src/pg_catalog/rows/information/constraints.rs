@@ -1,7 +1,9 @@
 //! The constraint views of `information_schema`. NOT NULL counts as a check there, as PostgreSQL has it.
 
+use sql_context::names::quote_identifier;
+
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
-use crate::pg_catalog::context::{index_columns, quote_identifier, shown_indexes};
+use crate::pg_catalog::context::{index_columns, shown_indexes};
 use crate::pg_catalog::rows::constraint::mentions;
 use crate::{IndexDescriptor, Table};
 
