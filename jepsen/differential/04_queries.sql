@@ -80,7 +80,6 @@ SELECT unnest(ARRAY[1, 2, 3]);
 SELECT * FROM unnest(ARRAY['a', 'b']) WITH ORDINALITY AS u(x, n);
 SELECT id, unnest(tags) FROM p WHERE id IN (1, 4) ORDER BY 1, 2;
 SELECT id, t FROM p, unnest(tags) t ORDER BY 1, 2;
--- differs: the parser takes a subscript behind an array's brackets too
 SELECT ARRAY[1, 2][1];
 SELECT ARRAY[1, 2] || 3, 0 || ARRAY[1], ARRAY[1] || ARRAY[2, 3], (ARRAY['a', 'b'])[3], array_length(ARRAY[1, 2], 1), cardinality(ARRAY[]::int[]), '{1,2}'::int[];
 SELECT ARRAY[1, 2] @> ARRAY[1], ARRAY[1] <@ ARRAY[1, 2], ARRAY[1, 2] && ARRAY[2, 3], 1 = ANY (ARRAY[1, 2]), 3 <> ALL (ARRAY[1, 2]), ARRAY[1, 2] = ARRAY[1, 2], ARRAY[1, 2] < ARRAY[1, 3];
@@ -125,7 +124,6 @@ SELECT sum(1 / (id - 3)) FROM p;
 SELECT max(pay) FILTER (WHERE id < 0), coalesce(sum(pay), 0) FROM p WHERE id < 0;
 SELECT sum(9223372036854775807::int8 * 1) FROM generate_series(1, 3);
 SELECT sum(2147483647) FROM generate_series(1, 3);
--- refused: not written yet
 SELECT count(*) FROM p TABLESAMPLE BERNOULLI (100);
 -- refused: lock_timeout says how long to wait
 SELECT id FROM p FOR UPDATE NOWAIT;

@@ -163,7 +163,6 @@ SELECT * FROM rt FOR KEY SHARE;
 -- refused: a transaction is serializable without it
 SELECT * FROM rt FOR UPDATE SKIP LOCKED;
 SELECT * FROM ONLY rt;
--- refused: not written yet
 SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x;
 SELECT * FROM generate_series(1, 2) WITH ORDINALITY;
 -- refused: there are no composite values
@@ -174,13 +173,11 @@ SELECT n FROM rt GROUP BY GROUPING SETS ((n), ());
 -- refused: not written yet
 SELECT n FROM rt GROUP BY DISTINCT n;
 SELECT count(*) FILTER (WHERE n > 0) FROM rt;
--- refused: not written yet
 SELECT sum(n) OVER (ORDER BY id GROUPS BETWEEN 1 PRECEDING AND CURRENT ROW EXCLUDE TIES) FROM rt;
 SELECT n FROM rt FETCH FIRST 2 ROWS WITH TIES;
 SELECT n FROM rt ORDER BY n FETCH FIRST ROW ONLY;
 SELECT n FROM rt OFFSET 1 ROWS;
 SELECT n FROM rt LIMIT ALL;
--- refused: not written yet
 SELECT n FROM rt ORDER BY n USING <;
 SELECT n FROM rt NATURAL JOIN rt r2;
 SELECT 1 UNION ALL BY NAME SELECT 2;
@@ -194,14 +191,12 @@ SELECT n::text COLLATE "de_DE" FROM rt;
 SELECT xmlelement(name a);
 -- refused: not written yet
 SELECT 'a' IS NORMALIZED;
--- differs: the parser takes a subscript behind an array's brackets too
 SELECT ARRAY[1,2,3][1:2];
 SELECT ROW(1, 'a');
 SELECT ROW(rt.*) FROM rt;
 SELECT (ROW(1,2)).f1;
 SELECT CAST('1' AS int), int4 '1', int4('1');
 SELECT 1 OPERATOR(pg_catalog.+) 2;
--- refused: not written yet
 SELECT @ -5, |/ 4, ||/ 27, 5 !;
 SELECT 'a' LIKE ANY (ARRAY['a']), 'a' ~ ANY (ARRAY['a']);
 SELECT 1 = SOME (ARRAY[1]);

@@ -28,6 +28,7 @@ use std::collections::BTreeSet;
 
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
+use sql_parser::{Annotations, Statement};
 use sql_types::PgType;
 use sqlparser::tokenizer::Location;
 
@@ -42,6 +43,8 @@ pub struct Binder<'a> {
     pub context: FunctionContext<'a>,
     /// The statement's whole text, for the positions of errors.
     text: &'a str,
+    /// What the statement says beside its tree.
+    pub annotations: &'a Annotations,
     /// The types of the parameters, as far as they are known.
     pub params: ParamTypes,
     /// All columns so far, by ID.
@@ -66,6 +69,7 @@ impl<'a> Binder<'a> {
         Binder {
             context,
             text,
+            annotations: Annotations::NONE,
             params: ParamTypes::given(given),
             columns: Vec::new(),
             tables: BTreeSet::new(),
@@ -75,6 +79,11 @@ impl<'a> Binder<'a> {
             subplans: 0,
             unreached: 0,
         }
+    }
+
+    /// The same for the whole tree of a statement, whose annotations belong to it.
+    pub fn of_statement(context: FunctionContext<'a>, statement: &'a Statement, given: &[Option<PgType>]) -> Self {
+        Binder { annotations: &statement.annotations, ..Binder::new(context, &statement.text, given) }
     }
 
     /// Gives an error a place in the text, unless it has one.

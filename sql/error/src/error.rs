@@ -23,6 +23,7 @@ pub mod code {
     pub const INVALID_BINARY_REPRESENTATION: &str = "22P03";
     pub const BAD_COPY_FILE_FORMAT: &str = "22P04";
     pub const SEQUENCE_LIMIT_EXCEEDED: &str = "2200H";
+    pub const INVALID_TABLESAMPLE_ARGUMENT: &str = "2202H";
     pub const NOT_NULL_VIOLATION: &str = "23502";
     pub const FOREIGN_KEY_VIOLATION: &str = "23503";
     pub const UNIQUE_VIOLATION: &str = "23505";
@@ -41,6 +42,7 @@ pub mod code {
     pub const STATEMENT_COMPLETION_UNKNOWN: &str = "40003";
     pub const DEADLOCK_DETECTED: &str = "40P01";
     pub const SYNTAX_ERROR: &str = "42601";
+    pub const NAME_TOO_LONG: &str = "42622";
     pub const AMBIGUOUS_COLUMN: &str = "42702";
     pub const AMBIGUOUS_FUNCTION: &str = "42725";
     pub const DUPLICATE_ALIAS: &str = "42712";

@@ -7,7 +7,7 @@
 //!                         stack at hand suffices ─▶ there        else ─▶ on a mapped one, unmapped at the end
 //! ```
 //!
-//! Trees of expressions and plans are walked by recursion: by us, by the parser, by the planner library, and by whatever clones,
+//! Trees of expressions and plans are walked by recursion: by us, by sqlparser, by DataFusion, and by whatever clones,
 //! compares and drops them. None of that can be told to use less stack, so it is given enough: so many bytes for each level that the
 //! statement has. Mapped memory that is not touched costs nothing.
 //!
@@ -33,7 +33,7 @@ use crate::{SqlError, code};
 pub const LEVELS_MAX: usize = 5_000;
 /// The most levels of an expression that a table keeps: it is evaluated and dropped beside statements that were measured without it.
 pub const KEPT_LEVELS_MAX: usize = 500;
-/// What a level is given. The largest frames are the planner library's, of a subquery in FROM, which counts as several levels.
+/// What a level is given. The largest frames are the binder's and the planner's, of a subquery in FROM, which counts as several levels.
 const LEVEL_BYTES: usize = if cfg!(debug_assertions) { 40 << 10 } else { 20 << 10 };
 /// What a statement takes besides: the frames below the ones that recur.
 const BASE_BYTES: usize = 384 << 10;

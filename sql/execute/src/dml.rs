@@ -13,7 +13,6 @@
 
 pub mod change;
 pub mod clauses;
-pub mod foreign;
 pub mod insert;
 pub mod rules;
 mod upsert;

@@ -1,9 +1,46 @@
-//! Text to syntax trees: sqlparser with PostgreSQL's dialect, and the statements that only Meridian has.
+//! How a text becomes statements.
+//!
+//! ```text
+//!   text ─ lexer ─▶ tokens ─ grammar ─▶ syntax tree ─ levels ─▶ Statement
+//!          PostgreSQL's      PostgreSQL's rules,      how deep     its tree, its annotations,
+//!          lexical rules     on sqlparser's Parser    it nests     its text
+//! ```
+//!
+//! 1. [`parse`] hands the whole text to the `lexer`, once. It joins string continuations, ends operators where PostgreSQL does, and
+//!    truncates names to 63 bytes. No token is changed, moved or removed after that.
+//! 2. The `grammar` reads the tokens from left to right and never goes back, so its time is linear, and the token at which it stops is
+//!    the one that a syntax error names. `grammar/statement.rs` recognises every statement by its first words: **a new statement
+//!    begins there**.
+//! 3. Each rule is a method that takes tokens from sqlparser's `Parser` and builds sqlparser's tree. Where a routine of sqlparser reads
+//!    just what PostgreSQL reads (CASE, when a constraint is checked), the rule calls it, and our `Dialect` leads it back to our expressions.
+//!    The other rules are ours, because sqlparser has no hooks for names, types, FROM or the clauses of a query, and its routines for
+//!    them take reserved words and the syntax of other databases.
+//! 4. What sqlparser's tree has no place for is a node of ours: a whole statement is a [`StatementKind`], a clause is one of the
+//!    [`Annotations`].
+//! 5. `levels` measures the tree, so that whoever walks it has room on the stack: see [`sql_error::stack`].
+//!
+//! | the text has | the error |
+//! |---|---|
+//! | what PostgreSQL does not read either | 42601, with PostgreSQL's words and position |
+//! | what PostgreSQL reads and Meridian has no tree for | 0A000, by name |
+//! | more levels than are followed | 54001 |
+//!
+//! One such error fails the whole text, before any of its statements runs.
 //!
 //! Knows nothing of what names mean.
+//!
+//! Sources: PostgreSQL 15 manual, "SQL Syntax" and "SQL Commands".
 
+mod annotations;
+mod grammar;
+mod levels;
+mod lexer;
 mod parse;
 mod statement;
+#[cfg(test)]
+mod tests;
 
-pub use parse::{check_kept, parse, parse_expression, position_of};
+pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, ROWS_FROM};
+pub use levels::check_kept;
+pub use parse::{parse, parse_expression, position_of};
 pub use statement::{Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};

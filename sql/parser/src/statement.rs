@@ -1,14 +1,12 @@
-//! SQL text cut into statements.
-//!
-//! The text is tokenized once. Statements end at semicolons; each keeps its own text, and is parsed by itself, so that an
-//! error's position counts from the start of the whole text. Statements the parser library does not know (`ALTER TABLE …
-//! SPLIT AT`, `SHOW RANGES`, `CHECK REPLICAS`, …) are recognised by their first words.
+//! A parsed statement: sqlparser's tree, or a node of ours for what only Meridian has (`ALTER TABLE … SPLIT AT`, `SHOW RANGES`, …).
 
 use std::sync::Arc;
 
 use sql_context::memory::Hold;
 use sql_error::stack::Deep;
 use sqlparser::ast::{self, Expr, Ident, ObjectName};
+
+use crate::annotations::Annotations;
 
 /// One parsed statement.
 #[derive(Clone, Debug)]
@@ -19,6 +17,8 @@ pub struct Statement {
     pub sql: Arc<str>,
     /// What it says.
     pub kind: Arc<Deep<StatementKind>>,
+    /// What it says beside its tree.
+    pub annotations: Arc<Annotations>,
     /// The past that it reads, or that its transaction is to read.
     pub as_of: Option<Arc<ast::Expr>>,
     /// What all statements of its text take together, where that is counted.
@@ -34,7 +34,7 @@ pub struct Statement {
 pub enum StatementKind {
     /// Nothing.
     Empty,
-    /// What the parser library makes of it.
+    /// What sqlparser has a tree for.
     Sql(ast::Statement),
     /// `ALTER {TABLE | INDEX} t [UN]SPLIT AT VALUES (…), …`; without rows `UNSPLIT ALL`.
     SplitAt { relation: ast::ObjectName, rows: Vec<Vec<ast::Expr>>, is_undone: bool },
@@ -81,6 +81,7 @@ pub enum ZoneTarget {
     DefaultRange,
     /// `RANGE system`.
     SystemRange,
+    /// A database.
     Database(Ident),
     /// A table or an index.
     Relation(ObjectName),
@@ -102,7 +103,9 @@ pub enum ZoneChange {
 pub struct Partitioning {
     /// RANGE, not LIST.
     pub is_range: bool,
+    /// The columns that tell the partitions apart.
     pub columns: Vec<Ident>,
+    /// Those of the partitions.
     pub names: Vec<Ident>,
     /// For each name the rows of its list; or its two bounds, of which MINVALUE and MAXVALUE are empty.
     pub values: Vec<Vec<Vec<Expr>>>,
@@ -114,7 +117,7 @@ impl Statement {
         &self.sql
     }
 
-    /// What the parser library makes of it, if it knows it.
+    /// Its tree, if that is one of sqlparser's.
     pub fn ast(&self) -> Option<&ast::Statement> {
         match &**self.kind {
             StatementKind::Sql(statement) => Some(statement),
@@ -139,6 +142,7 @@ impl Statement {
             text: nothing.clone(),
             sql: nothing,
             kind: Arc::new(Deep::new(0, StatementKind::Empty)),
+            annotations: Arc::default(),
             as_of: None,
             hold: None,
         }
@@ -147,7 +151,7 @@ impl Statement {
     /// A statement within another: what PREPARE prepares, what EXPLAIN explains.
     pub fn inner(&self, statement: ast::Statement) -> Self {
         let kind = Arc::new(Deep::new(self.levels(), StatementKind::Sql(statement)));
-        Statement { text: self.text.clone(), sql: self.sql.clone(), kind, as_of: None, hold: self.hold.clone() }
+        Statement { kind, as_of: None, ..self.clone() }
     }
 
     /// Whether it may be executed in a failed transaction: COMMIT, ROLLBACK and their kin.

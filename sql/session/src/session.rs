@@ -18,6 +18,7 @@ mod weight;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_context::names::truncated;
 use sql_context::{CancelToken, Deadline, SessionView, Timeouts};
 use sql_parser::Statement;
 
@@ -207,6 +208,10 @@ impl Session {
     ) -> Result<Arc<Prepared>, SqlError> {
         if self.open.failed && !statement.ends_transaction() {
             return Err(SqlError::in_failed_transaction());
+        }
+        for name in statement.annotations.truncated_names.iter().filter(|_| self.settings.tells(Severity::Notice)) {
+            let message = format!("identifier \"{name}\" will be truncated to \"{}\"", truncated(name));
+            self.notices.push(Notice { severity: "NOTICE", error: SqlError::new(code::NAME_TOO_LONG, message) });
         }
         if !statement.begins_transaction() && !statement.sets_transaction() {
             self.adopt_as_of(statement).await?;

@@ -41,7 +41,6 @@ impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Result<Expr> {
         let (name, filter) = (function_name(&function.name)?, function.filter.as_deref());
         let mut call = CallSyntax { name, filter, within_group: &function.within_group, ..CallSyntax::default() };
-        refuse_any(&[(function.null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS")])?;
         match &function.args {
             FunctionArguments::None => {}
             FunctionArguments::Subquery(query) if call.name == "array" => {
@@ -61,7 +60,7 @@ impl Binder<'_> {
             }
         }
         let bound = match &function.over {
-            Some(over) => self.window_call(&call, over),
+            Some(over) => self.window_call(&call, &function.name, over),
             None if sql_functions::is_aggregate(&call.name) => self.aggregate_call(&call),
             None => call.check_plain().and_then(|()| self.plain_call(&call.name, call.args)),
         };
@@ -188,21 +187,18 @@ impl Binder<'_> {
 
     /// The functions that have a syntax of their own.
     pub(super) fn special_call(&mut self, expr: &Ast) -> Result<Expr> {
-        let plain = ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime);
         let (name, args) = match expr {
             Ast::AtTimeZone { timestamp, time_zone } => ("timezone", self.bind_all([&**time_zone, timestamp])?),
             Ast::Extract { field, expr, .. } => {
                 ("extract", vec![string(&field.to_string().trim_matches('\'').to_lowercase()), self.bind(expr)?])
             }
-            Ast::Ceil { expr, field } if *field == plain => ("ceil", vec![self.bind(expr)?]),
-            Ast::Floor { expr, field } if *field == plain => ("floor", vec![self.bind(expr)?]),
             Ast::Position { expr, r#in } => ("position", self.bind_all([&**r#in, expr])?),
-            Ast::Substring { expr, substring_from: from, substring_for: count, shorthand, .. } => {
+            Ast::Substring { expr, substring_from: from, substring_for: count, .. } => {
                 let mut args = self.bind_all([&**expr].into_iter().chain(from.as_deref()).chain(count.as_deref()))?;
                 if from.is_none() && count.is_some() {
                     args.insert(1, integer(1));
                 }
-                (if *shorthand { "substr" } else { "substring" }, args)
+                ("substring", args)
             }
             Ast::Trim { trim_where, trim_what, expr, trim_characters } => {
                 let args = [&**expr].into_iter().chain(trim_what.as_deref()).chain(trim_characters.iter().flatten());
@@ -260,7 +256,8 @@ pub(super) fn function_name(name: &ast::ObjectName) -> Result<String> {
     Ok(parts[usize::from(parts.len() > 1 && parts[0] == "pg_catalog")..].join("."))
 }
 
-fn positional(arg: &FunctionArg) -> Result<&Ast> {
+/// The value of an argument that has no name.
+pub(super) fn positional(arg: &FunctionArg) -> Result<&Ast> {
     match arg {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
         FunctionArg::Unnamed(_) => fail(code::SYNTAX_ERROR, "syntax error at or near \"*\""),

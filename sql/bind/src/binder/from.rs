@@ -6,14 +6,16 @@ use sql_catalog::pg_catalog::SystemTable;
 use sql_catalog::{RelationRef, Table, pg_catalog};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_types::PgType;
+use sql_parser::ROWS_FROM;
+use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
 
-use super::call::function_name;
+use super::call::{function_name, positional};
+use super::column_name::name_of;
 use super::expression::fields_of;
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
-use super::{Binder, Clause, Output, Result, fail, name_parts, normalize, refuse_any};
+use super::{Binder, Clause, Output, Result, fail, name_parts, normalize};
 use crate::tree::{Access, ColumnId, Comparison, Expr, JoinKind, Node, Op, Rel, Scan};
 
 impl Binder<'_> {
@@ -70,8 +72,7 @@ impl Binder<'_> {
         let mut right = level(|| self.factor(&join.relation))?;
         let end = self.scope().items.len();
         let on = match constraint {
-            JoinConstraint::None if matches!(join.join_operator, CrossJoin(_)) => Vec::new(),
-            JoinConstraint::None => return fail(code::SYNTAX_ERROR, "syntax error: a JOIN needs ON or USING"),
+            JoinConstraint::None => Vec::new(),
             JoinConstraint::On(on) => {
                 self.without_items(start, |binder| binder.conditions(Some(on), Clause::Row("JOIN/ON")))?
             }
@@ -156,37 +157,23 @@ impl Binder<'_> {
     fn factor(&mut self, factor: &TableFactor) -> Result<Rel> {
         let start = self.scope().items.len();
         let ((rel, item), alias) = match factor {
-            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
-                return Err(SqlError::unsupported("TABLESAMPLE"));
-            }
-            TableFactor::Table { name, alias, args: None, with_hints, with_ordinality, .. } => {
-                refuse_any(&[(!with_hints.is_empty() || *with_ordinality, "WITH behind a table")])?;
+            TableFactor::Table { name, alias, sample, .. } => {
                 let location = name.0[0].as_ident().map(|first| first.span.start);
                 let found = self.relation(&name_parts(name)?);
-                (found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?, alias)
+                let (rel, item) =
+                    found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
+                ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, sample))?, item), alias)
             }
-            TableFactor::Table {
-                name,
-                alias,
-                args: Some(ast::TableFunctionArgs { args, .. }),
-                with_ordinality,
-                ..
-            }
-            | TableFactor::Function { name, alias, args, with_ordinality, .. } => {
-                let name = function_name(name)?;
-                let calls = match &*name {
-                    "unnest" => args.chunks(1).map(|array| self.plain_call(&name, array)).collect::<Result<_>>()?,
-                    _ => vec![self.plain_call(&name, args)?],
-                };
-                (self.functions(&name, calls, *with_ordinality, alias.as_ref())?, alias)
-            }
-            TableFactor::UNNEST { alias, array_exprs, with_offset: false, with_ordinality, .. } => {
-                let calls = self
-                    .bind_all(array_exprs)?
-                    .into_iter()
-                    .map(|array| self.call("unnest", vec![array]))
-                    .collect::<Result<_>>()?;
-                (self.functions("unnest", calls, *with_ordinality, alias.as_ref())?, alias)
+            TableFactor::Function { name, alias, args, with_ordinality, .. } => {
+                let mut calls = Vec::new();
+                if matches!(name.0[0].as_ident(), Some(word) if word.quote_style.is_none() && word.value == ROWS_FROM) {
+                    for call in args {
+                        calls.extend(self.listed_calls(positional(call)?)?);
+                    }
+                } else {
+                    calls = self.table_calls(function_name(name)?, args)?;
+                }
+                (self.functions(calls, *with_ordinality, alias.as_ref())?, alias)
             }
             TableFactor::Derived { lateral, subquery, alias, .. } => {
                 let query =
@@ -203,6 +190,47 @@ impl Binder<'_> {
             other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
         };
         self.add_item(item, alias.as_ref()).map(|()| rel)
+    }
+
+    /// A call in FROM, with the name of its function. `unnest` of several arrays is a call for each.
+    fn table_calls(&mut self, name: String, args: &[ast::FunctionArg]) -> Result<Vec<(String, Expr)>> {
+        let lists = if name == "unnest" && !args.is_empty() { args.chunks(1).collect() } else { vec![args] };
+        lists.into_iter().map(|args| Ok((name.clone(), self.plain_call(&name, args)?))).collect()
+    }
+
+    /// The same within ROWS FROM, where it may also be a function with a syntax of its own.
+    fn listed_calls(&mut self, call: &ast::Expr) -> Result<Vec<(String, Expr)>> {
+        match call {
+            ast::Expr::Function(ast::Function {
+                name,
+                args: ast::FunctionArguments::List(list),
+                filter: None,
+                over: None,
+                within_group,
+                ..
+            }) if within_group.is_empty() && list.clauses.is_empty() && list.duplicate_treatment.is_none() => {
+                self.table_calls(function_name(name)?, &list.args)
+            }
+            other => Ok(vec![(name_of(other), self.bind_resolved(other)?)]),
+        }
+    }
+
+    /// TABLESAMPLE. A table has no pages to choose among: by either method each row is chosen by itself.
+    fn sampled(&mut self, rel: Rel, sample: &ast::TableSampleKind) -> Result<Rel> {
+        let (ast::TableSampleKind::AfterTableAlias(sample) | ast::TableSampleKind::BeforeTableAlias(sample)) = sample;
+        let (Node::Scan(_), Some(quantity)) = (&rel.node, &sample.quantity) else {
+            let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
+            return fail(code::FEATURE_NOT_SUPPORTED, message);
+        };
+        let share = match self.bind_as(&quantity.value, PgType::Float8, "TABLESAMPLE")?.as_const() {
+            Some(Datum::Float8(percent @ 0.0..=100.0)) => {
+                Expr::constant(Datum::Float8(percent / 100.0), PgType::Float8)
+            }
+            Some(_) => return fail(code::INVALID_TABLESAMPLE_ARGUMENT, "sample percentage must be between 0 and 100"),
+            None => return Err(SqlError::unsupported("TABLESAMPLE with a percentage that is no constant")),
+        };
+        let drawn = self.call("random", Vec::new())?;
+        Ok(rel.filter(vec![self.compare(Comparison::Less, drawn, share)?]))
     }
 
     /// What a name stands for: a WITH query, a system table, or a table.
@@ -258,15 +286,14 @@ impl Binder<'_> {
     /// The rows of functions. A row that one returns is taken apart into columns.
     fn functions(
         &mut self,
-        name: &str,
-        calls: Vec<Expr>,
+        calls: Vec<(String, Expr)>,
         is_numbered: bool,
         alias: Option<&ast::TableAlias>,
     ) -> Result<(Rel, Item)> {
-        let calls: Vec<(ColumnId, Expr)> =
-            calls.into_iter().map(|call| (self.new_column(call.ty.clone()), call)).collect();
+        let (names, calls): (Vec<String>, Vec<(ColumnId, Expr)>) =
+            calls.into_iter().map(|(name, call)| (name, (self.new_column(call.ty.clone()), call))).unzip();
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
-        for (id, call) in &calls {
+        for (name, (id, call)) in names.iter().zip(&calls) {
             if call.ty.base == PgType::Record {
                 for Output { name, expr } in fields_of(&self.column(*id))? {
                     let id = self.new_column(expr.ty.clone());
@@ -285,7 +312,8 @@ impl Binder<'_> {
         let number = is_numbered.then(|| self.new_column(PgType::Int8));
         columns.extend(number.map(|id| Output { name: "ordinality".to_owned(), expr: self.column(id) }));
         let is_scalar = columns.len() == 1 && fields.is_empty();
-        let item = Item { name: name.rsplit('.').next().map(str::to_owned), columns, is_scalar, ..Item::default() };
+        let name = names.first().and_then(|first| first.rsplit('.').next()).map(str::to_owned);
+        let item = Item { name, columns, is_scalar, ..Item::default() };
         Ok((Rel::leaf(Node::Functions(calls, number)).map(fields), item))
     }
 }

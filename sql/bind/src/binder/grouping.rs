@@ -42,12 +42,7 @@ impl Binder<'_> {
         for element in elements {
             let sets = self
                 .in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(element, outputs, &mut grouping.keys))?;
-            if sets.len() * grouping.sets.len() > SETS_MAX {
-                return fail(
-                    code::STATEMENT_TOO_COMPLEX,
-                    format!("too many grouping sets present (maximum {SETS_MAX})"),
-                );
-            }
+            check_set_count(sets.len() * grouping.sets.len())?;
             grouping.sets =
                 grouping.sets.iter().flat_map(|before| sets.iter().map(|set| [&before[..], set].concat())).collect();
         }
@@ -55,12 +50,23 @@ impl Binder<'_> {
     }
 
     fn sets_of(&mut self, element: &Ast, outputs: &mut [Output], keys: &mut Computed) -> Result<Vec<Vec<ColumnId>>> {
+        if let Ast::GroupingSets(members) = element {
+            let mut sets = Vec::new();
+            for member in members {
+                match &member[..] {
+                    [only] => sets.extend(level(|| self.sets_of(only, outputs, keys))?),
+                    list => {
+                        sets.push(list.iter().map(|key| self.group_key(key, outputs, keys)).collect::<Result<_>>()?)
+                    }
+                }
+                check_set_count(sets.len())?;
+            }
+            return Ok(sets);
+        }
         let mut set =
             |exprs: &[Ast]| exprs.iter().map(|expr| self.group_key(expr, outputs, keys)).collect::<Result<Vec<_>>>();
         let lists: Vec<Vec<ColumnId>> = match unnested(element) {
-            Ast::GroupingSets(lists) | Ast::Rollup(lists) | Ast::Cube(lists) => {
-                lists.iter().map(|list| set(list)).collect::<Result<_>>()?
-            }
+            Ast::Rollup(lists) | Ast::Cube(lists) => lists.iter().map(|list| set(list)).collect::<Result<_>>()?,
             Ast::Tuple(list) => vec![set(list)?],
             one => vec![set(std::slice::from_ref(one))?],
         };
@@ -168,4 +174,11 @@ impl Binder<'_> {
         let aggregate = Aggregate { keys: keys.ids(), sets: which.map(|which| (which, sets)), calls };
         Ok(keys.over(rel).then(Node::Aggregate(Box::new(aggregate))).map(masks))
     }
+}
+
+fn check_set_count(count: usize) -> Result<()> {
+    if count > SETS_MAX {
+        return fail(code::STATEMENT_TOO_COMPLEX, format!("too many grouping sets present (maximum {SETS_MAX})"));
+    }
+    Ok(())
 }

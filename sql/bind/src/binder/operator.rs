@@ -2,12 +2,13 @@
 
 use sql_error::{SqlError, code};
 use sql_functions::{no_function, not_unique};
+use sql_parser::BETWEEN_SYMMETRIC;
 use sql_types::{BinaryOperator, Datum, PgType, Type, common_type, compare, result_type};
 use sqlparser::ast::{self, Expr as Ast};
 
-use super::expression::unnested;
+use super::expression::{row, unnested};
 use super::literal::signed_number;
-use super::{Binder, Result, fail};
+use super::{Binder, Result, fail, refuse_any};
 use crate::tree::{Comparison, Expr, Op};
 
 impl Binder<'_> {
@@ -38,6 +39,12 @@ impl Binder<'_> {
         match op {
             ast::BinaryOperator::And => return self.connective(Op::And, left, right),
             ast::BinaryOperator::Or => return self.connective(Op::Or, left, right),
+            ast::BinaryOperator::Custom(name)
+                if name == BETWEEN_SYMMETRIC
+                    && let Ast::BinaryOp { left: one, right: other, .. } = right =>
+            {
+                return self.between_symmetric([left, one, other]);
+            }
             _ => {}
         }
         let (symbol, value) = (symbol_of(op), self.bind(left)?);
@@ -119,20 +126,29 @@ impl Binder<'_> {
 
     pub(super) fn between(&mut self, value: &Ast, low: &Ast, high: &Ast) -> Result<Expr> {
         let (value, low, high) = (self.bind(value)?, self.bind(low)?, self.bind(high)?);
-        self.sharing(value, |binder, value| {
-            let above = binder.compare(Comparison::GreaterOrEqual, value.clone(), low)?;
-            let below = binder.compare(Comparison::LessOrEqual, value.clone(), high)?;
-            binder.test(Op::And, vec![above, below])
+        self.sharing(value, |binder, value| binder.within(value, low, high))
+    }
+
+    /// A value and two ends, either of which may be the lower.
+    fn between_symmetric(&mut self, operands: [&Ast; 3]) -> Result<Expr> {
+        let operands = self.bind_all(operands)?;
+        refuse_any(&[(operands.iter().any(|operand| operand.op == Op::Row), "BETWEEN SYMMETRIC of rows")])?;
+        self.sharing(row(operands), |binder, all| {
+            let mut within =
+                |low: usize, high: usize| binder.within(&all.args[0], all.args[low].clone(), all.args[high].clone());
+            let either = vec![within(1, 2)?, within(2, 1)?];
+            binder.test(Op::Or, either)
         })
+    }
+
+    fn within(&mut self, value: &Expr, low: Expr, high: Expr) -> Result<Expr> {
+        let above = self.compare(Comparison::GreaterOrEqual, value.clone(), low)?;
+        let below = self.compare(Comparison::LessOrEqual, value.clone(), high)?;
+        self.test(Op::And, vec![above, below])
     }
 
     /// One look into an array where the list has a type and does not depend on the row; else a comparison with each entry.
     pub(super) fn in_list(&mut self, value: &Ast, list: &[Ast]) -> Result<Expr> {
-        if let [only] = list
-            && let Ast::Subquery(query) = unnested(only)
-        {
-            return self.quantified_rows(value, "=", query, false);
-        }
         let (value, list) = (self.bind(value)?, self.bind_all(list)?);
         if list.len() > 1
             && !list.iter().any(|entry| self.uses_own_columns(entry))

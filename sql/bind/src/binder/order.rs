@@ -7,7 +7,7 @@ use sqlparser::ast::{self, Expr as Ast};
 use super::coerce::check_comparable;
 use super::expression::unnested;
 use super::literal::signed_number;
-use super::{Binder, Clause, Output, Query, Result, fail, normalize, refuse_any};
+use super::{Binder, Clause, Output, Query, Result, fail, normalize};
 use crate::tree::{ColumnId, Expr, Node, Rel, SortKey};
 
 /// Expressions that an operator needs as columns, each once.
@@ -170,7 +170,6 @@ impl Binder<'_> {
         };
         let (mut absent, mut ties) = (Datum::Null, Vec::new());
         if let Some(fetch) = &query.fetch {
-            refuse_any(&[(fetch.percent, "FETCH … PERCENT")])?;
             if count.is_some() {
                 return fail(code::SYNTAX_ERROR, "multiple LIMIT clauses not allowed");
             }

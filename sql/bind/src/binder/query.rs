@@ -8,7 +8,7 @@ use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
 
 use super::coerce::check_comparable;
 use super::scope::Item;
-use super::{Binder, Clause, Result, fail, refuse_any};
+use super::{Binder, Clause, Result, fail};
 use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel, SetKind, SetOperation};
 
 /// The most columns that the queries of one statement have together.
@@ -55,7 +55,6 @@ impl Binder<'_> {
         if let Some(lock) = query.locks.first() {
             return Err(SqlError::unsupported(format!("SELECT … {lock}")));
         }
-        refuse_any(&[(query.for_clause.is_some(), "FOR XML, FOR JSON or FOR BROWSE")])?;
         level(|| {
             self.with(query.with.as_ref(), |binder| match &*query.body {
                 SetExpr::Select(select) => binder.nested(|binder| binder.select(select, Some(query))),
@@ -146,7 +145,6 @@ impl Binder<'_> {
                 };
                 binder.set_operation(kind, *set_quantifier, [left, right])
             }),
-            SetExpr::Table(_) => Err(SqlError::unsupported("TABLE within a query")),
             _ => Err(SqlError::unsupported("a statement that changes rows within a query")),
         })
     }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use sql_catalog::Table;
+use sql_context::names::is_named;
 use sql_error::code;
+use sql_parser::FrameExclusion;
 use sql_types::{Datum, Type};
 use sqlparser::ast;
 
@@ -32,7 +34,7 @@ pub(super) struct Scope {
     pub groupings: Vec<(ColumnId, Vec<Expr>)>,
     pub windows: Vec<(ColumnId, BoundWindow)>,
     pub set_functions: Vec<(ColumnId, Expr)>,
-    pub named_windows: Vec<(String, ast::WindowSpec)>,
+    pub named_windows: Vec<(String, (ast::WindowSpec, FrameExclusion))>,
 }
 
 /// Something in FROM.
@@ -217,7 +219,7 @@ pub(super) fn visible(items: &[Item]) -> impl Iterator<Item = &Output> {
 }
 
 pub(super) fn only_column<'c>(columns: impl Iterator<Item = &'c Output>, name: &str) -> Result<Option<&'c Output>> {
-    let mut found = columns.filter(|column| column.name == name);
+    let mut found = columns.filter(|column| is_named(&column.name, name));
     match (found.next(), found.next()) {
         (first, None) => Ok(first),
         _ => fail(code::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous")),

@@ -10,7 +10,7 @@ use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 use super::column_name::name_of;
 use super::expression::fields_of;
 use super::scope::visible;
-use super::{Binder, Clause, Output, Query, Result, fail, name_parts, normalize, refuse_any};
+use super::{Binder, Clause, Output, Query, Result, fail, name_parts, normalize};
 use crate::tree::{ColumnId, Columns, Expr, JoinKind, Node, Rel};
 
 /// The most columns of a select list.
@@ -19,7 +19,6 @@ const OUTPUTS_MAX: usize = 10_000;
 impl Binder<'_> {
     /// Binds a SELECT in the scope at hand, with the ORDER BY and LIMIT of the query around it.
     pub(super) fn select(&mut self, select: &ast::Select, around: Option<&ast::Query>) -> Result<Query> {
-        refuse_foreign(select)?;
         let from = self.sources(&select.from)?;
         self.name_windows(&select.named_window)?;
         self.scope().clause = Clause::Output;
@@ -60,9 +59,6 @@ impl Binder<'_> {
         for item in items {
             match item {
                 SelectItem::UnnamedExpr(expr) => outputs.push(Output { expr: self.bind(expr)?, name: name_of(expr) }),
-                SelectItem::ExprWithAlias { alias, .. } if alias.quote_style == Some('\'') => {
-                    return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{alias}\""));
-                }
                 SelectItem::ExprWithAlias { expr, alias } => {
                     outputs.push(Output { name: normalize(alias), expr: self.bind(expr)? })
                 }
@@ -114,20 +110,4 @@ fn take_used(calls: &mut Vec<(ColumnId, Expr)>, mut used: Columns) -> Vec<(Colum
         }
     }
     calls.extract_if(.., |(id, _)| used.contains(id)).collect()
-}
-
-/// sqlparser reads the clauses of other databases too.
-fn refuse_foreign(select: &ast::Select) -> Result<()> {
-    refuse_any(&[
-        (select.into.is_some(), "SELECT INTO"),
-        (select.top.is_some(), "TOP"),
-        (select.exclude.is_some(), "EXCLUDE"),
-        (!select.lateral_views.is_empty(), "LATERAL VIEW"),
-        (select.prewhere.is_some(), "PREWHERE"),
-        (!select.connect_by.is_empty(), "CONNECT BY"),
-        (!select.cluster_by.is_empty(), "CLUSTER BY"),
-        (!select.distribute_by.is_empty(), "DISTRIBUTE BY"),
-        (!select.sort_by.is_empty(), "SORT BY"),
-        (select.qualify.is_some(), "QUALIFY"),
-    ])
 }

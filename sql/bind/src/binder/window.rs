@@ -2,6 +2,7 @@
 
 use sql_error::{SqlError, code};
 use sql_functions::no_function;
+use sql_parser::FrameExclusion;
 use sql_types::{CastContext, PgType, Type, cast_context};
 use sqlparser::ast::{self, WindowFrameBound, WindowFrameUnits};
 
@@ -54,16 +55,16 @@ impl Binder<'_> {
             if self.window_named(name).is_ok() {
                 return fail(code::WINDOWING_ERROR, format!("window \"{}\" is already defined", normalize(name)));
             }
-            let spec = self.completed(spec)?;
-            self.scope().named_windows.push((normalize(name), spec));
+            let window = (self.completed(spec)?, self.annotations.frame_exclusion(name));
+            self.scope().named_windows.push((normalize(name), window));
         }
         Ok(())
     }
 
-    fn window_named(&mut self, name: &ast::Ident) -> Result<ast::WindowSpec> {
+    fn window_named(&mut self, name: &ast::Ident) -> Result<(ast::WindowSpec, FrameExclusion)> {
         let name = normalize(name);
         match self.scope().named_windows.iter().find(|(known, _)| *known == name) {
-            Some((_, spec)) => Ok(spec.clone()),
+            Some((_, window)) => Ok(window.clone()),
             None => fail(code::UNDEFINED_OBJECT, format!("window \"{name}\" does not exist")),
         }
     }
@@ -71,7 +72,7 @@ impl Binder<'_> {
     /// A window with what it takes from the one that it names.
     fn completed(&mut self, spec: &ast::WindowSpec) -> Result<ast::WindowSpec> {
         let Some(name) = &spec.window_name else { return Ok(spec.clone()) };
-        let (mut base, name) = (self.window_named(name)?, normalize(name));
+        let (mut base, name) = (self.window_named(name)?.0, normalize(name));
         if !spec.partition_by.is_empty() {
             return fail(code::WINDOWING_ERROR, format!("cannot override PARTITION BY clause of window \"{name}\""));
         }
@@ -85,7 +86,12 @@ impl Binder<'_> {
         Ok(ast::WindowSpec { window_frame: spec.window_frame.clone(), ..base })
     }
 
-    pub(super) fn window_call(&mut self, syntax: &CallSyntax<'_>, over: &ast::WindowType) -> Result<Expr> {
+    pub(super) fn window_call(
+        &mut self,
+        syntax: &CallSyntax<'_>,
+        name: &ast::ObjectName,
+        over: &ast::WindowType,
+    ) -> Result<Expr> {
         let clause = self.scope().clause;
         if clause != Clause::Output {
             return fail(code::WINDOWING_ERROR, format!("window functions are not allowed in {}", clause.name()));
@@ -97,8 +103,11 @@ impl Binder<'_> {
                 "ORDER BY among the arguments of a window function",
             ),
         ])?;
-        let spec = match over {
-            ast::WindowType::WindowSpec(spec) => self.completed(spec)?,
+        let (spec, exclusion) = match over {
+            ast::WindowType::WindowSpec(spec) => {
+                let exclusion = name.0[0].as_ident().map(|first| self.annotations.frame_exclusion(first));
+                (self.completed(spec)?, exclusion.unwrap_or_default())
+            }
             ast::WindowType::NamedWindow(name) => self.window_named(name)?,
         };
         self.in_clause(Clause::Grouped("window function calls"), |binder| {
@@ -107,7 +116,7 @@ impl Binder<'_> {
             let partition = spec.partition_by.iter().map(&mut key).collect::<Result<_>>()?;
             let order: Vec<_> =
                 spec.order_by.iter().map(|by| Ok((key(&by.expr)?, sort_key(0, by)))).collect::<Result<_>>()?;
-            let frame = binder.frame(spec.window_frame.as_ref(), &order)?;
+            let frame = binder.frame(spec.window_frame.as_ref(), exclusion, &order)?;
             let (call, ty) = binder.window_function(syntax, frame)?;
             let is_volatile = call.args.iter().any(Expr::is_volatile);
             Ok(binder.intern(
@@ -159,7 +168,12 @@ impl Binder<'_> {
         Ok((WindowCall { function, args: self.coerce_all(args, &wanted)?, filter: None, frame }, ty))
     }
 
-    fn frame(&mut self, frame: Option<&ast::WindowFrame>, order: &[(Expr, SortKey)]) -> Result<Frame> {
+    fn frame(
+        &mut self,
+        frame: Option<&ast::WindowFrame>,
+        exclusion: FrameExclusion,
+        order: &[(Expr, SortKey)],
+    ) -> Result<Frame> {
         let default = ast::WindowFrame::default();
         let frame = frame.unwrap_or(&default);
         let units = match frame.units {
@@ -189,7 +203,7 @@ impl Binder<'_> {
             (FrameBound::Last, _) => fail(code::WINDOWING_ERROR, "frame start cannot be UNBOUNDED FOLLOWING"),
             (_, FrameBound::First) => fail(code::WINDOWING_ERROR, "frame end cannot be UNBOUNDED PRECEDING"),
             (start, end) if start > end => fail(code::WINDOWING_ERROR, "frame cannot end before it starts"),
-            _ => Ok(Frame { units, bounds }),
+            _ => Ok(Frame { units, bounds, exclusion }),
         }
     }
 

@@ -6,6 +6,7 @@ use sql_catalog::Table;
 use sql_catalog::pg_catalog::SystemTable;
 use sql_error::stack::level;
 use sql_functions::AggregateFunction;
+use sql_parser::FrameExclusion;
 
 use super::{Access, ColumnId, Columns, Expr, Traits};
 
@@ -217,6 +218,8 @@ pub struct Frame {
     pub units: FrameUnits,
     /// Its start and its end, each with its offset if it has one.
     pub bounds: [(FrameBound, Option<Expr>); 2],
+    /// The rows between them that it does not have.
+    pub exclusion: FrameExclusion,
 }
 
 /// What the offsets of a frame count.

@@ -1,7 +1,7 @@
 //! What COPY's WITH clause says.
 
 use sql_error::{SqlError, code};
-use sqlparser::ast::{CopyLegacyCsvOption, CopyLegacyOption, CopyOption};
+use sqlparser::ast::CopyOption;
 
 /// How COPY data is laid out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +30,8 @@ pub struct CopyOptions {
 }
 
 impl CopyOptions {
-    /// Reads both spellings of the options.
-    pub fn read(options: &[CopyOption], legacy: &[CopyLegacyOption]) -> Result<CopyOptions, SqlError> {
+    /// Reads the options.
+    pub fn read(options: &[CopyOption]) -> Result<CopyOptions, SqlError> {
         let mut format = CopyFormat::Text;
         let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, false);
         for option in options {
@@ -52,25 +52,6 @@ impl CopyOptions {
                 CopyOption::Escape(value) => escape = Some(*value),
                 CopyOption::Freeze(_) => {}
                 CopyOption::Encoding(name) if matches!(&*name.to_uppercase(), "UTF8" | "UTF-8" | "UNICODE") => {}
-                other => return Err(SqlError::unsupported(format!("COPY … {other}"))),
-            }
-        }
-        for option in legacy {
-            match option {
-                CopyLegacyOption::Csv(inner) => {
-                    format = CopyFormat::Csv;
-                    for option in inner {
-                        match option {
-                            CopyLegacyCsvOption::Header => header = true,
-                            CopyLegacyCsvOption::Quote(value) => quote = Some(*value),
-                            CopyLegacyCsvOption::Escape(value) => escape = Some(*value),
-                            other => return Err(SqlError::unsupported(format!("COPY … {other}"))),
-                        }
-                    }
-                }
-                CopyLegacyOption::Delimiter(value) => delimiter = Some(*value),
-                CopyLegacyOption::Null(value) => null = Some(value.clone()),
-                CopyLegacyOption::Header => header = true,
                 other => return Err(SqlError::unsupported(format!("COPY … {other}"))),
             }
         }

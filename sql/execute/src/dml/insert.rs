@@ -83,7 +83,7 @@ struct Given {
 }
 
 impl InsertPlan {
-    /// The parser's `overwrite` stands for OVERRIDING SYSTEM VALUE.
+    /// Binds and plans an INSERT.
     pub fn bind(insert: &ast::Insert, binder: &mut Binder<'_>) -> Result<InsertPlan, SqlError> {
         let TableObject::TableName(name) = &insert.table else {
             return Err(SqlError::unsupported(format!("INSERT INTO {}", insert.table)));
@@ -96,7 +96,7 @@ impl InsertPlan {
             }
             Some(query) => from_query(insert, &table, query, binder)?,
         };
-        if !insert.overwrite {
+        if !binder.annotations.overrides_system_value(insert) {
             positions.iter().try_for_each(|position| refuse_generated(&table.columns[*position]))?;
         }
         let alias = insert.table_alias.as_ref().map(|alias| normalize(&alias.alias));

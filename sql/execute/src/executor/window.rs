@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use sql_bind::tree::{FrameBound, FrameUnits, Rel, SortKey, Window, WindowCall, WindowFunction};
 use sql_error::{SqlError, code};
 use sql_functions::{Accumulator, AggregateFunction};
+use sql_parser::FrameExclusion;
 use sql_types::{BinaryOperator, Datum, Interval, TimeZone, arithmetic_in_zone, compare};
 
 use super::buffer::{RowBuffer, key_of, load, packed, sort_key};
@@ -129,6 +130,23 @@ impl Partition {
         self.groups.get(group).copied().unwrap_or(self.rows.len())
     }
 
+    /// The rows of a frame but for those that are excluded for the row at hand.
+    fn without(
+        &self,
+        exclusion: FrameExclusion,
+        frame: &Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = usize> + use<> {
+        let (own, peers) = (self.at..self.at + 1, self.group_start(self.group)..self.group_start(self.group + 1));
+        let (gap, kept) = match exclusion {
+            FrameExclusion::NoOthers => (0..0, 0..0),
+            FrameExclusion::CurrentRow => (own, 0..0),
+            FrameExclusion::Group => (peers, 0..0),
+            FrameExclusion::Ties => (peers, own),
+        };
+        let within = |rows: Range<usize>| rows.start.max(frame.start)..rows.end.min(frame.end);
+        within(0..gap.start).chain(within(kept)).chain(within(gap.end..frame.end))
+    }
+
     /// The first group that does not lie before the key at hand moved by an offset; for the end of a frame, that lies behind it.
     fn group_in_range(
         &self,
@@ -196,7 +214,8 @@ impl CallState<'_> {
         let (at, group, rows) = (partition.at, partition.group, partition.rows.len());
         let zone = &run.running.view.types.timezone;
         let start = self.edge(0, partition, order, zone)?;
-        let mut frame = start..self.edge(1, partition, order, zone)?.max(start);
+        let frame = start..self.edge(1, partition, order, zone)?.max(start);
+        let mut framed = partition.without(self.call.frame.exclusion, &frame);
         let of_row = |row: Option<usize>| {
             row.map_or(Ok(Datum::Null), |row| self.args.get(row).map(|mut args| args.swap_remove(0)))
         };
@@ -210,10 +229,10 @@ impl CallState<'_> {
                 let (size, larger) = (rows / buckets, rows % buckets);
                 Datum::Int4(1 + if at < larger * (size + 1) { at / (size + 1) } else { (at - larger) / size } as i32)
             }),
-            WindowFunction::FirstValue => of_row(frame.next())?,
-            WindowFunction::LastValue => of_row(frame.next_back())?,
+            WindowFunction::FirstValue => of_row(framed.next())?,
+            WindowFunction::LastValue => of_row(framed.next_back())?,
             WindowFunction::NthValue => {
-                of_row(positive(&self.args.get(at)?[1], "22016", "nth_value")?.and_then(|nth| frame.nth(nth - 1)))?
+                of_row(positive(&self.args.get(at)?[1], "22016", "nth_value")?.and_then(|nth| framed.nth(nth - 1)))?
             }
             shift @ (WindowFunction::Lag | WindowFunction::Lead) => {
                 let args = self.arguments(at)?.unwrap_or_default();
@@ -223,7 +242,10 @@ impl CallState<'_> {
                     _ => args.get(2).cloned().unwrap_or_default(),
                 }
             }
-            WindowFunction::Aggregate(function) => self.aggregate(function, frame, run)?,
+            WindowFunction::Aggregate(function) if self.call.frame.exclusion == FrameExclusion::NoOthers => {
+                self.aggregate(function, frame, run)?
+            }
+            WindowFunction::Aggregate(function) => self.aggregate_anew(function, framed, run)?,
         })
     }
 
@@ -271,6 +293,24 @@ impl CallState<'_> {
         }
         self.added = frame;
         let value = self.accumulator.clone().finish(function)?;
+        run.spend(value.heap_bytes()).map(|()| value)
+    }
+
+    /// A frame with a gap in it has nothing to go on from.
+    fn aggregate_anew(
+        &self,
+        function: &AggregateFunction,
+        rows: impl Iterator<Item = usize>,
+        run: &mut Execution<'_>,
+    ) -> Result<Datum> {
+        let mut accumulator = Accumulator::default();
+        for row in rows {
+            run.spend(0)?;
+            if let Some(args) = self.arguments(row)? {
+                accumulator.add(function, args, &run.running.view.types)?;
+            }
+        }
+        let value = accumulator.finish(function)?;
         run.spend(value.heap_bytes()).map(|()| value)
     }
 }

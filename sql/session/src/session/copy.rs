@@ -12,13 +12,13 @@ use super::{Outcome, Session};
 impl Session {
     /// Begins a COPY.
     pub(super) async fn copy(&mut self, statement: &Statement, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::Copy { source, to, target, options, legacy_options, .. } = sql else {
+        let ast::Statement::Copy { source, to, target, options, .. } = sql else {
             return Err(SqlError::internal("not COPY"));
         };
         if !matches!(target, CopyTarget::Stdin | CopyTarget::Stdout) {
             return Err(SqlError::unsupported("COPY from and to files of the server"));
         }
-        let options = CopyOptions::read(options, legacy_options)?;
+        let options = CopyOptions::read(options)?;
         if *to {
             return self.copy_out(statement, source, options).await;
         }

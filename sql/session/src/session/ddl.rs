@@ -33,6 +33,7 @@ use sql_catalog::{
     pg_catalog,
 };
 use sql_context::SessionView;
+use sql_context::names::generated_name;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_types::Datum;
@@ -53,7 +54,7 @@ impl Session {
         let _ = params;
         match sql {
             ast::Statement::CreateTable(create) => self.create_table(statement, create).await,
-            ast::Statement::CreateIndex(create) => self.create_index(create).await,
+            ast::Statement::CreateIndex(create) => self.create_index(statement, create).await,
             ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
             ast::Statement::CreateSchema { .. } => self.create_schema(sql).await,
             ast::Statement::CreateDatabase { .. } => self.create_database(sql).await,
@@ -205,11 +206,11 @@ fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Resul
     Ok((schema.id, own))
 }
 
-/// A name of the form PostgreSQL gives, free in the schema: `base`, or `base` with a number.
-fn free_name(catalog: &Catalog, schema_id: u32, taken: &[String], base: &str) -> String {
-    let is_free = |name: &String| catalog.relation(schema_id, name).is_none() && !taken.contains(name);
-    std::iter::once(base.to_owned())
-        .chain((1..).map(|number| format!("{base}{number}")))
+/// The name that PostgreSQL gives to what a table has on these columns: `table_columns_label`, with a number if that is not free.
+fn free_name(table: &str, columns: &str, label: &str, is_free: impl Fn(&String) -> bool) -> String {
+    std::iter::once(label.to_owned())
+        .chain((1..).map(|number| format!("{label}{number}")))
+        .map(|label| generated_name(table, columns, &label))
         .find(is_free)
         .expect("the numbers do not end")
 }

@@ -7,7 +7,6 @@ use sql_context::Column;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::dml::change::ChangePlan;
-use sql_execute::dml::foreign::refuse_foreign;
 use sql_execute::dml::insert::InsertPlan;
 use sql_functions::FunctionContext;
 use sql_parser::{Statement, StatementKind};
@@ -66,7 +65,7 @@ impl Planned {
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
         contained(levels, || {
-            let mut binder = Binder::new(context, &statement.text, given);
+            let mut binder = Binder::of_statement(context, statement, given);
             let planned = match &**statement.kind {
                 StatementKind::Empty => Some((Plan::Empty, None)),
                 StatementKind::Sql(tree) => plan(tree, &mut binder)?,
@@ -88,7 +87,6 @@ fn plan(
     statement: &ast::Statement,
     binder: &mut Binder<'_>,
 ) -> Result<Option<(Plan, Option<Arc<[Column]>>)>, SqlError> {
-    refuse_foreign(statement)?;
     let change = |plan: ChangePlan| {
         let columns = plan.returning.as_ref().map(|returning| returning.columns.clone());
         (Plan::Change(Arc::new(plan)), columns)

@@ -470,8 +470,7 @@ pub(super) fn boolean(name: &str, value: &str) -> Result<bool, SqlError> {
 /// The name as it is printed: most are lower case, some are not.
 fn canonical(name: &str) -> String {
     let name = match name.to_lowercase().as_str() {
-        "time zone" | "timezone" => "TimeZone".to_owned(),
-        "transaction isolation level" => "transaction_isolation".to_owned(),
+        "timezone" => "TimeZone".to_owned(),
         "names" => "client_encoding".to_owned(),
         lower => lower.to_owned(),
     };

@@ -93,12 +93,6 @@ impl Session {
                     .iter()
                     .map(|data_type| from_sqlparser(data_type).map(|(ty, _)| Some(ty)))
                     .collect::<Result<Vec<_>, _>>()?;
-                if !can_be_prepared(inner) {
-                    return Err(SqlError::syntax(
-                        "only SELECT, VALUES, INSERT, UPDATE and DELETE can be prepared by name",
-                    )
-                    .hint("Over the protocol, drivers prepare any statement."));
-                }
                 let inner = statement.inner((**inner).clone());
                 let planned = self.plan(&inner, &given).await?;
                 self.handle().await?;
@@ -123,10 +117,6 @@ impl Session {
             ast::Statement::Explain { statement: inner, .. } => {
                 Box::pin(self.explain(statement.inner((**inner).clone()), explain::options(sql)?, params)).await
             }
-            ast::Statement::Lock(_) | ast::Statement::LockTables { .. } => Err(SqlError::unsupported("LOCK TABLE")),
-            ast::Statement::Grant(_) => Err(SqlError::unsupported("GRANT")),
-            ast::Statement::Revoke(_) => Err(SqlError::unsupported("REVOKE")),
-            ast::Statement::Comment { .. } => Err(SqlError::unsupported("COMMENT ON")),
             _ => self.run_ddl(statement, sql, params).await,
         }
     }
@@ -165,13 +155,6 @@ impl Session {
                     Some(value)
                 };
                 self.settings.set("TimeZone", value.as_deref(), *local, &mut self.parameter_changes)?;
-            }
-            ast::Set::SetNames { charset_name, .. } => {
-                let name = charset_name.value.clone();
-                self.settings.set("client_encoding", Some(&name), false, &mut self.parameter_changes)?;
-            }
-            ast::Set::SetTransaction { snapshot: Some(_), .. } => {
-                return Err(SqlError::unsupported("SET TRANSACTION SNAPSHOT"));
             }
             ast::Set::SetTransaction { modes, session: true, .. } => self.set_default_modes(modes)?,
             ast::Set::SetTransaction { modes, .. } => self.set_modes(modes)?,
@@ -255,12 +238,6 @@ impl Session {
         self.use_tables(&planned.tables).await?;
         self.run(&planned, &prepared.statement, &params.into()).await
     }
-}
-
-/// Whether PREPARE takes a statement.
-fn can_be_prepared(statement: &ast::Statement) -> bool {
-    use ast::Statement::{Delete, Insert, Query, Update};
-    matches!(statement, Query(_) | Insert(_) | Update(_) | Delete(_))
 }
 
 /// A statement that has nothing to return.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_bind::tree::EvalContext;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{Descriptor, Table, TableDescriptor};
+use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
 use sql_execute::dml::clauses::find_column;
@@ -19,7 +20,7 @@ use sqlparser::ast::{
 use txn::ScanRequest;
 
 use super::backfill::{Fill, null_in};
-use super::build::TableBuilder;
+use super::build::{TableBuilder, name_of_column};
 use super::create::storage_parameters;
 use super::index_definition::IndexDefinition;
 use super::{exists_already, place, role_named};
@@ -83,7 +84,7 @@ impl Session {
                 let old = normalize(old_column_name);
                 let missing = |_| SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
                 let position = find_column(&table, &old).map_err(missing)?;
-                let new = normalize(new_column_name);
+                let new = name_of_column(new_column_name)?;
                 if table.column(&new).is_some() {
                     return Err(duplicate_column(&table, &new));
                 }
@@ -143,7 +144,7 @@ impl Session {
             .any(|option| matches!(option.option, ColumnOption::PrimaryKey(_) | ColumnOption::Unique(_)));
         let (_, catalog, view) = self.ddl();
         let manager = self.shared.manager.clone();
-        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, &statement.text);
+        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, statement);
         builder.add_column(definition, &manager).await?;
         builder.verify_checks()?;
         for sequence in std::mem::take(&mut builder.sequences) {
@@ -234,16 +235,20 @@ impl Session {
     ) -> Result<Arc<Table>, SqlError> {
         let (_, catalog, view) = self.ddl();
         let manager = self.shared.manager.clone();
-        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, &statement.text);
+        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, statement);
         match constraint {
             TableConstraint::PrimaryKey(primary) => {
-                builder.set_primary(IndexDefinition::of_primary_key(primary)?, &manager).await?;
+                builder
+                    .set_primary(IndexDefinition::of_primary_key(primary, &statement.annotations)?, &manager)
+                    .await?;
                 let mut descriptor = builder.table;
                 // The hidden row ID has served its purpose.
                 descriptor.columns.retain(|column| !column.hidden);
                 self.rewrite(table, descriptor, None).await
             }
-            TableConstraint::Unique(unique) => self.add_index(table, IndexDefinition::of_unique(unique)?).await,
+            TableConstraint::Unique(unique) => {
+                self.add_index(statement, table, IndexDefinition::of_unique(unique, &statement.annotations)?).await
+            }
             other => Err(SqlError::unsupported(format!("ADD {other}"))),
         }
     }
@@ -257,7 +262,7 @@ impl Session {
     ) -> Result<Arc<Table>, SqlError> {
         let (_, catalog, view) = self.ddl();
         let manager = self.shared.manager.clone();
-        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, &statement.text);
+        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, statement);
         builder.add_constraint(&TableConstraint::Check(check.clone()), &manager).await?;
         builder.verify_checks()?;
         if let Some(added) = builder.table.checks.last_mut() {
@@ -272,7 +277,7 @@ impl Session {
 
     async fn validate_constraint(&mut self, table: &Arc<Table>, name: &str) -> Result<Arc<Table>, SqlError> {
         let mut descriptor = table.descriptor().clone();
-        let Some(check) = descriptor.checks.iter_mut().find(|check| check.name == name) else {
+        let Some(check) = descriptor.checks.iter_mut().find(|check| is_named(&check.name, name)) else {
             let message = format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
             return Err(match table.all_indexes().any(|index| index.constraint && index.name == name) {
                 true => SqlError::new(
@@ -304,8 +309,8 @@ impl Session {
             return Err(SqlError::unsupported("dropping a primary key"));
         }
         let checks = descriptor.checks.len();
-        descriptor.checks.retain(|check| check.name != name);
-        let index = descriptor.indexes.iter().position(|index| index.constraint && index.name == name);
+        descriptor.checks.retain(|check| !is_named(&check.name, name));
+        let index = descriptor.indexes.iter().position(|index| index.constraint && is_named(&index.name, name));
         match index {
             Some(at) => {
                 let index = descriptor.indexes.remove(at);
@@ -341,7 +346,7 @@ impl Session {
                 sql_parser::check_kept(value)?;
                 column.default = Some(value.to_string());
                 let (_, catalog, view) = self.ddl();
-                let builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, &statement.text);
+                let builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, statement);
                 builder.verify_default(name, value)?;
             }
             AlterColumnOperation::DropDefault => column.default = None,

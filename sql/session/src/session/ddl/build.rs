@@ -9,7 +9,9 @@ use sql_catalog::{
     SequenceDescriptor, TableDescriptor,
 };
 use sql_context::SessionView;
+use sql_context::names::{generated_name, quote_identifier};
 use sql_error::{SqlError, code};
+use sql_parser::Statement;
 use sql_types::{PgType, from_sqlparser};
 use sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
 
@@ -28,7 +30,7 @@ pub(super) struct TableBuilder<'a> {
     pub notices: Vec<String>,
     view: &'a Arc<SessionView>,
     catalog: &'a Arc<Catalog>,
-    text: &'a str,
+    statement: &'a Statement,
     has_primary: bool,
     /// Names given to indexes and sequences so far.
     taken: Vec<String>,
@@ -41,7 +43,7 @@ impl<'a> TableBuilder<'a> {
         name: &str,
         view: &'a Arc<SessionView>,
         catalog: &'a Arc<Catalog>,
-        text: &'a str,
+        statement: &'a Statement,
     ) -> Self {
         let primary = IndexDescriptor {
             id: 0,
@@ -71,18 +73,23 @@ impl<'a> TableBuilder<'a> {
             zone: Default::default(),
         };
         let taken = vec![name.to_owned()];
-        TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, text, has_primary: false, taken }
+        TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, statement, has_primary: false, taken }
     }
 
     /// Goes on with a table that exists.
-    pub fn of(table: TableDescriptor, view: &'a Arc<SessionView>, catalog: &'a Arc<Catalog>, text: &'a str) -> Self {
+    pub fn of(
+        table: TableDescriptor,
+        view: &'a Arc<SessionView>,
+        catalog: &'a Arc<Catalog>,
+        statement: &'a Statement,
+    ) -> Self {
         let has_primary = table.has_primary_key;
-        TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, text, has_primary, taken: vec![] }
+        TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, statement, has_primary, taken: vec![] }
     }
 
     /// Adds a column with its constraints.
     pub async fn add_column(&mut self, definition: &ast::ColumnDef, manager: &CatalogManager) -> Result<(), SqlError> {
-        let name = normalize(&definition.name);
+        let name = name_of_column(&definition.name)?;
         if self.table.column(&name).is_some() {
             return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
         }
@@ -109,9 +116,9 @@ impl<'a> TableBuilder<'a> {
             let sequence = self.add_sequence(&name, ty, &[], manager).await?;
             // Not every search path leads to another schema than the one that all have.
             let schema = self.catalog.schema_by_id(self.table.schema_id).filter(|schema| schema.name != "public");
-            let schema = schema.map(|schema| quoted(&schema.name) + ".").unwrap_or_default();
+            let schema = schema.map(|schema| quote_identifier(&schema.name) + ".").unwrap_or_default();
             let place = self.column_mut(&name)?;
-            place.default = Some(format!("nextval('{schema}{}'::regclass)", quoted(&sequence)));
+            place.default = Some(format!("nextval('{schema}{}'::regclass)", quote_identifier(&sequence)));
         }
         for option in &definition.options {
             self.add_option(&name, option, manager).await?;
@@ -125,7 +132,7 @@ impl<'a> TableBuilder<'a> {
         option: &ast::ColumnOptionDef,
         manager: &CatalogManager,
     ) -> Result<(), SqlError> {
-        let constraint_name = option.name.as_ref().map(normalize);
+        let (constraint_name, annotations) = (option.name.as_ref().map(normalize), &self.statement.annotations);
         match &option.option {
             ColumnOption::Null => {}
             ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
@@ -135,11 +142,15 @@ impl<'a> TableBuilder<'a> {
                 self.column_mut(column)?.default = Some(expr.to_string());
             }
             ColumnOption::PrimaryKey(primary) => {
-                self.set_primary(IndexDefinition::of_primary_key(primary)?.on_column(constraint_name, column), manager)
-                    .await?;
+                self.set_primary(
+                    IndexDefinition::of_primary_key(primary, annotations)?.named(constraint_name),
+                    manager,
+                )
+                .await?;
             }
             ColumnOption::Unique(unique) => {
-                self.add_index(IndexDefinition::of_unique(unique)?.on_column(constraint_name, column), manager).await?;
+                self.add_index(IndexDefinition::of_unique(unique, annotations)?.named(constraint_name), manager)
+                    .await?;
             }
             ColumnOption::Check(check) => {
                 refuse_unenforced(check.enforced)?;
@@ -159,7 +170,6 @@ impl<'a> TableBuilder<'a> {
                 place.nullable = false;
             }
             ColumnOption::Collation(collation) => check_collation(collation)?,
-            ColumnOption::ForeignKey(_) => return Err(SqlError::unsupported("FOREIGN KEY")),
             other => return Err(SqlError::unsupported(other)),
         }
         Ok(())
@@ -173,16 +183,16 @@ impl<'a> TableBuilder<'a> {
     ) -> Result<(), SqlError> {
         match constraint {
             TableConstraint::PrimaryKey(primary) => {
-                self.set_primary(IndexDefinition::of_primary_key(primary)?, manager).await
+                self.set_primary(IndexDefinition::of_primary_key(primary, &self.statement.annotations)?, manager).await
             }
-            TableConstraint::Unique(unique) => {
-                self.add_index(IndexDefinition::of_unique(unique)?, manager).await.map(drop)
-            }
+            TableConstraint::Unique(unique) => self
+                .add_index(IndexDefinition::of_unique(unique, &self.statement.annotations)?, manager)
+                .await
+                .map(drop),
             TableConstraint::Check(check) => {
                 refuse_unenforced(check.enforced)?;
                 self.add_check(check.name.as_ref().map(normalize), &check.expr, manager).await
             }
-            TableConstraint::ForeignKey(_) => Err(SqlError::unsupported("FOREIGN KEY")),
             other => Err(SqlError::unsupported(other)),
         }
     }
@@ -202,7 +212,7 @@ impl<'a> TableBuilder<'a> {
                 column.nullable = false;
             }
         }
-        let name = self.index_name(name, &format!("{}_pkey", self.table.name))?;
+        let name = self.relation_name(name, "", "pkey")?;
         let index_id = self.table.primary.index_id;
         self.table.primary = IndexDescriptor {
             id: manager.allocate_id().await?,
@@ -230,7 +240,7 @@ impl<'a> TableBuilder<'a> {
         let parts = self.index_parts(&columns, constraint)?;
         let names: Vec<&str> = columns.iter().map(|(name, _, _)| name.as_str()).collect();
         let suffix = if constraint { "key" } else { "idx" };
-        let name = self.index_name(name, &format!("{}_{}_{suffix}", self.table.name, names.join("_")))?;
+        let name = self.relation_name(name, &names.join("_"), suffix)?;
         let id = manager.allocate_id().await?;
         let index = IndexDescriptor {
             id,
@@ -251,10 +261,7 @@ impl<'a> TableBuilder<'a> {
         // A check on one column is named after it.
         let named: BTreeSet<String> =
             columns_named(expr).into_iter().filter(|name| self.table.column(name).is_some()).collect();
-        let base = match named.first() {
-            Some(column) if named.len() == 1 => format!("{}_{column}_check", self.table.name),
-            _ => format!("{}_check", self.table.name),
-        };
+        let column = named.first().filter(|_| named.len() == 1).map_or("", String::as_str);
         let exists = |table: &TableDescriptor, name: &str| table.checks.iter().any(|check| check.name == name);
         let name = match name {
             Some(name) if exists(&self.table, &name) => {
@@ -264,10 +271,7 @@ impl<'a> TableBuilder<'a> {
                 ));
             }
             Some(name) => name,
-            None => std::iter::once(base.clone())
-                .chain((1..).map(|number| format!("{base}{number}")))
-                .find(|name| !exists(&self.table, name))
-                .expect("the numbers do not end"),
+            None => free_name(&self.table.name, column, "check", |name| !exists(&self.table, name)),
         };
         let id = manager.allocate_id().await?;
         sql_parser::check_kept(expr)?;
@@ -282,9 +286,7 @@ impl<'a> TableBuilder<'a> {
         options: &[ast::SequenceOptions],
         manager: &CatalogManager,
     ) -> Result<String, SqlError> {
-        let base = format!("{}_{column}_seq", self.table.name);
-        let name = free_name(self.catalog, self.table.schema_id, &self.taken, &base);
-        self.taken.push(name.clone());
+        let name = self.relation_name(None, column, "seq")?;
         let id = manager.allocate_id().await?;
         let column_id = self.column_mut(column)?.id;
         let sequence = sequence_of_column(id, &self.table, column_id, &name, ty, options)?;
@@ -317,7 +319,7 @@ impl<'a> TableBuilder<'a> {
             let part = IndexColumn { column_id: id, descending: false, nulls_first: false };
             self.table.primary.columns = vec![part];
             self.table.primary.id = manager.allocate_id().await?;
-            self.table.primary.name = format!("{}_rowid", self.table.name);
+            self.table.primary.name = generated_name(&self.table.name, "", ROW_ID);
         }
         self.verify_checks()?;
         Ok((self.table, self.sequences, self.notices))
@@ -332,8 +334,11 @@ impl<'a> TableBuilder<'a> {
     /// Binds a default, so that a wrong one shows now.
     pub fn verify_default(&self, column: &str, expr: &Expr) -> Result<(), SqlError> {
         let Some(column) = self.table.column(column) else { return Ok(()) };
-        let mut binder =
-            Binder::new(sql_functions::FunctionContext { catalog: self.catalog, session: self.view }, self.text, &[]);
+        let mut binder = Binder::new(
+            sql_functions::FunctionContext { catalog: self.catalog, session: self.view },
+            &self.statement.text,
+            &[],
+        );
         binder.in_clause(Clause::Plain("DEFAULT expression"), |binder| binder.bind_assigned(expr, column))?;
         match binder.params.is_empty() {
             true => Ok(()),
@@ -368,19 +373,31 @@ impl<'a> TableBuilder<'a> {
         Ok(parts)
     }
 
-    fn index_name(&mut self, given: Option<String>, base: &str) -> Result<String, SqlError> {
+    /// The name of a new index or sequence: the given one, or one made of the table's, these columns' and a label.
+    fn relation_name(&mut self, given: Option<String>, columns: &str, label: &str) -> Result<String, SqlError> {
+        let is_free =
+            |name: &String| self.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name);
         let name = match given {
-            Some(name) => {
-                if self.catalog.relation(self.table.schema_id, &name).is_some() || self.taken.contains(&name) {
-                    return Err(super::exists_already(&name));
-                }
-                name
-            }
-            None => free_name(self.catalog, self.table.schema_id, &self.taken, base),
+            Some(name) if !is_free(&name) => return Err(super::exists_already(&name)),
+            Some(name) => name,
+            None => free_name(&self.table.name, columns, label, is_free),
         };
         self.taken.push(name.clone());
         Ok(name)
     }
+}
+
+/// A name for a column of a table.
+///
+/// # Errors
+/// 42701 for those of PostgreSQL's system columns, by which clients would get something else than they ask for.
+pub(super) fn name_of_column(name: &ast::Ident) -> Result<String, SqlError> {
+    let name = normalize(name);
+    if matches!(&*name, "tableoid" | "xmin" | "cmin" | "xmax" | "cmax" | "ctid") {
+        let message = format!("column name \"{name}\" conflicts with a system column name");
+        return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+    }
+    Ok(name)
 }
 
 /// The names that may be columns in an expression.
@@ -413,12 +430,4 @@ fn serial_type(data_type: &DataType) -> Option<PgType> {
         "smallserial" | "serial2" => Some(PgType::Int2),
         _ => None,
     }
-}
-
-/// A name as it must be written for [`sql_bind`] to find it.
-pub(super) fn quoted(name: &str) -> String {
-    let plain = !name.is_empty()
-        && !name.starts_with(|first: char| first.is_ascii_digit())
-        && name.chars().all(|at| at == '_' || at.is_ascii_lowercase() || at.is_ascii_digit());
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }

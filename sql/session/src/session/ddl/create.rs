@@ -15,15 +15,9 @@ impl Session {
         statement: &Statement,
         create: &ast::CreateTable,
     ) -> Result<Outcome, SqlError> {
-        refuse(create)?;
         let options = match &create.table_options {
-            CreateTableOptions::None => Vec::new(),
             CreateTableOptions::With(options) => storage_parameters(options)?,
-            CreateTableOptions::Plain(options) => {
-                options.iter().try_for_each(check_tablespace)?;
-                Vec::new()
-            }
-            other => return Err(SqlError::unsupported(other)),
+            _ => Vec::new(),
         };
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
@@ -37,7 +31,7 @@ impl Session {
         }
         let manager = self.shared.manager.clone();
         let id = manager.allocate_id().await?;
-        let mut builder = TableBuilder::new(id, schema_id, &name, &view, &catalog, &statement.text);
+        let mut builder = TableBuilder::new(id, schema_id, &name, &view, &catalog, statement);
         for column in &create.columns {
             builder.add_column(column, &manager).await?;
         }
@@ -59,30 +53,11 @@ impl Session {
     }
 }
 
-fn refuse(create: &ast::CreateTable) -> Result<(), SqlError> {
-    let refused = [
-        (create.temporary, "CREATE TEMPORARY TABLE"),
-        (create.query.is_some(), "CREATE TABLE AS"),
-        (create.like.is_some(), "CREATE TABLE LIKE"),
-        (create.inherits.is_some(), "INHERITS"),
-        (create.partition_by.is_some() || create.partition_of.is_some(), "PARTITION"),
-        (create.or_replace, "CREATE OR REPLACE TABLE"),
-        (create.on_commit.is_some(), "ON COMMIT"),
-    ];
-    match refused.iter().find(|(asked, _)| *asked) {
-        Some((_, what)) => Err(SqlError::unsupported(what)),
-        None => Ok(()),
-    }
-}
-
 /// There is one tablespace for tables, which may be named.
-fn check_tablespace(option: &SqlOption) -> Result<(), SqlError> {
-    match option {
-        SqlOption::TableSpace(space) if space.name == "pg_default" => Ok(()),
-        SqlOption::TableSpace(space) => {
-            Err(SqlError::new(code::UNDEFINED_OBJECT, format!("tablespace \"{}\" does not exist", space.name)))
-        }
-        other => Err(SqlError::unsupported(other)),
+fn check_tablespace(name: &str) -> Result<(), SqlError> {
+    match name {
+        "pg_default" => Ok(()),
+        _ => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))),
     }
 }
 
@@ -107,12 +82,13 @@ pub(super) fn storage_parameters(options: &[SqlOption]) -> Result<Vec<(String, S
         let (name, value) = match option {
             SqlOption::KeyValue { key, value } => (key.value.to_lowercase(), value.to_string()),
             SqlOption::Ident(key) => (key.value.to_lowercase(), "true".to_owned()),
+            SqlOption::TableSpace(space) => return check_tablespace(&space.name).map(|()| None),
             other => return Err(SqlError::unsupported(other)),
         };
         if PARAMETERS.iter().any(|known| name.starts_with(known)) {
-            return Ok((name, value));
+            return Ok(Some((name, value)));
         }
         Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("unrecognized parameter \"{name}\"")))
     });
-    kept.collect()
+    kept.filter_map(Result::transpose).collect()
 }

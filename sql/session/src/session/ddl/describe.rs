@@ -1,16 +1,15 @@
 //! A table as the CREATE TABLE statement that would make it.
 
 use sql_catalog::{IndexDescriptor, Table};
+use sql_context::names::quote_identifier;
 use sql_types::format_type;
-
-use super::build::quoted;
 
 /// The statement.
 pub(crate) fn create_statement(table: &Table) -> String {
     let mut lines = Vec::new();
     for position in &table.visible_positions {
         let column = &table.columns[*position];
-        let mut line = format!("{} {}", quoted(&column.name), format_type(column.ty, column.typmod));
+        let mut line = format!("{} {}", quote_identifier(&column.name), format_type(column.ty, column.typmod));
         if !column.nullable {
             line.push_str(" NOT NULL");
         }
@@ -21,16 +20,16 @@ pub(crate) fn create_statement(table: &Table) -> String {
         lines.push(line);
     }
     if let Some(primary) = table.primary_key() {
-        lines.push(format!("CONSTRAINT {} PRIMARY KEY {}", quoted(&primary.name), columns(table, primary)));
+        lines.push(format!("CONSTRAINT {} PRIMARY KEY {}", quote_identifier(&primary.name), columns(table, primary)));
     }
     for index in table.indexes.iter().filter(|index| index.constraint) {
-        lines.push(format!("CONSTRAINT {} UNIQUE {}", quoted(&index.name), columns(table, index)));
+        lines.push(format!("CONSTRAINT {} UNIQUE {}", quote_identifier(&index.name), columns(table, index)));
     }
     for check in &table.checks {
         let not_valid = if check.not_valid { " NOT VALID" } else { "" };
-        lines.push(format!("CONSTRAINT {} CHECK ({}){not_valid}", quoted(&check.name), check.expression));
+        lines.push(format!("CONSTRAINT {} CHECK ({}){not_valid}", quote_identifier(&check.name), check.expression));
     }
-    let mut out = format!("CREATE TABLE {} (\n    {}\n)", quoted(&table.name), lines.join(",\n    "));
+    let mut out = format!("CREATE TABLE {} (\n    {}\n)", quote_identifier(&table.name), lines.join(",\n    "));
     if !table.options.is_empty() {
         let options: Vec<String> = table.options.iter().map(|(name, value)| format!("{name}={value}")).collect();
         out.push_str(&format!(" WITH ({})", options.join(", ")));
@@ -39,8 +38,8 @@ pub(crate) fn create_statement(table: &Table) -> String {
         let unique = if index.unique { "UNIQUE " } else { "" };
         out.push_str(&format!(
             ";\nCREATE {unique}INDEX {} ON {} {}",
-            quoted(&index.name),
-            quoted(&table.name),
+            quote_identifier(&index.name),
+            quote_identifier(&table.name),
             columns(table, index)
         ));
     }
@@ -49,7 +48,7 @@ pub(crate) fn create_statement(table: &Table) -> String {
 
 fn columns(table: &Table, index: &IndexDescriptor) -> String {
     let parts = index.columns.iter().filter_map(|part| {
-        let name = quoted(&table.column_by_id(part.column_id)?.name);
+        let name = quote_identifier(&table.column_by_id(part.column_id)?.name);
         Some(if part.descending { format!("{name} DESC") } else { name })
     });
     format!("({}){}", parts.collect::<Vec<_>>().join(", "), index.sharding_clause())

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_bind::name_parts;
 use sql_catalog::{RelationRef, Table};
 use sql_error::{SqlError, code};
+use sql_parser::Statement;
 use sqlparser::ast::{self, AlterIndexOperation};
 
 use super::backfill::Fill;
@@ -14,7 +15,11 @@ use super::{exists_already, resolve};
 use crate::session::{Outcome, Session, done};
 
 impl Session {
-    pub(super) async fn create_index(&mut self, create: &ast::CreateIndex) -> Result<Outcome, SqlError> {
+    pub(super) async fn create_index(
+        &mut self,
+        statement: &Statement,
+        create: &ast::CreateIndex,
+    ) -> Result<Outcome, SqlError> {
         let refused = [
             (create.predicate.is_some(), "a partial index"),
             (!create.include.is_empty(), "INCLUDE in an index"),
@@ -39,18 +44,19 @@ impl Session {
             }
             return Err(exists_already(name));
         }
-        self.add_index(&table, IndexDefinition::of_statement(name, create)?).await?;
+        self.add_index(statement, &table, IndexDefinition::of_statement(name, create, &statement.annotations)?).await?;
         done("CREATE INDEX")
     }
 
     /// Gives a table a secondary index, and fills it. Answers the table as it is then.
     pub(super) async fn add_index(
         &mut self,
+        statement: &Statement,
         table: &Table,
         definition: IndexDefinition,
     ) -> Result<Arc<Table>, SqlError> {
         let (_, catalog, view) = self.ddl();
-        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, "");
+        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, statement);
         let index = builder.add_index(definition, &self.shared.manager).await?;
         self.begin_index(table.id, &index).await?;
         let new = self.put_table(builder.table).await?;

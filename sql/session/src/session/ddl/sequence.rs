@@ -11,14 +11,10 @@ use crate::session::{Outcome, Session, done};
 
 impl Session {
     pub(super) async fn create_sequence(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by } =
-            sql
+        let ast::Statement::CreateSequence { if_not_exists, name, data_type, sequence_options, owned_by, .. } = sql
         else {
             return Err(SqlError::internal("not CREATE SEQUENCE"));
         };
-        if *temporary {
-            return Err(SqlError::unsupported("CREATE TEMPORARY SEQUENCE"));
-        }
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
         let (schema_id, name) = place(&catalog, &view, name)?;
@@ -139,7 +135,6 @@ fn with_options(mut sequence: SequenceDescriptor, options: &[SequenceOptions]) -
 fn integer(value: &Expr) -> Result<i64, SqlError> {
     value
         .to_string()
-        .replace(' ', "")
         .parse()
         .map_err(|_| SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{value} is not a bigint")))
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use sql_bind::normalize;
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, IndexDescriptor, NamedZone, Table};
 use sql_context::Row;
+use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
 use sql_parser::{ZoneChange, ZoneTarget};
 use sql_types::Datum;
 use txn::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
 
-use super::build::quoted;
 use super::table_or_index;
 use crate::session::{Outcome, Session, done};
 
@@ -175,19 +175,21 @@ impl Session {
         let (handle, catalog, _) = self.ddl();
         let beside = |table: &Table, name: &str| {
             let schema = catalog.schema_by_id(table.schema_id).map_or("", |schema| &schema.name);
-            format!("{}.{}", quoted(schema), quoted(name))
+            format!("{}.{}", quote_identifier(schema), quote_identifier(name))
         };
         Ok(match owner {
             Owner::Range(named) => {
                 let name = if *named == NamedZone::Default { "default" } else { "system" };
                 (format!("RANGE {name}"), named.read(&handle.transaction).await?)
             }
-            Owner::Database(database) => (format!("DATABASE {}", quoted(&database.name)), database.zone.clone()),
+            Owner::Database(database) => {
+                (format!("DATABASE {}", quote_identifier(&database.name)), database.zone.clone())
+            }
             Owner::Table(table) => (format!("TABLE {}", beside(table, &table.name)), table.zone.clone()),
             Owner::Index(table, index) => (format!("INDEX {}", beside(table, &index.name)), index.zone.clone()),
             Owner::Partition(table, index, at) => {
                 let (partition, index) = (&index.partitions[*at], beside(table, &index.name));
-                (format!("PARTITION {} OF INDEX {index}", quoted(&partition.name)), partition.zone.clone())
+                (format!("PARTITION {} OF INDEX {index}", quote_identifier(&partition.name)), partition.zone.clone())
             }
         })
     }

@@ -1,0 +1,73 @@
+//! Clauses that sqlparser's tree has no place for.
+//!
+//! Each is kept beside the tree, under the place in the text of the node that it belongs to. They are lost when a tree is printed, so
+//! none of them may stand in an expression that a table keeps. What may stand there is a node that prints as it is written:
+//! [`BETWEEN_SYMMETRIC`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sqlparser::ast::{Expr, Ident, IndexColumn, Insert};
+use sqlparser::tokenizer::Location;
+
+/// The custom operator of `x BETWEEN SYMMETRIC a AND b`. Its right operand is `a AND b`.
+pub const BETWEEN_SYMMETRIC: &str = "BETWEEN SYMMETRIC";
+
+/// The name, without quotes, of the table function `ROWS FROM (f(…), …)`. Its arguments are the calls.
+pub const ROWS_FROM: &str = "ROWS FROM";
+
+/// What a statement says beside its tree.
+#[derive(Debug, Default)]
+pub struct Annotations {
+    /// By the word INSERT.
+    pub(crate) overriding: BTreeSet<Location>,
+    /// By the first column of the key.
+    pub(crate) bucket_counts: BTreeMap<Location, String>,
+    /// By the name of the function, or of the window in a WINDOW clause.
+    pub(crate) exclusions: BTreeMap<Location, FrameExclusion>,
+    /// The names that were too long, whole.
+    pub truncated_names: Vec<String>,
+}
+
+/// The rows that EXCLUDE takes out of a window's frame.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FrameExclusion {
+    /// None.
+    #[default]
+    NoOthers,
+    /// The row at hand.
+    CurrentRow,
+    /// The row at hand and its peers.
+    Group,
+    /// Its peers, but not the row itself.
+    Ties,
+}
+
+impl Annotations {
+    /// Those of a tree that says all by itself.
+    pub const NONE: &Annotations = &Annotations {
+        overriding: BTreeSet::new(),
+        bucket_counts: BTreeMap::new(),
+        exclusions: BTreeMap::new(),
+        truncated_names: Vec::new(),
+    };
+
+    /// Whether an INSERT says OVERRIDING SYSTEM VALUE.
+    pub fn overrides_system_value(&self, insert: &Insert) -> bool {
+        self.overriding.contains(&insert.insert_token.0.span.start)
+    }
+
+    /// The value, as it is written, of `USING HASH WITH (bucket_count = …)` behind the columns of a key or an index.
+    pub fn bucket_count(&self, columns: &[IndexColumn]) -> Option<&str> {
+        self.bucket_counts.get(&place_of_key(columns)?).map(String::as_str)
+    }
+
+    /// What the frame excludes that stands behind this name: of a function with `OVER (…)`, or of a window where it is defined.
+    pub fn frame_exclusion(&self, name: &Ident) -> FrameExclusion {
+        self.exclusions.get(&name.span.start).copied().unwrap_or_default()
+    }
+}
+
+/// Where a key's first column is named; none if that is an expression.
+pub(crate) fn place_of_key(columns: &[IndexColumn]) -> Option<Location> {
+    if let Expr::Identifier(name) = &columns.first()?.column.expr { Some(name.span.start) } else { None }
+}

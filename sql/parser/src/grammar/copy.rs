@@ -1,0 +1,118 @@
+//! COPY. Its options have an old syntax and a new one, which make the same tree.
+//!
+//! ```text
+//!   COPY {t [(column, …)] | (query)} {FROM | TO} {STDIN | STDOUT | [PROGRAM] '…'} [WITH] {(option [value], …) | old option …}
+//! ```
+
+use sql_error::{SqlError, code};
+use sqlparser::ast::{CopyOption, CopySource, CopyTarget, Ident, Statement};
+
+use super::{Grammar, Result};
+
+impl Grammar<'_, '_> {
+    /// The whole statement.
+    pub(super) fn copy(&mut self) -> Result<Statement> {
+        self.advance();
+        let mut options = Vec::from_iter(self.take("binary").then(|| format("binary")));
+        let source = match self.at("(") && options.is_empty() {
+            true => CopySource::Query(self.parenthesized(Self::query_or_change)?),
+            false => {
+                CopySource::Table { table_name: self.qualified_name()?, columns: self.optional_tuple(Self::name)? }
+            }
+        };
+        let to = matches!(source, CopySource::Query(_)) || !self.at("from");
+        self.expect(if to { "to" } else { "from" })?;
+        let target = match self.choose([("stdin", CopyTarget::Stdin), ("stdout", CopyTarget::Stdout)]) {
+            Some(client) => client,
+            None if self.take("program") => CopyTarget::Program { command: self.string()? },
+            None => CopyTarget::File { filename: self.string()? },
+        };
+        if self.take("using delimiters") || self.take("delimiters") {
+            options.push(CopyOption::Delimiter(one_character("delimiter", &self.string()?)?));
+        }
+        self.take("with");
+        if self.at("(") {
+            options.extend(self.tuple(Self::copy_option)?);
+        } else {
+            while let Some(option) = self.old_copy_option()? {
+                options.push(option);
+            }
+        }
+        self.refuse("where", "COPY … WHERE")?;
+        Ok(Statement::Copy { source, to, target, options, legacy_options: Vec::new(), values: Vec::new() })
+    }
+
+    fn copy_option(&mut self) -> Result<CopyOption> {
+        let first = self.parser.index();
+        let name = self.label()?.value.to_ascii_lowercase();
+        Ok(match &*name {
+            "format" => format(&self.option_text()?),
+            "freeze" => CopyOption::Freeze(self.switch(&name)?),
+            "header" => {
+                self.refuse("match", "COPY … HEADER MATCH").and_then(|()| self.switch(&name)).map(CopyOption::Header)?
+            }
+            "force_quote" => CopyOption::ForceQuote(self.forced_columns(Self::tuple)?),
+            "force_not_null" => CopyOption::ForceNotNull(self.tuple(Self::name)?),
+            "force_null" => CopyOption::ForceNull(self.tuple(Self::name)?),
+            "delimiter" | "null" | "quote" | "escape" | "encoding" => text_option(&name, self.option_text()?)?,
+            _ => return Err(self.at_token(SqlError::syntax(format!("option \"{name}\" not recognized")), first)),
+        })
+    }
+
+    fn old_copy_option(&mut self) -> Result<Option<CopyOption>> {
+        Ok(Some(match self.peek() {
+            "binary" | "csv" => format(self.advance()),
+            "delimiter" | "null" | "quote" | "escape" | "encoding" => {
+                let name = self.advance();
+                self.take("as");
+                text_option(name, self.string()?)?
+            }
+            _ if self.take("freeze") => CopyOption::Freeze(true),
+            _ if self.take("header") => CopyOption::Header(true),
+            _ if self.take("force quote") => CopyOption::ForceQuote(self.forced_columns(Self::list)?),
+            _ if self.take("force not null") => CopyOption::ForceNotNull(self.list(Self::name)?),
+            _ if self.take("force null") => CopyOption::ForceNull(self.list(Self::name)?),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn forced_columns(
+        &mut self,
+        list: impl FnOnce(&mut Self, fn(&mut Self) -> Result<Ident>) -> Result<Vec<Ident>>,
+    ) -> Result<Vec<Ident>> {
+        self.refuse("*", "COPY … FORCE_QUOTE *")?;
+        list(self, Self::name)
+    }
+
+    /// The value of an option that is on unless it says otherwise.
+    fn switch(&mut self, name: &str) -> Result<bool> {
+        if matches!(self.peek(), "," | ")") {
+            return Ok(true);
+        }
+        match &*self.option_text()?.to_ascii_lowercase() {
+            "true" | "on" | "1" => Ok(true),
+            "false" | "off" | "0" => Ok(false),
+            _ => Err(SqlError::syntax(format!("{name} requires a Boolean value"))),
+        }
+    }
+}
+
+fn format(name: &str) -> CopyOption {
+    CopyOption::Format(Ident::new(name))
+}
+
+fn text_option(name: &str, value: String) -> Result<CopyOption> {
+    Ok(match name {
+        "delimiter" => CopyOption::Delimiter(one_character(name, &value)?),
+        "quote" => CopyOption::Quote(one_character(name, &value)?),
+        "escape" => CopyOption::Escape(one_character(name, &value)?),
+        "null" => CopyOption::Null(value),
+        _ => CopyOption::Encoding(value),
+    })
+}
+
+fn one_character(name: &str, value: &str) -> Result<char> {
+    value.parse().map_err(|_| {
+        SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("COPY {name} must be a single one-byte character"))
+    })
+}

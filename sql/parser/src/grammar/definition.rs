@@ -1,0 +1,317 @@
+//! CREATE, ALTER and DROP of indexes, sequences, schemas and databases; DROP TABLE and TRUNCATE. Each rule for CREATE or ALTER begins
+//! behind that word.
+
+use sql_context::names::Category;
+use sql_error::SqlError;
+use sqlparser::ast::{
+    AlterIndexOperation, BinaryOperator, CascadeOption, CreateIndex, DataType, DropBehavior, Expr, Ident, IndexColumn,
+    IndexOption, IndexType, ObjectName, ObjectType, SchemaName, SequenceOptions, SqlOption, Statement, Truncate,
+    TruncateIdentityOption, TruncateTableTarget, Value,
+};
+
+use super::{Grammar, Result};
+use crate::annotations::place_of_key;
+use crate::statement::StatementKind;
+
+/// What may be said of a sequence, in any order.
+#[derive(Default)]
+pub(super) struct SequenceClauses {
+    pub data_type: Option<DataType>,
+    pub options: Vec<SequenceOptions>,
+    pub owned_by: Option<ObjectName>,
+}
+
+impl Grammar<'_, '_> {
+    /// `[UNIQUE] INDEX [CONCURRENTLY] [[IF NOT EXISTS] name] ON table [USING method] (column, …) …`.
+    pub(super) fn create_index(&mut self) -> Result<Statement> {
+        let unique = self.take("unique");
+        self.expect("index")?;
+        let (concurrently, if_not_exists) = (self.take("concurrently"), self.if_not_exists()?);
+        let name = if self.at("on") && !if_not_exists { None } else { Some(vec![self.name()?].into()) };
+        self.expect("on")?;
+        let (table_name, using) = (self.table_name()?, self.behind("using", Self::index_method)?);
+        let columns = self.tuple(Self::index_column)?;
+        let mut index_options = self.sharding(&columns)?;
+        let include = self.behind("include", |grammar| grammar.tuple(Self::name))?.unwrap_or_default();
+        let nulls_distinct = self.nulls_distinct()?;
+        let with =
+            self.behind("with", Self::storage_parameters)?.into_iter().flatten().map(parameter_as_expr).collect();
+        index_options.extend(self.sharding(&columns)?);
+        self.refuse("tablespace", "TABLESPACE for an index")?;
+        Ok(Statement::CreateIndex(CreateIndex {
+            predicate: self.behind("where", Self::expression)?,
+            name,
+            table_name,
+            using,
+            columns,
+            unique,
+            concurrently,
+            if_not_exists,
+            include,
+            nulls_distinct,
+            with,
+            index_options,
+            alter_options: Vec::new(),
+        }))
+    }
+
+    fn index_method(&mut self) -> Result<IndexType> {
+        let name = self.name()?;
+        Ok(match &*name.value.to_ascii_lowercase() {
+            "btree" => IndexType::BTree,
+            "hash" => IndexType::Hash,
+            other => IndexType::Custom(Ident::new(other.to_uppercase())),
+        })
+    }
+
+    /// `{column | call | (expression)} [COLLATE name] [operator class] [ASC | DESC] [NULLS {FIRST | LAST}]`.
+    pub(super) fn index_column(&mut self) -> Result<IndexColumn> {
+        let is_call =
+            self.category().is_some_and(|kind| kind != Category::Reserved) && matches!(self.peek_nth(1), "(" | ".");
+        let mut expr = match self.at("(") || is_call || self.at_special_call() {
+            true => self.nested(Self::operand)?,
+            false => Expr::Identifier(self.name()?),
+        };
+        if let Some(collation) = self.behind("collate", Self::qualified_name)? {
+            expr = Expr::Collate { expr: Box::new(expr), collation };
+        }
+        let has_class = self.at_name() && !self.at("nulls first") && !self.at("nulls last");
+        let operator_class = has_class.then(|| self.qualified_name()).transpose()?;
+        let asc = self.parser.parse_asc_desc();
+        Ok(IndexColumn { column: self.with_nulls(expr, asc), operator_class })
+    }
+
+    /// `[USING HASH [WITH (bucket_count = n)]]` behind these columns of a key or an index.
+    pub(super) fn sharding(&mut self, columns: &[IndexColumn]) -> Result<Vec<IndexOption>> {
+        self.refuse("using index", "USING INDEX")?;
+        let Some(method) = self.behind("using", Self::index_method)? else { return Ok(Vec::new()) };
+        if method == IndexType::Hash && self.take("with ( bucket_count") {
+            self.expect("=")?;
+            let count = self.option_text()?;
+            self.expect(")")?;
+            self.dialect
+                .annotations
+                .borrow_mut()
+                .bucket_counts
+                .extend(place_of_key(columns).map(|place| (place, count)));
+        }
+        Ok(vec![IndexOption::Using(method)])
+    }
+
+    /// `[NULLS [NOT] DISTINCT]`.
+    pub(super) fn nulls_distinct(&mut self) -> Result<Option<bool>> {
+        self.behind("nulls", |grammar| {
+            let are_distinct = !grammar.take("not");
+            grammar.expect("distinct").map(|()| are_distinct)
+        })
+    }
+
+    /// `(name[.name] [= value], …)`.
+    pub(super) fn storage_parameters(&mut self) -> Result<Vec<SqlOption>> {
+        self.tuple(|grammar| {
+            let mut key = grammar.label()?;
+            if let Some(part) = grammar.behind(".", Self::label)? {
+                key.value = format!("{}.{}", key.value, part.value);
+            }
+            Ok(match grammar.behind("=", Self::option_value)? {
+                Some(value) => SqlOption::KeyValue { key, value },
+                None => SqlOption::Ident(key),
+            })
+        })
+    }
+
+    /// `INDEX name RENAME TO name`, or what Meridian can do with an index's ranges.
+    pub(super) fn alter_index(&mut self) -> Result<StatementKind> {
+        self.advance();
+        self.refuse_any("ALTER INDEX ", &["if exists", "all in tablespace"])?;
+        let name = self.qualified_name()?;
+        if self.at_change_of_ranges() {
+            return self.change_of_ranges(name);
+        }
+        self.refuse_any(
+            "ALTER INDEX … ",
+            &["alter", "attach partition", "depends on", "no depends on", "reset", "set"],
+        )?;
+        self.expect("rename to")?;
+        let operation = AlterIndexOperation::RenameIndex { index_name: vec![self.name()?].into() };
+        Ok(StatementKind::Sql(Statement::AlterIndex { name, operation }))
+    }
+
+    /// `SEQUENCE [IF NOT EXISTS] name [clause …]`.
+    pub(super) fn create_sequence(&mut self) -> Result<Statement> {
+        self.advance();
+        let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
+        let SequenceClauses { data_type, options: sequence_options, owned_by } = self.sequence_clauses()?;
+        Ok(Statement::CreateSequence { temporary: false, if_not_exists, name, data_type, sequence_options, owned_by })
+    }
+
+    /// As many clauses as come next.
+    pub(super) fn sequence_clauses(&mut self) -> Result<SequenceClauses> {
+        const CLAUSES: [&str; 8] = ["as", "cache", "cycle", "increment", "maxvalue", "minvalue", "owned", "start"];
+        let (mut clauses, mut seen) = (SequenceClauses::default(), Vec::new());
+        loop {
+            self.refuse_any("", &["sequence name", "restart"])?;
+            let (first, is_no) = (self.parser.index(), self.take("no"));
+            let word = self.peek();
+            if is_no && !matches!(word, "cycle" | "maxvalue" | "minvalue") {
+                return self.unexpected();
+            } else if !CLAUSES.contains(&word) {
+                return Ok(clauses);
+            } else if seen.contains(&word) {
+                return Err(self.at_token(SqlError::syntax("conflicting or redundant options"), first));
+            }
+            seen.push(self.advance());
+            match word {
+                "as" => clauses.data_type = Some(self.data_type()?),
+                "owned" => clauses.owned_by = Some(self.expect("by").and_then(|()| self.qualified_name())?),
+                _ => clauses.options.push(self.sequence_option(word, is_no)?),
+            }
+        }
+    }
+
+    fn sequence_option(&mut self, word: &str, is_no: bool) -> Result<SequenceOptions> {
+        let has_filler = (word == "increment" && self.take("by")) || (word == "start" && self.take("with"));
+        let mut number = || self.signed_number().map(|digits| Expr::value(Value::Number(digits, false)));
+        Ok(match word {
+            "cycle" => SequenceOptions::Cycle(is_no),
+            "cache" => SequenceOptions::Cache(number()?),
+            "increment" => SequenceOptions::IncrementBy(number()?, has_filler),
+            "start" => SequenceOptions::StartWith(number()?, has_filler),
+            "minvalue" => SequenceOptions::MinValue((!is_no).then(number).transpose()?),
+            _ => SequenceOptions::MaxValue((!is_no).then(number).transpose()?),
+        })
+    }
+
+    /// `SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]`.
+    pub(super) fn create_schema(&mut self) -> Result<Statement> {
+        self.advance();
+        let if_not_exists = self.if_not_exists()?;
+        let owner = |grammar: &mut Self| {
+            grammar.refuse_any("AUTHORIZATION ", &["current_role", "current_user", "session_user"])?;
+            grammar.unreserved_word()
+        };
+        let schema_name = match self.behind("authorization", owner)? {
+            Some(owner) => SchemaName::UnnamedAuthorization(owner),
+            None => match (vec![self.name()?].into(), self.behind("authorization", owner)?) {
+                (name, Some(owner)) => SchemaName::NamedAuthorization(name, owner),
+                (name, None) => SchemaName::Simple(name),
+            },
+        };
+        self.refuse_any("CREATE SCHEMA … ", &["create", "grant"])?;
+        Ok(Statement::CreateSchema {
+            schema_name,
+            if_not_exists,
+            with: None,
+            options: None,
+            default_collate_spec: None,
+            clone: None,
+        })
+    }
+
+    /// `DATABASE [IF NOT EXISTS] name`.
+    pub(super) fn create_database(&mut self) -> Result<Statement> {
+        self.advance();
+        let (if_not_exists, db_name) = (self.if_not_exists()?, vec![self.name()?].into());
+        self.take("with");
+        if self.at_name() {
+            return Err(SqlError::unsupported("CREATE DATABASE with options"));
+        }
+        Ok(Statement::CreateDatabase {
+            db_name,
+            if_not_exists,
+            location: None,
+            managed_location: None,
+            or_replace: false,
+            transient: false,
+            clone: None,
+            data_retention_time_in_days: None,
+            max_data_extension_time_in_days: None,
+            external_volume: None,
+            catalog: None,
+            replace_invalid_characters: None,
+            default_ddl_collation: None,
+            storage_serialization_policy: None,
+            comment: None,
+            default_charset: None,
+            default_collation: None,
+            catalog_sync: None,
+            catalog_sync_namespace_mode: None,
+            catalog_sync_namespace_flatten_delimiter: None,
+            with_tags: None,
+            with_contacts: None,
+        })
+    }
+
+    /// The kind of object behind DROP, if it is one that can be dropped, or of which it is known that there is none.
+    pub(super) fn dropped_kind(&mut self) -> Option<ObjectType> {
+        self.choose([
+            ("table", ObjectType::Table),
+            ("index concurrently", ObjectType::Index),
+            ("index", ObjectType::Index),
+            ("sequence", ObjectType::Sequence),
+            ("schema", ObjectType::Schema),
+            ("database", ObjectType::Database),
+            ("view", ObjectType::View),
+            ("materialized view", ObjectType::MaterializedView),
+            ("type", ObjectType::Type),
+        ])
+    }
+
+    /// `[IF EXISTS] name, … [CASCADE | RESTRICT]`.
+    pub(super) fn drop_objects(&mut self, object_type: ObjectType) -> Result<Statement> {
+        let (if_exists, names) = (self.if_exists(), self.list(Self::qualified_name)?);
+        if object_type == ObjectType::Database && (self.at("with") || self.at("(")) {
+            return Err(SqlError::unsupported("DROP DATABASE with options"));
+        }
+        let behavior = self.drop_behavior();
+        let (cascade, restrict) = (behavior == Some(DropBehavior::Cascade), behavior == Some(DropBehavior::Restrict));
+        Ok(Statement::Drop {
+            object_type,
+            if_exists,
+            names,
+            cascade,
+            restrict,
+            purge: false,
+            temporary: false,
+            table: None,
+        })
+    }
+
+    /// `[CASCADE | RESTRICT]`.
+    pub(super) fn drop_behavior(&mut self) -> Option<DropBehavior> {
+        self.choose([("cascade", DropBehavior::Cascade), ("restrict", DropBehavior::Restrict)])
+    }
+
+    /// `TRUNCATE [TABLE] table, … [{RESTART | CONTINUE} IDENTITY] [CASCADE | RESTRICT]`.
+    pub(super) fn truncate(&mut self) -> Result<Statement> {
+        use TruncateIdentityOption::{Continue, Restart};
+        self.advance();
+        let table = self.take("table");
+        let names = self.list(Self::table_name)?.into_iter();
+        let table_names = names.map(|name| TruncateTableTarget { name, only: false, has_asterisk: false }).collect();
+        let identity = self.choose([("restart", Restart), ("continue", Continue)]);
+        if identity.is_some() {
+            self.expect("identity")?;
+        }
+        let cascade = self.choose([("cascade", CascadeOption::Cascade), ("restrict", CascadeOption::Restrict)]);
+        Ok(Statement::Truncate(Truncate {
+            table_names,
+            partitions: None,
+            table,
+            if_exists: false,
+            identity,
+            cascade,
+            on_cluster: None,
+        }))
+    }
+}
+
+/// sqlparser's tree has the parameters of an index as expressions.
+fn parameter_as_expr(parameter: SqlOption) -> Expr {
+    match parameter {
+        SqlOption::KeyValue { key, value } => {
+            Expr::BinaryOp { left: Box::new(Expr::Identifier(key)), op: BinaryOperator::Eq, right: Box::new(value) }
+        }
+        other => Expr::Identifier(Ident::new(other.to_string())),
+    }
+}

@@ -1,0 +1,178 @@
+//! Which statement comes next, by its first words. Every statement is recognised here: PostgreSQL's, Meridian's own, and those that are
+//! refused by name.
+
+use sql_error::SqlError;
+use sqlparser::parser::Parser;
+
+use super::{Grammar, Result};
+use crate::statement::StatementKind;
+
+/// PostgreSQL's commands that Meridian does not have.
+const ABSENT_COMMANDS: [&str; 21] = [
+    "call",
+    "close",
+    "comment on",
+    "commit prepared",
+    "declare",
+    "do",
+    "fetch",
+    "grant",
+    "import foreign schema",
+    "listen",
+    "load",
+    "move",
+    "notify",
+    "prepare transaction '",
+    "reassign owned",
+    "refresh materialized view",
+    "revoke",
+    "rollback prepared",
+    "security label",
+    "set constraints",
+    "unlisten",
+];
+
+/// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
+const OBJECTS: [&str; 39] = [
+    "access method",
+    "aggregate",
+    "cast",
+    "collation",
+    "conversion",
+    "database",
+    "default conversion",
+    "default privileges",
+    "domain",
+    "event trigger",
+    "extension",
+    "foreign data wrapper",
+    "foreign table",
+    "function",
+    "group",
+    "language",
+    "large object",
+    "materialized view",
+    "operator",
+    "owned",
+    "policy",
+    "procedure",
+    "publication",
+    "role",
+    "routine",
+    "rule",
+    "schema",
+    "sequence",
+    "server",
+    "statistics",
+    "subscription",
+    "system",
+    "tablespace",
+    "text search",
+    "transform",
+    "trigger",
+    "type",
+    "user",
+    "view",
+];
+
+impl Grammar<'_, '_> {
+    /// One statement, without its semicolon.
+    pub(super) fn statement(&mut self) -> Result<StatementKind> {
+        let tree = match (self.peek(), self.peek_nth(1)) {
+            ("select" | "with" | "values" | "table" | "(" | "insert" | "update" | "delete" | "merge", _) => {
+                self.preparable()
+            }
+            _ if let Some(command) = ABSENT_COMMANDS.iter().find(|command| self.at(command)) => {
+                Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
+            }
+            ("lock", _) => Err(SqlError::unsupported("LOCK TABLE")),
+            ("create", _) => return self.create(),
+            ("alter", _) => return self.alter(),
+            ("drop", _) => return self.drop(),
+            ("truncate", _) => self.truncate(),
+            ("copy", _) => self.copy(),
+            ("begin" | "start", _) => self.begin(),
+            ("commit" | "end" | "rollback" | "abort", _) => self.end_of_transaction(),
+            ("savepoint" | "release", _) => self.savepoint(),
+            ("prepare", _) => self.prepare(),
+            ("execute", _) => self.execute(),
+            ("deallocate", _) => self.deallocate(),
+            ("explain", _) => self.explain(),
+            ("discard", _) => self.expect("discard").and_then(|()| self.by_sqlparser(Parser::parse_discard)),
+            ("set" | "reset", "cluster") if self.peek_nth(2) == "setting" => return self.set_cluster_setting(),
+            ("set", _) => return self.set(),
+            ("reset", _) => self.reset(),
+            ("show", _) => return self.show(),
+            ("check", "replicas" | "table") => return self.check(),
+            ("vacuum", _) => return Ok(self.ignored("VACUUM", "old versions of rows are removed in the background")),
+            ("analyze" | "analyse", _) => return Ok(self.ignored("ANALYZE", "plans are made without statistics")),
+            ("checkpoint", _) => return Ok(self.ignored("CHECKPOINT", "what is acknowledged is durable")),
+            ("reindex", _) => return Ok(self.ignored("REINDEX", "indexes are kept in order as they are written")),
+            ("cluster", _) => return Ok(self.ignored("CLUSTER", "rows are always in the order of the primary key")),
+            _ => self.unexpected(),
+        };
+        tree.map(StatementKind::Sql)
+    }
+
+    fn create(&mut self) -> Result<StatementKind> {
+        self.advance();
+        if self.behind("or", |grammar| grammar.expect("replace"))?.is_some() {
+            return self.absent_object("CREATE ");
+        }
+        let has_scope = self.take("global") || self.take("local");
+        if self.take("temporary") || self.take("temp") {
+            self.refuse_any("CREATE TEMPORARY ", &["table", "sequence", "view", "recursive view"])?;
+            return self.unexpected();
+        }
+        // What is unlogged may be lost in a crash, which is not promised to happen.
+        let is_unlogged = !has_scope && self.take("unlogged");
+        let tree = match self.peek() {
+            _ if has_scope => self.unexpected(),
+            "table" => self.create_table(),
+            "sequence" => self.create_sequence(),
+            _ if is_unlogged => return self.absent_object("CREATE UNLOGGED "),
+            "index" | "unique" => self.create_index(),
+            "schema" => self.create_schema(),
+            "database" => self.create_database(),
+            _ => return self.absent_object("CREATE "),
+        };
+        tree.map(StatementKind::Sql)
+    }
+
+    fn alter(&mut self) -> Result<StatementKind> {
+        self.advance();
+        match self.peek() {
+            "table" => self.alter_table(),
+            "index" => self.alter_index(),
+            "partition" | "range" => self.configure_zone(),
+            "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
+            _ => self.absent_object("ALTER "),
+        }
+    }
+
+    fn drop(&mut self) -> Result<StatementKind> {
+        self.advance();
+        match self.dropped_kind() {
+            Some(kind) => self.drop_objects(kind).map(StatementKind::Sql),
+            None => self.absent_object("DROP "),
+        }
+    }
+
+    /// 0A000 if PostgreSQL has the kind of object that comes next, else 42601.
+    fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
+        while self
+            .choose(["constraint", "trusted", "procedural", "recursive", "temp", "temporary"].map(|word| (word, ())))
+            .is_some()
+        {}
+        self.refuse_any(verb, &OBJECTS)?;
+        self.unexpected()
+    }
+
+    /// A statement there is nothing to do for, whatever else it says, and why.
+    fn ignored(&mut self, tag: &'static str, why: &'static str) -> StatementKind {
+        while !self.at_end() {
+            self.advance();
+        }
+        StatementKind::Ignored { tag, notice: Some(why) }
+    }
+}

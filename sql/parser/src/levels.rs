@@ -1,0 +1,125 @@
+//! How deep a statement nests, measured before anything is made of it.
+//!
+//! ```text
+//!   a + (b * (c))                  the levels of its expressions
+//!   x JOIN y JOIN z, WITH, UNION   flat in the text, a level each in the plan
+//! ```
+
+use std::ops::ControlFlow;
+
+use sql_error::SqlError;
+use sql_error::stack::{KEPT_LEVELS_MAX, LEVELS_MAX, too_deep};
+use sqlparser::ast::{BinaryOperator, DataType, Expr, Query, SetExpr, TableFactor, Visit, Visitor};
+
+use crate::statement::StatementKind;
+
+/// Whether a table can keep an expression.
+///
+/// # Errors
+/// 54001 when it nests too deeply.
+pub fn check_kept(expr: &Expr) -> Result<(), SqlError> {
+    if measured(expr)? > KEPT_LEVELS_MAX { Err(too_deep()) } else { Ok(()) }
+}
+
+/// How deep a statement nests.
+pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
+    match kind {
+        StatementKind::Sql(statement) => measured(statement),
+        StatementKind::SplitAt { rows, .. } => measured(rows),
+        StatementKind::PartitionBy { by, .. } => measured(&by.values),
+        _ => Ok(0),
+    }
+}
+
+/// The levels of a part of a statement.
+///
+/// # Errors
+/// 54001 when there are more than are followed.
+fn measured(tree: &impl Visit) -> Result<usize, SqlError> {
+    let mut measure = Measure { depth: 0, deepest: 0, beside: 0 };
+    let levels = tree.visit(&mut measure).is_continue().then_some(measure.deepest + measure.beside);
+    levels.filter(|levels| *levels <= LEVELS_MAX).ok_or_else(too_deep)
+}
+
+struct Measure {
+    depth: usize,
+    deepest: usize,
+    /// What stands side by side in the text and one above the other in a plan.
+    beside: usize,
+}
+
+impl Measure {
+    fn enter(&mut self, beside: usize) -> ControlFlow<()> {
+        self.depth += 1;
+        self.deepest = self.deepest.max(self.depth);
+        self.beside += beside;
+        if self.depth + self.beside > LEVELS_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    fn leave(&mut self) -> ControlFlow<()> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+}
+
+impl Visitor for Measure {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        self.enter(1 + set_operations(&query.body))
+    }
+
+    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        self.leave()
+    }
+
+    fn pre_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
+        self.enter(1)
+    }
+
+    fn post_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
+        self.leave()
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        self.enter(match expr {
+            // The planner takes conditions apart, and puts what is left of them together in a chain.
+            Expr::BinaryOp { op: BinaryOperator::And, .. } => 1,
+            // Rows are compared column by column, each comparison within the one before it.
+            Expr::Tuple(columns) => columns.len(),
+            Expr::CompoundFieldAccess { access_chain, .. } => access_chain.len(),
+            Expr::Cast { data_type, .. } => dimensions(data_type),
+            Expr::Function(function) => usize::from(function.over.is_some()),
+            _ => 0,
+        })
+    }
+
+    fn post_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
+        self.leave()
+    }
+}
+
+/// UNION and its kin in a query's body, but for those in parentheses, which are queries of their own.
+fn set_operations(body: &SetExpr) -> usize {
+    let mut todo = vec![body];
+    let mut found = 0;
+    while let Some(body) = todo.pop() {
+        if let SetExpr::SetOperation { left, right, .. } = body {
+            found += 1;
+            todo.extend([&**left, &**right]);
+        }
+    }
+    found
+}
+
+/// The brackets behind an array's type.
+fn dimensions(data_type: &DataType) -> usize {
+    use sqlparser::ast::ArrayElemTypeDef;
+    let (mut data_type, mut found) = (data_type, 0);
+    while let DataType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::AngleBracket(element)) =
+        data_type
+    {
+        (data_type, found) = (element, found + 1);
+    }
+    found
+}
