@@ -33,6 +33,7 @@ use std::collections::BTreeSet;
 
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
+use sql_parser::{Annotations, Statement};
 use sql_types::PgType;
 use sqlparser::tokenizer::Location;
 
@@ -47,6 +48,8 @@ pub struct Binder<'a> {
     pub context: FunctionContext<'a>,
     /// The statement's whole text, for the positions of errors.
     text: &'a str,
+    /// What the statement says beside its tree.
+    pub annotations: &'a Annotations,
     /// The types of the parameters, as far as they are known.
     pub params: ParamTypes,
     /// All columns so far, by ID.
@@ -72,6 +75,7 @@ impl<'a> Binder<'a> {
         Binder {
             context,
             text,
+            annotations: Annotations::NONE,
             params: ParamTypes::given(given),
             columns: Vec::new(),
             tables: BTreeSet::new(),
@@ -82,6 +86,11 @@ impl<'a> Binder<'a> {
             unreached: 0,
             constraints: Default::default(),
         }
+    }
+
+    /// The same for the whole tree of a statement, whose annotations belong to it.
+    pub fn of_statement(context: FunctionContext<'a>, statement: &'a Statement, given: &[Option<PgType>]) -> Self {
+        Binder { annotations: &statement.annotations, ..Binder::new(context, &statement.text, given) }
     }
 
     /// Gives an error a place in the text, unless it has one.

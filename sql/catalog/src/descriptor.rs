@@ -2,6 +2,7 @@
 
 use kv::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
+use sql_context::names::is_named;
 use sql_types::{Domain, PgType};
 
 mod user_type;
@@ -268,7 +269,7 @@ impl IndexDescriptor {
 impl TableDescriptor {
     /// The column of that name.
     pub fn column(&self, name: &str) -> Option<&ColumnDescriptor> {
-        self.columns.iter().find(|column| column.name == name)
+        self.columns.iter().find(|column| is_named(&column.name, name))
     }
 
     /// The column of that ID.

@@ -1,6 +1,6 @@
 //! `format`: text by template.
 
-use sql_catalog::pg_catalog::quote_identifier;
+use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, parse_text};
 

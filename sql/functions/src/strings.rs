@@ -320,6 +320,7 @@ fn cast_to_text(call: &Call<'_>, a: &[Datum], place: usize) -> Result<String, Sq
     Ok(if let Datum::Text(text) = cast { text } else { String::new() })
 }
 
+/// A string as a literal.
 pub(super) fn quote_literal(value: &str) -> String {
     let quoted = value.replace('\'', "''");
     match quoted.contains('\\') {

@@ -16,8 +16,6 @@ pub enum TypeStatement {
     Alter { is_domain: bool, name: ObjectName, change: TypeChange },
     /// `DROP {TYPE | DOMAIN} [IF EXISTS] names [CASCADE | RESTRICT]`.
     Drop { is_domain: bool, if_exists: bool, names: Vec<ObjectName>, cascade: bool },
-    /// A form that PostgreSQL has and Meridian has not, in words.
-    Unsupported(&'static str),
 }
 
 /// What ALTER does to a type or a domain.

@@ -57,7 +57,6 @@ impl Session {
             TypeStatement::Drop { is_domain, if_exists, names, cascade } => {
                 self.drop_types_named(names, *is_domain, *if_exists, *cascade).await.map(|()| ("DROP", *is_domain))?
             }
-            TypeStatement::Unsupported(what) => return Err(SqlError::unsupported(what)),
         };
         done(format!("{verb} {}", if is_domain { "DOMAIN" } else { "TYPE" }))
     }

@@ -1,0 +1,150 @@
+//! CREATE, ALTER and DROP of types and domains. Each rule begins at TYPE or DOMAIN.
+
+use sql_error::SqlError;
+use sqlparser::ast::{ColumnDef, ColumnOption, ColumnOptionDef, DropBehavior};
+
+use super::{Grammar, Result};
+use crate::statement::StatementKind;
+use crate::type_statement::{AttributeChange, TypeChange, TypeStatement};
+
+impl Grammar<'_, '_> {
+    /// `TYPE name AS [ENUM] (…)`, `DOMAIN name [AS] type [option …]`.
+    pub(super) fn create_type(&mut self) -> Result<StatementKind> {
+        let (is_domain, name) = (self.advance() == "domain", self.qualified_name()?);
+        let statement = if is_domain {
+            self.take("as");
+            TypeStatement::CreateDomain { name, over: self.data_type()?, options: self.domain_options()? }
+        } else if self.at("(") || self.at_end() {
+            return Err(SqlError::unsupported("CREATE TYPE of a base type"));
+        } else {
+            self.expect("as")?;
+            self.refuse("range", "CREATE TYPE AS RANGE")?;
+            match self.take("enum") {
+                true => TypeStatement::CreateEnum { name, labels: self.possibly_empty_tuple(Self::string)? },
+                false => {
+                    TypeStatement::CreateComposite { name, attributes: self.possibly_empty_tuple(Self::attribute)? }
+                }
+            }
+        };
+        Ok(StatementKind::Type(Box::new(statement)))
+    }
+
+    /// `{TYPE | DOMAIN} name change`.
+    pub(super) fn alter_type(&mut self) -> Result<StatementKind> {
+        let (is_domain, name) = (self.advance() == "domain", self.qualified_name()?);
+        let change = if self.take("rename to") {
+            TypeChange::Rename(self.name()?)
+        } else if self.take("set schema") {
+            TypeChange::SetSchema(self.name()?)
+        } else if self.at("owner") {
+            TypeChange::SetOwner(self.owner()?)
+        } else if is_domain {
+            self.domain_change()?
+        } else {
+            self.type_change()?
+        };
+        Ok(StatementKind::Type(Box::new(TypeStatement::Alter { is_domain, name, change })))
+    }
+
+    /// `{TYPE | DOMAIN} [IF EXISTS] name, … [CASCADE | RESTRICT]`.
+    pub(super) fn drop_types(&mut self) -> Result<StatementKind> {
+        let (is_domain, if_exists, names) =
+            (self.advance() == "domain", self.if_exists(), self.list(Self::qualified_name)?);
+        let cascade = self.drop_behavior() == Some(DropBehavior::Cascade);
+        Ok(StatementKind::Type(Box::new(TypeStatement::Drop { is_domain, if_exists, names, cascade })))
+    }
+
+    fn type_change(&mut self) -> Result<TypeChange> {
+        self.refuse("set (", "ALTER TYPE … SET")?;
+        Ok(if self.take("add value") {
+            let (if_not_exists, label, is_before) = (self.if_not_exists()?, self.string()?, self.take("before"));
+            let neighbor = (is_before || self.take("after")).then(|| self.string()).transpose()?;
+            TypeChange::AddValue { if_not_exists, label, is_before, neighbor }
+        } else if self.take("rename value") {
+            let (old, new) = self.old_to_new(Self::string)?;
+            TypeChange::RenameValue { old, new }
+        } else if self.take("rename attribute") {
+            let (old, new) = self.old_to_new(Self::name)?;
+            self.drop_behavior();
+            TypeChange::RenameAttribute { old, new }
+        } else {
+            TypeChange::Attributes(self.list(Self::attribute_change)?)
+        })
+    }
+
+    /// CASCADE behind it is about typed tables, of which there are none.
+    fn attribute_change(&mut self) -> Result<AttributeChange> {
+        self.refuse("alter attribute", "ALTER TYPE … ALTER ATTRIBUTE")?;
+        let change = if self.take("add") {
+            self.expect("attribute")?;
+            AttributeChange::Add(self.attribute()?)
+        } else {
+            self.expect("drop attribute")?;
+            AttributeChange::Drop { if_exists: self.if_exists(), name: self.name()? }
+        };
+        self.drop_behavior();
+        Ok(change)
+    }
+
+    fn domain_change(&mut self) -> Result<TypeChange> {
+        let plain = [
+            ("drop default", TypeChange::SetDefault(None)),
+            ("set not null", TypeChange::SetNotNull(true)),
+            ("drop not null", TypeChange::SetNotNull(false)),
+        ];
+        Ok(if let Some(plain) = self.choose(plain) {
+            plain
+        } else if self.take("set default") {
+            TypeChange::SetDefault(Some(Box::new(self.expression()?)))
+        } else if self.take("add") {
+            let name = self.behind("constraint", Self::name)?;
+            self.expect("check")?;
+            let condition = Box::new(self.parenthesized(Self::expression)?);
+            TypeChange::AddCheck { name, condition, not_valid: self.take("not valid") }
+        } else if self.take("drop constraint") {
+            let (if_exists, name) = (self.if_exists(), self.name()?);
+            self.drop_behavior();
+            TypeChange::DropCheck { if_exists, name }
+        } else if self.take("rename constraint") {
+            let (old, new) = self.old_to_new(Self::name)?;
+            TypeChange::RenameCheck { old, new }
+        } else {
+            self.expect("validate constraint")?;
+            TypeChange::ValidateCheck(self.name()?)
+        })
+    }
+
+    /// The options of a column, as many as come next.
+    fn domain_options(&mut self) -> Result<Vec<ColumnOptionDef>> {
+        let mut options = Vec::new();
+        loop {
+            let name = self.behind("constraint", Self::name)?;
+            match self.column_option(&"value".into())? {
+                Some(option) => options.push(ColumnOptionDef { name, option }),
+                None if name.is_none() => return Ok(options),
+                None => return self.unexpected(),
+            }
+        }
+    }
+
+    /// `name type [COLLATE collation]`.
+    fn attribute(&mut self) -> Result<ColumnDef> {
+        let (name, data_type, collation) =
+            (self.name()?, self.data_type()?, self.behind("collate", Self::qualified_name)?);
+        let options =
+            collation.map(|collation| ColumnOptionDef { name: None, option: ColumnOption::Collation(collation) });
+        Ok(ColumnDef { name, data_type, options: options.into_iter().collect() })
+    }
+
+    /// `old TO new`.
+    fn old_to_new<T>(&mut self, name: fn(&mut Self) -> Result<T>) -> Result<(T, T)> {
+        let old = name(self)?;
+        self.expect("to")?;
+        Ok((old, name(self)?))
+    }
+
+    /// `([item, …])`.
+    fn possibly_empty_tuple<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        if self.take("( )") { Ok(Vec::new()) } else { self.tuple(item) }
+    }
+}
