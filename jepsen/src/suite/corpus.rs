@@ -1,12 +1,13 @@
 //! The sqllogictest files of `sql/tests/corpus`, on Meridian and on PostgreSQL: what they expect is what PostgreSQL answers.
 //!
 //! Each file runs in a database of its own. Values are compared in their text forms, `NULL` and `(empty)` aside; errors by SQLSTATE.
+//! A record that Meridian does not answer so is marked `onlyif postgresql`, below a comment that says why, and is counted.
 
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
-use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Record, Runner};
+use sqllogictest::{AsyncDB, Condition, DBOutput, DefaultColumnType, Record, Runner};
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use super::differential::{files_in, start_postgres};
@@ -15,30 +16,44 @@ use crate::cluster::{Cluster, connect, connect_to_database};
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "corpus").await?;
     let files = files_in("../sql/tests/corpus")?;
-    let (mut records, mut wrong) = (0, Vec::new());
-    for (server, port) in [("PostgreSQL", postgres.port()), ("Meridian", cluster.node(1).ports().sql)] {
-        records = 0;
+    let (mut records, mut wrong) = (Vec::new(), Vec::new());
+    for (server, port) in [("postgresql", postgres.port()), ("meridian", cluster.node(1).ports().sql)] {
+        let mut count = 0;
         for (number, file) in files.iter().enumerate() {
-            let ran =
-                run_file(port, &format!("corpus_{number}"), file, |error| wrong.push(format!("{server}: {error}")));
-            records += ran.await.with_context(|| format!("{} on {server}", file.display()))?;
+            let fails = |error| wrong.push(format!("{server}: {error}"));
+            let ran = run_file(server, port, &format!("corpus_{number}"), file, fails).await;
+            count += ran.with_context(|| format!("{} on {server}", file.display()))?;
         }
+        records.push(format!("{count} on {server}"));
     }
     postgres.stop().await;
     ensure!(wrong.is_empty(), "{} records fail:\n{}", wrong.len(), wrong.join("\n"));
-    Ok(format!("{records} records of {} files pass on both servers", files.len()))
+    Ok(format!("records of {} files pass: {}", files.len(), records.join(", ")))
 }
 
-/// Runs a file to its end, and tells of each record that fails. Returns how many there are.
-async fn run_file(port: u16, database: &str, file: &Path, mut fails: impl FnMut(String)) -> Result<usize> {
+/// Runs a file to its end, and tells of each record that fails. Returns how many records are meant for the server.
+async fn run_file(
+    server: &str,
+    port: u16,
+    database: &str,
+    file: &Path,
+    mut fails: impl FnMut(String),
+) -> Result<usize> {
     connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
     let client = connect_to_database(([127, 0, 0, 1], port).into(), database).await?;
     client.batch_execute("SET TimeZone = 'UTC'").await?;
     let mut connection = Some(Connection(client));
     let mut runner = Runner::new(|| std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
+    runner.add_label(server);
     let mut count = 0;
     for record in sqllogictest::parse_file(file)? {
-        count += usize::from(matches!(record, Record::Statement { .. } | Record::Query { .. }));
+        if let Record::Statement { conditions, .. } | Record::Query { conditions, .. } = &record {
+            let is_meant = |condition: &Condition| match condition {
+                Condition::OnlyIf { label } => label == server,
+                Condition::SkipIf { label } => label != server,
+            };
+            count += usize::from(conditions.iter().all(is_meant));
+        }
         if let Err(error) = runner.run_async(record).await {
             fails(error.to_string());
         }

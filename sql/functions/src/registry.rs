@@ -133,7 +133,7 @@ impl Registry {
     ) -> &mut Overload {
         let (is_cheap, volatility) = (CHEAP.split(' ').any(|cheap| cheap == name), Volatility::Immutable);
         let overloads = self.0.entry(name).or_default();
-        overloads.push_mut(Overload {
+        overloads.push(Overload {
             args,
             is_variadic: false,
             result,
@@ -141,7 +141,8 @@ impl Registry {
             is_cheap,
             volatility,
             implementation,
-        })
+        });
+        overloads.last_mut().expect("one was just added")
     }
 
     /// A function that is NULL when an argument is.

@@ -30,6 +30,7 @@ pub struct Statement {
     clippy::large_enum_variant,
     reason = "the largest is by far the most frequent, and each lies behind its own Arc"
 )]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 #[derive(Clone, Debug)]
 pub enum StatementKind {
     /// Nothing.

@@ -87,7 +87,7 @@ impl Access {
 
 impl Path {
     /// The index that it is a part of.
-    pub fn index<'t>(&self, table: &'t Table) -> &'t IndexDescriptor {
+    pub fn index_in<'t>(&self, table: &'t Table) -> &'t IndexDescriptor {
         self.index.map_or(&table.primary, |at| &table.indexes[at])
     }
 
@@ -98,7 +98,7 @@ impl Path {
 
     /// Whether each combination of its values is that of one row at most.
     pub fn is_unique(&self, table: &Table) -> bool {
-        let index = self.index(table);
+        let index = self.index_in(table);
         (self.index.is_none() || index.unique)
             && self.equal.len() == index.columns.len()
             && !self.equal.iter().any(|equal| matches!(equal, Equal::Null))

@@ -213,10 +213,11 @@ impl CopyIn {
             let column = &self.table.columns[*position];
             let in_column = |error: SqlError| error.column(&column.name);
             let value = field.as_ref().map(|text| parse_text(text, column.ty, column.typmod, &self.running.view.types));
-            let value = row.push_mut(value.transpose().map_err(in_column)?.unwrap_or_default());
+            let value = value.transpose().map_err(in_column)?.unwrap_or_default();
             if let Some(constraints) = constraints {
-                constraints.verify(value, &self.running.eval_context()).map_err(in_column)?;
+                constraints.verify(&value, &self.running.eval_context()).map_err(in_column)?;
             }
+            row.push(value);
         }
         Ok(row)
     }

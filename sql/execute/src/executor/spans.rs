@@ -62,7 +62,7 @@ impl<'p> Execution<'p> {
     }
 
     async fn add_spans(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<()> {
-        let (index, settings) = (path.index(table), &self.running.view.types);
+        let (index, settings) = (path.index_in(table), &self.running.view.types);
         let (fixed, rest) = index.columns.split_at(path.equal.len());
         let mut prefixes = vec![table.keys(index).prefix()];
         for (equal, part) in path.equal.iter().zip(fixed) {

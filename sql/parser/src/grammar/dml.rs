@@ -188,8 +188,7 @@ impl Grammar<'_, '_> {
         Ok(Assignment { target, value: self.expression()? })
     }
 
-    /// A column that gets a value, or a field of one.
-    /// A column, perhaps with subscripts: see [`crate::subscripted_target`].
+    /// A column that gets a value, or a field or an element of one: see [`crate::subscripted_target`].
     fn assigned_column(&mut self) -> Result<ObjectName> {
         let mut name = self.qualified_name()?;
         if self.at("[") {

@@ -17,16 +17,14 @@ impl Lexer<'_> {
         if is_name && value.is_empty() {
             return Err(self.wrong("zero-length delimited identifier"));
         }
-        match kind {
-            Some(b'u') => value = self.unicode_unescaped(&value)?,
-            Some(b'b') => return Ok(self.push(Token::SingleQuotedByteStringLiteral(value), OTHER_VALUE)),
-            Some(b'x') => return Ok(self.push(Token::HexStringLiteral(value), OTHER_VALUE)),
-            _ => {}
+        if kind == Some(b'u') {
+            value = self.unicode_unescaped(&value)?;
         }
-        if is_name {
-            self.quoted_name(&value)
-        } else {
-            self.push(Token::SingleQuotedString(value), STRING)
+        match kind {
+            Some(b'b') => self.push(Token::SingleQuotedByteStringLiteral(value), OTHER_VALUE),
+            Some(b'x') => self.push(Token::HexStringLiteral(value), OTHER_VALUE),
+            _ if is_name => self.quoted_name(&value),
+            _ => self.push(Token::SingleQuotedString(value), STRING),
         }
         Ok(())
     }

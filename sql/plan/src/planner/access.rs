@@ -53,7 +53,7 @@ fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize) {
 
 fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     let (mut path, mut exact) = (Path { index, ..Path::default() }, Vec::new());
-    let parts = &path.index(&scan.table).columns;
+    let parts = &path.index_in(&scan.table).columns;
     for (at, part) in parts.iter().enumerate() {
         let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
         let found =

@@ -29,7 +29,8 @@ pub(super) fn use_indexes(rel: &mut Rel) {
             return expect_few(&mut rel.inputs[0], counts);
         }
         Node::Sort(keys, needed) => {
-            if provide(&mut rel.inputs[0], keys, if needed.is_empty() { Need::All } else { Need::First }) {
+            let need = if needed.is_empty() { Need::All } else { Need::First };
+            if provide(&mut rel.inputs[0], keys, need) {
                 *rel = rel.inputs.remove(0);
             }
         }
@@ -112,7 +113,7 @@ fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
 fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
     let ([path], table) = (&scan.access.paths[..], &*scan.table) else { return false };
     let fixed = |path: &Path| {
-        path.index(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
+        path.index_in(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
     };
     let others = (0..table.indexes.len()).filter(|_| need != Need::All && path.bounds.is_empty());
     let others =
@@ -122,7 +123,7 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
     let Some((reverse, mut path)) = std::iter::once(path.clone()).chain(others).find_map(direction) else {
         return false;
     };
-    let next = path.index(table).columns.get(path.equal.len()).and_then(|part| table.position_of_id(part.column_id));
+    let next = path.index_in(table).columns.get(path.equal.len()).and_then(|part| table.position_of_id(part.column_id));
     if need == Need::Extreme && next == scan.position(keys[0].column) {
         path.bounds.push(Bound::NotNull);
     }
@@ -151,5 +152,5 @@ fn gives(scan: &Scan, path: &Path, reverse: bool, keys: &[SortKey], need: Need) 
 
 /// What the entries of an index are sorted by: its columns, then the primary key.
 fn key_columns<'t>(table: &'t Table, path: &Path) -> impl Iterator<Item = &'t IndexColumn> {
-    path.index(table).columns.iter().chain(path.index.into_iter().flat_map(|_| &table.primary.columns))
+    path.index_in(table).columns.iter().chain(path.index.into_iter().flat_map(|_| &table.primary.columns))
 }

@@ -73,7 +73,7 @@ impl Printer<'_, '_> {
                 PlanNode::new("Seq Scan").on(&table.name)
             }
             paths => {
-                let indexes: BTreeSet<&str> = paths.iter().map(|path| &*path.index(table).name).collect();
+                let indexes: BTreeSet<&str> = paths.iter().map(|path| &*path.index_in(table).name).collect();
                 let indexes = Vec::from_iter(indexes).join(", ");
                 PlanNode::new("Index Scan")
                     .titled(format!("Index Scan{} using {indexes}", if access.reverse { " Backward" } else { "" }))

@@ -118,13 +118,13 @@ impl<'p> Lowering<'_, 'p> {
             Node::Join(kind, _) => self.join(rel, *kind, input)?,
             _ => unreachable!("no other operator gives batches"),
         };
-        Ok(lowered.project(columns(&rel.columns))?)
+        lowered.project(columns(&rel.columns))
     }
 
     pub fn stable_sort(&mut self, input: Cursor<'p>, keys: &[ColumnId]) -> Result<LogicalPlanBuilder> {
         let (ids, keys) = (&input.rel.columns, keys.iter().copied().map(SortKey::ascending).collect::<Vec<_>>());
         let numbered = self.leaf(input, true)?;
-        Ok(self.sort(numbered, &keys, None, Some(NUMBER))?.project(columns(ids))?)
+        self.sort(numbered, &keys, None, Some(NUMBER))?.project(columns(ids))
     }
 
     fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool) -> Result<LogicalPlanBuilder> {
@@ -134,7 +134,7 @@ impl<'p> Lowering<'_, 'p> {
         let stream = LeafStream { place: self.leaves.len(), schema: schema.clone(), requests: self.requests.clone() };
         self.leaves.push(Leaf { cursor, row: self.run.row.clone(), builder: BatchBuilder::new(schema.clone()) });
         let table = StreamingTable::try_new(schema, vec![Arc::new(stream)])?;
-        Ok(LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)?)
+        LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)
     }
 
     fn sort(
@@ -150,8 +150,7 @@ impl<'p> Lowering<'_, 'p> {
             .into_iter()
             .zip(keys)
             .map(|(name, key)| logical::Expr::Column(name).sort(!key.descending, key.nulls_first));
-        Ok(input
-            .sort_with_limit(order.chain(last.map(|name| ident(name).sort(true, false))).collect::<Vec<_>>(), needed)?)
+        input.sort_with_limit(order.chain(last.map(|name| ident(name).sort(true, false))).collect::<Vec<_>>(), needed)
     }
 
     /// DataFusion builds its hash table of the left side, which should be the smaller one.
@@ -169,7 +168,7 @@ impl<'p> Lowering<'_, 'p> {
         let kind = if kind == JoinKind::Left { outer } else { JoinType::Inner };
         let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter)?;
         // One batch of input may become millions: any function of ours looks whether to go on.
-        Ok(joined.filter(self.function(Expr::boolean(true), false))?)
+        joined.filter(self.function(Expr::boolean(true), false))
     }
 
     /// Adds the columns that compare as these expressions do, unless they are there, and names them.

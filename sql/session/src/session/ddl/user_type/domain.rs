@@ -168,7 +168,8 @@ fn add_check<'d>(
         ast::Expr::Identifier(word) if normalize(word) == "value" => *word = Ident::new("VALUE"),
         _ => {}
     });
-    Ok(domain.checks.push_mut(CheckDescriptor { id, name, expression: condition.to_string(), not_valid: false }))
+    domain.checks.push(CheckDescriptor { id, name, expression: condition.to_string(), not_valid: false });
+    Ok(domain.checks.last_mut().expect("one was just added"))
 }
 
 /// A name that no constraint of the domain has yet.
