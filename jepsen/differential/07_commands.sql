@@ -235,5 +235,4 @@ PREPARE pr (int) AS SELECT $1 + 1;
 EXECUTE pr (2);
 DEALLOCATE pr;
 DEALLOCATE ALL;
--- differs: the parser drops the digits of an interval literal
 SELECT interval(0) '1.5 s';
