@@ -6,7 +6,7 @@
 //!          lexical rules     on sqlparser's Parser    it nests     its text
 //! ```
 //!
-//! 1. [`parse`] hands the whole text to the `lexer`, once. It joins string continuations, ends operators where PostgreSQL does, and
+//! 1. [`parse()`] hands the whole text to the `lexer`, once. It joins string continuations, ends operators where PostgreSQL does, and
 //!    truncates names to 63 bytes. No token is changed, moved or removed after that.
 //! 2. The `grammar` reads the tokens from left to right and never goes back, so its time is linear, and the token at which it stops is
 //!    the one that a syntax error names. `grammar/statement.rs` recognises every statement by its first words: **a new statement
