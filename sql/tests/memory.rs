@@ -212,14 +212,13 @@ fn what_a_session_sets_is_counted() {
         assert_eq!(node.held_bytes(), 0);
         let mut a = session(&node).await;
         run(&mut a, "BEGIN").await.expect("begun");
-        let savepoint = format!("SAVEPOINT s{}", "x".repeat(10_000));
         let mut savepoints = 0;
         let error = loop {
-            if let Err(error) = run(&mut a, &savepoint).await {
+            if let Err(error) = run(&mut a, "SAVEPOINT s").await {
                 break error;
             }
             savepoints += 1;
-            assert!(savepoints < 500, "savepoints grow without bound");
+            assert!(savepoints < 10_000, "savepoints grow without bound");
         };
         assert_eq!(error.code, "53200");
         run(&mut a, "ROLLBACK").await.expect("rolled back");

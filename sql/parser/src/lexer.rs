@@ -130,6 +130,14 @@ impl<'t> Lexer<'t> {
         &rest[..length]
     }
 
+    /// Passes all before the next such character, or the rest. It is searched for by words, not by bytes: values may be long.
+    fn pass_until(&mut self, end: char) -> &'t str {
+        let rest = self.rest();
+        let passed = &rest[..rest.find(end).unwrap_or(rest.len())];
+        self.at += passed.len();
+        passed
+    }
+
     /// Passes this, if it comes next.
     fn take(&mut self, wanted: &str) -> bool {
         let is_there = self.rest().starts_with(wanted);
@@ -163,12 +171,11 @@ impl<'t> Lexer<'t> {
 
     fn locate(&mut self, byte: usize) -> Location {
         let (from, mut location) = self.located;
-        for character in self.text[from..byte].chars() {
-            location = match character {
-                '\n' => Location::new(location.line + 1, 1),
-                _ => Location::new(location.line, location.column + 1),
-            };
+        let mut passed = &self.text[from..byte];
+        while let Some((_, rest)) = passed.split_once('\n') {
+            (location, passed) = (Location::new(location.line + 1, 1), rest);
         }
+        location.column += passed.chars().count() as u64;
         self.located = (byte, location);
         location
     }

@@ -168,11 +168,12 @@ impl Session {
     /// As [`Session::parse`]; 57014, 53200.
     pub async fn parse_in_time(&self, sql: String, options: &ExecuteOptions) -> Result<Vec<Statement>, SqlError> {
         let weight = Weight::of(&sql);
-        let mut hold = self.memory.hold(weight.parsing_bytes())?;
-        let mut statements = if sql.len() <= LONG_TEXT_BYTES {
-            sql_parser::parse(&sql)?
+        let hold = self.memory.hold(weight.parsing_bytes())?;
+        let (mut statements, mut hold) = if sql.len() <= LONG_TEXT_BYTES {
+            (sql_parser::parse(&sql)?, hold)
         } else {
-            let parsed = self.shared.resources.apart.run(async move { sql_parser::parse(&sql) });
+            // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.
+            let parsed = self.shared.resources.apart.run(async move { Ok((sql_parser::parse(&sql)?, hold)) });
             self.deadline(options).hold(&options.cancel, parsed).await?
         };
         hold.resize(weight.kept_bytes())?;

@@ -49,7 +49,11 @@ impl Lexer<'_> {
         let (mut value, closing) = (Vec::new(), quote.as_bytes()[0]);
         self.at += 1;
         loop {
-            value.extend_from_slice(self.pass(|byte| byte != closing && !(has_escapes && byte == b'\\')).as_bytes());
+            let plain = match has_escapes {
+                true => self.pass(|byte| byte != closing && byte != b'\\'),
+                false => self.pass_until(char::from(closing)),
+            };
+            value.extend_from_slice(plain.as_bytes());
             if self.take("\\") {
                 self.escape(&mut value)?;
             } else if !self.take(quote) {

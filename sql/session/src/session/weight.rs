@@ -22,13 +22,14 @@ impl Weight {
     /// Counts. Words, numbers, quoted strings, and all other characters but blanks are tokens.
     pub fn of(text: &str) -> Weight {
         let mut weight = Weight { text_bytes: text.len(), tokens: 0, statements: 1 };
-        let mut bytes = text.bytes().peekable();
-        while let Some(byte) = bytes.next() {
+        let (bytes, mut at) = (text.as_bytes(), 0);
+        while let Some(&byte) = bytes.get(at) {
+            at += 1;
             match byte {
                 _ if byte.is_ascii_whitespace() => continue,
-                b'\'' | b'"' => while bytes.next().is_some_and(|next| next != byte) {},
+                b'\'' | b'"' => at = text[at..].find(char::from(byte)).map_or(text.len(), |length| at + length + 1),
                 b';' => weight.statements += 1,
-                _ if is_of_word(byte) => while bytes.next_if(|next| is_of_word(*next)).is_some() {},
+                _ if is_of_word(byte) => at += bytes[at..].iter().take_while(|next| is_of_word(**next)).count(),
                 _ => {}
             }
             weight.tokens += 1;
