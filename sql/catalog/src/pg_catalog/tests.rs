@@ -232,7 +232,7 @@ fn types_are_those_there_are() {
         assert!(oid == 0 || functions.contains(&oid.to_string()), "{row:?}");
     }
     assert_eq!(
-        shown(&context, "pg_type", &["typname", "typinput"], |row| row.starts_with("_int4")),
+        shown(&context, "pg_type", &["typname", "typinput"], |row| row.starts_with("_int4|")),
         ["_int4|array_in"]
     );
 }
