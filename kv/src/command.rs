@@ -39,6 +39,15 @@ pub struct Command {
     pub trigger: Option<Trigger>,
 }
 
+impl Command {
+    /// The proposal ID of an encoded command, which is its first field.
+    pub fn proposal_of(encoded: &[u8]) -> Option<u64> {
+        /// Field 1, of 64 bits.
+        const KEY: u8 = 1 << 3 | 1;
+        Some(u64::from_le_bytes(*encoded.strip_prefix(&[KEY])?.first_chunk()?))
+    }
+}
+
 /// What a command does besides writing.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Trigger {
@@ -121,4 +130,18 @@ pub struct Condemn {
     /// What was found, for people.
     #[prost(string, tag = "2")]
     pub words: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn the_proposal_is_read_without_decoding() {
+        let command = |proposal| Command { proposal, lease_sequence: 9, ..Command::default() }.encode_to_vec();
+        assert_eq!(Command::proposal_of(&command(0x0102_0304_0506_0708)), Some(0x0102_0304_0506_0708));
+        assert_eq!(Command::proposal_of(&command(0)), None);
+    }
 }

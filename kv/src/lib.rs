@@ -16,7 +16,7 @@
 //! 2. **Route.** The [`Router`](router::Router) finds the range of each key in its cache or in the [`directory`], splits a batch that
 //!    spans several, and tries the replicas of each until one holds the lease. To another node the batch goes as a [`message`]; there
 //!    the [`Store`](store::Store) finds the [`Replica`].
-//! 3. **Check the lease.** [`Replica::send`] serves only timestamps that its [`lease`] covers. That is why a read needs no round of Raft.
+//! 3. **Check the lease.** [`Replica::serve`] serves only timestamps that its [`lease`] covers. That is why a read needs no round of Raft.
 //! 4. **Take its turn.** The [`ConcurrencyManager`](concurrency::ConcurrencyManager) latches the batch's keys against other requests, and
 //!    looks for locks of other transactions. If there is one, the request [waits](concurrency::LockWaiter), pushes the holder, looks for a
 //!    deadlock, and begins again at step 3.

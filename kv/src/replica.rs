@@ -6,7 +6,7 @@
 //!   log ─▶ apply: effects ⧺ applied state, one engine batch ─▶ the waiting request is answered, its latches leave
 //! ```
 //!
-//! - [`Replica::send`] is the leaseholder's side ([`mod@send`], [`propose`], [`lease`]); its [`ConcurrencyManager`] keeps
+//! - [`Replica::serve`] is the leaseholder's side ([`mod@send`], [`propose`], [`lease`]); its [`ConcurrencyManager`] keeps
 //!   requests out of each other's way.
 //! - [`raft_groups::StateMachine`] is every copy's side ([`mod@apply`]).
 //!

@@ -49,7 +49,7 @@ pub trait LocalRanges: Send + Sync + 'static {
     ///
     /// # Errors
     /// Any [`KvError`]; `NotLeaseholder` without a hint when there is no such replica.
-    async fn send_local(&self, batch: BatchRequest) -> Result<BatchResponse, KvError>;
+    async fn send_local(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError>;
 }
 
 /// Sends batches to the leaseholders of their ranges. Share it in an `Arc`.
@@ -135,8 +135,8 @@ impl Router {
         self.cache.lock().get(key)?.leaseholder
     }
 
-    /// Routes until every request has been answered.
-    async fn route(&self, batch: &BatchRequest, state: &RequestState) -> Result<BatchResponse, KvError> {
+    /// Routes until every request has been answered. The header is addressed anew for each attempt.
+    async fn route(&self, batch: &mut BatchRequest, state: &RequestState) -> Result<BatchResponse, KvError> {
         let spans = batch.requests.iter().map(|request| spans::span_of(&batch.header, request));
         let spans = spans.collect::<Result<Vec<_>, _>>()?;
         let Some(first) = spans.first() else { return Err(KvError::invalid("a batch without requests")) };
@@ -210,14 +210,14 @@ impl Router {
 
 #[async_trait]
 impl Sender for Router {
-    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+    async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let timeout = match batch.header.timeout_ms {
             0 => self.settings.request_timeout(),
             timeout_ms => Duration::from_millis(timeout_ms),
         };
         let state = RequestState::new(timeout);
         let routed = async {
-            match self.route(&batch, &state).await {
+            match self.route(&mut batch, &state).await {
                 Err(error) if state.perhaps_applied() => outcome::find(self, &batch, error, &state).await,
                 result => result,
             }

@@ -257,13 +257,13 @@ impl Store {
     ///
     /// # Errors
     /// Any [`KvError`].
-    pub async fn serve(&self, from: u64, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+    pub async fn serve(&self, from: u64, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         let range_id = batch.header.range_id;
         match self.held(range_id) {
             Some(held) if held.is_initialized() => {
                 held.log.set_used(true);
-                held.replica.count_requests(from, &batch);
-                held.replica.send(batch).await
+                held.replica.count_requests(from, batch);
+                held.replica.serve(batch).await
             }
             _ => {
                 let detail =
@@ -276,7 +276,7 @@ impl Store {
 
 #[async_trait]
 impl LocalRanges for Store {
-    async fn send_local(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+    async fn send_local(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         self.serve(self.parts.node_id, batch).await
     }
 }

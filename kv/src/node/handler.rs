@@ -36,7 +36,7 @@ impl Handler for KvHandler {
         let request = NodeRequest::decode(body).map_err(|error| format!("unreadable request: {error}"))?;
         let kind = request.kind.ok_or("a request of an unknown kind; is a node of a newer version about?")?;
         let answer = match kind {
-            NodeRequestKind::Batch(batch) => match node.store.serve(from.0, batch).await {
+            NodeRequestKind::Batch(batch) => match node.store.serve(from.0, &batch).await {
                 Ok(response) => NodeAnswerKind::Batch(response),
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },

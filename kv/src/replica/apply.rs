@@ -17,7 +17,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
-use prost::Message;
 use raft_groups::{
     AppliedState, CommittedEntry, EntryKind, GroupStatus, NodeId, ReplicaId, SnapshotSink, SnapshotSource,
     StateMachine, StateMachineError, initial_state,
@@ -80,7 +79,7 @@ impl StateMachine for Replica {
                 EntryKind::Membership(_) if mutation::is(Mutant::MembershipForgotten) => {}
                 EntryKind::Membership(membership) => staged.state.applied.membership = membership,
                 EntryKind::Command(bytes) => {
-                    let command = Command::decode(bytes).map_err(StateMachineError::new)?;
+                    let command = self.command_of(bytes).map_err(StateMachineError::new)?;
                     if matches!(command.trigger, Some(Trigger::Clear(_))) {
                         staged.state.applied.last_applied = before;
                         self.flush(staged).await?;

@@ -31,7 +31,7 @@ impl Sender for Loop {
         let Some(replica) = self.replica.get().cloned() else {
             return Err(KvError::invalid("the range is not open yet"));
         };
-        replica.send(batch).await
+        replica.serve(&batch).await
     }
 }
 

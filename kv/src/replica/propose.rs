@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use clock::mutation::{self, Mutant};
 use prost::Message;
 use raft_groups::ProposeError;
@@ -26,6 +27,9 @@ use crate::concurrency::latches::LatchGuard;
 
 /// A command larger than this is refused; the log carries up to 64 MiB a message.
 const COMMAND_LIMIT_BYTES: usize = 48 << 20;
+
+/// A command up to this size is kept until it applies, so that its proposer need not decode it. A larger one is not held twice.
+const KEPT_COMMAND_BYTES: usize = 256 << 10;
 
 /// What became of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +46,7 @@ pub(super) enum ProposalOutcome {
 #[derive(Debug)]
 pub(super) struct Pending {
     lease_sequence: u64,
+    command: Option<Command>,
     latches: Option<LatchGuard>,
     lock_updates: Vec<LockUpdate>,
     done: Option<oneshot::Sender<ProposalOutcome>>,
@@ -49,7 +54,7 @@ pub(super) struct Pending {
 
 impl Pending {
     pub fn of_lease_change(lease_sequence: u64) -> Self {
-        Pending { lease_sequence, latches: None, lock_updates: Vec::new(), done: None }
+        Pending { lease_sequence, command: None, latches: None, lock_updates: Vec::new(), done: None }
     }
 }
 
@@ -79,8 +84,9 @@ impl Replica {
             return Err(KvError::too_large(bytes.len(), COMMAND_LIMIT_BYTES));
         }
         let proposal = command.proposal;
-        drop(command);
-        let pending = Pending { lease_sequence: held.sequence, latches: Some(latches), lock_updates, done: None };
+        let command = Some(command).filter(|_| bytes.len() <= KEPT_COMMAND_BYTES);
+        let pending =
+            Pending { lease_sequence: held.sequence, command, latches: Some(latches), lock_updates, done: None };
         let mut outcome = self.register(proposal, pending);
         let replica = self.handle();
         // A task of its own, so that a client that goes away does not take the proposal with it half-way.
@@ -111,6 +117,12 @@ impl Replica {
         let former = self.proposals.lock().open.insert(proposal, pending);
         assert!(former.is_none(), "propose_once: proposal {proposal:x} is on its way already");
         outcome
+    }
+
+    /// The command of a log entry: as it was kept, if this process proposed it.
+    pub(super) fn command_of(&self, entry: Bytes) -> Result<Command, prost::DecodeError> {
+        let kept = Command::proposal_of(&entry).and_then(|id| self.proposals.lock().open.get_mut(&id)?.command.take());
+        kept.map_or_else(|| Command::decode(entry), Ok)
     }
 
     /// Whether this process proposed it, and its outcome is open.

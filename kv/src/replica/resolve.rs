@@ -59,7 +59,7 @@ impl Replica {
             while let Some(mut keys) = pieces.pop() {
                 let requests = keys.iter().cloned().map(point).collect();
                 // What was split off meanwhile is refused there, and routed anew.
-                match self.run_rounds(BatchRequest { header: header.clone(), requests }, phase).await {
+                match self.run_rounds(&BatchRequest { header: header.clone(), requests }, phase).await {
                     Ok(_) => {}
                     Err(KvError::TooLarge(_)) if keys.len() > 1 => {
                         let rest = keys.split_off(keys.len() / 2);

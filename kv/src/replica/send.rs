@@ -84,9 +84,9 @@ impl Replica {
     ///
     /// # Errors
     /// Any [`KvError`].
-    pub async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
-        evaluate::check_shape(&batch)?;
-        self.absorb(&batch)?;
+    pub async fn serve(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
+        evaluate::check_shape(batch)?;
+        self.absorb(batch)?;
         let timeout = match batch.header.timeout_ms {
             0 => self.settings.request_timeout(),
             timeout_ms => Duration::from_millis(timeout_ms),
@@ -98,7 +98,7 @@ impl Replica {
         }
     }
 
-    async fn run(&self, batch: BatchRequest, phase: &Mutex<Phase>) -> Result<BatchResponse, KvError> {
+    async fn run(&self, batch: &BatchRequest, phase: &Mutex<Phase>) -> Result<BatchResponse, KvError> {
         if merge::is_frozen(&self.view.read().descriptor) {
             // Not by way of the lease: once the others are merged, there is no quorum to give one.
             return Err(self.not_leaseholder(0));
@@ -140,9 +140,10 @@ impl Replica {
     /// Evaluates a batch until it is done, piece by piece when it is cut.
     pub(super) async fn run_rounds(
         &self,
-        mut batch: BatchRequest,
+        batch: &BatchRequest,
         phase: &Mutex<Phase>,
     ) -> Result<BatchResponse, KvError> {
+        let mut batch = std::borrow::Cow::Borrowed(batch);
         loop {
             let mut attempt = Attempt::default();
             let rest = loop {
@@ -155,7 +156,7 @@ impl Replica {
                     Round::Again => {}
                 }
             };
-            batch = rest;
+            batch = std::borrow::Cow::Owned(rest);
         }
     }
 
@@ -424,7 +425,7 @@ impl Replica {
 #[async_trait]
 impl Sender for Replica {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
-        Replica::send(self, batch).await
+        self.serve(&batch).await
     }
 }
 

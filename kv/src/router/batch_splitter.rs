@@ -118,10 +118,10 @@ fn apart_from(
 /// The shares are routed like any batch, since their ranges may change meanwhile.
 pub(super) fn route_again<'r>(
     router: &'r Router,
-    batch: BatchRequest,
+    mut batch: BatchRequest,
     state: &'r RequestState,
 ) -> BoxFuture<'r, Result<BatchResponse, KvError>> {
-    Box::pin(async move { router.route(&batch, state).await })
+    Box::pin(async move { router.route(&mut batch, state).await })
 }
 
 /// A batch is atomic only within a range: refuses those for which that matters.

@@ -47,10 +47,9 @@ impl Router {
     pub(super) async fn send_to_range(
         &self,
         mut range: CachedRange,
-        batch: &BatchRequest,
+        batch: &mut BatchRequest,
         state: &RequestState,
     ) -> Result<BatchResponse, Routed> {
-        let mut batch = batch.clone();
         let mut backoff = Backoff::new();
         loop {
             state.enter(&range.descriptor);
@@ -63,7 +62,7 @@ impl Router {
                 hint.take().or_else(|| nodes.get_or_insert_with(|| self.order_of(&range).into_iter()).next())
             {
                 batch.header.timeout_ms = state.remaining_ms();
-                match self.try_node(node, &range, &batch, state).await {
+                match self.try_node(node, &range, batch, state).await {
                     Verdict::Answer(response) => {
                         if range.leaseholder != Some(node) {
                             self.cache.lock().set_leaseholder(&range.descriptor, Some(node));
@@ -168,7 +167,7 @@ impl Router {
             let reason = "this node is shutting down".to_owned();
             return Err(NetworkError::Unreachable { node: self.transport.node_id(), reason });
         };
-        Ok(local.send_local(batch.clone()).await)
+        Ok(local.send_local(batch).await)
     }
 
     /// A message to another node, which is asked now and then whether it is still there.

@@ -56,9 +56,9 @@ fn stale_routes_are_served_where_they_fit_and_corrected_where_not() {
             cluster.put(1, key, key).await.expect("written");
         }
         let right = cluster.node(1).admin().split_at(row("m")).await.expect("split");
-        let send = |kind: RequestKind| {
+        let send = async |kind: RequestKind| {
             let header = BatchHeader { range_id: directory::DATA_RANGE_ID, ..BatchHeader::default() };
-            cluster.node(1).store().send_local(BatchRequest { header, requests: vec![kind.into()] })
+            cluster.node(1).store().send_local(&BatchRequest { header, requests: vec![kind.into()] }).await
         };
         let scan = |end: &str| RequestKind::Scan(Scan { start: row("a"), end: row(end), ..Scan::default() });
         assert!(send(scan("c")).await.is_ok());
