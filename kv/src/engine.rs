@@ -28,7 +28,7 @@ mod writer;
 use bytes::Bytes;
 
 pub use batch::{WriteBatch, WriteOp};
-pub use fjall_engine::{FjallEngine, FjallOptions};
+pub use fjall_engine::{DEFAULT_CACHE_BYTES, FjallEngine, FjallOptions};
 pub use memory::{CallFate, EngineCall, Interference, MemoryEngine};
 pub use overlay::Overlay;
 pub use writer::EngineWriter;

@@ -76,6 +76,8 @@ pub struct NodeOptions {
     pub settings: kv::Settings,
     /// What its statements and sessions may hold together.
     pub sql_memory_bytes: usize,
+    /// The size of its storage engine's block cache.
+    pub cache_bytes: u64,
     /// Its links can be slowed down and cut.
     pub faulty: bool,
     /// Faults can be set through the HTTP port.
@@ -130,8 +132,8 @@ impl StartingNode {
         let (raft, clients, queries) = (scope(&runtimes.raft), scope(&runtimes.clients), scope(&runtimes.queries));
         let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&options.time)));
         let time = clock.clone().map_or_else(|| Arc::clone(&options.time), |clock| clock as Arc<dyn TimeSource>);
-        let (path, error) = (options.data.clone(), options.max_clock_error);
-        let mut storage = raft.blocking(move || Storage::open(&path, time, error)).await?;
+        let (path, error, cache_bytes) = (options.data.clone(), options.max_clock_error, options.cache_bytes);
+        let mut storage = raft.blocking(move || Storage::open(&path, time, error, cache_bytes)).await?;
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), GrpcConfig::default());
         let bound = transport.serve(options.rpc_addr).await;
         let bound = bound.with_context(|| format!("cannot listen for other nodes on {}", options.rpc_addr))?;

@@ -55,6 +55,9 @@ const WAITING_RUNS_MAX: usize = 12;
 /// A key below all that are used, written to make fjall flush.
 const FLUSH_KEY: &[u8] = b"\x00";
 
+/// The block cache, unless it is given. Blocks are not compressed, so one that it lacks is only copied from the operating system's.
+pub const DEFAULT_CACHE_BYTES: u64 = 64 << 20;
+
 /// How much fjall may use.
 #[derive(Clone, Copy, Debug)]
 pub struct FjallOptions {
@@ -69,7 +72,7 @@ pub struct FjallOptions {
 
 impl Default for FjallOptions {
     fn default() -> Self {
-        FjallOptions { cache_bytes: 128 << 20, memtable_bytes: 16 << 20, worker_threads: 2 }
+        FjallOptions { cache_bytes: DEFAULT_CACHE_BYTES, memtable_bytes: 16 << 20, worker_threads: 2 }
     }
 }
 

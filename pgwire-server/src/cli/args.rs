@@ -231,6 +231,9 @@ pub(super) struct Start {
     /// more use the disk, or are refused with 53200, as other statements are.
     #[arg(long, default_value_t = DEFAULT_SQL_MEMORY_MIB, value_parser = clap::value_parser!(u32).range(8..))]
     pub max_sql_memory_mib: u32,
+    /// How many mebibytes of the store's blocks are kept in memory, beside what the operating system keeps of its files.
+    #[arg(long, default_value_t = (kv::engine::DEFAULT_CACHE_BYTES >> 20) as u32, value_parser = clap::value_parser!(u32).range(8..))]
+    pub cache_mib: u32,
     /// A node silent for longer is taken for dead, and the copies it held are made anew on others.
     #[arg(long, default_value = "5m", value_parser = parse_duration)]
     pub node_dead_after: Duration,

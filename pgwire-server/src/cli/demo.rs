@@ -83,6 +83,7 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         max_clock_error: Duration::ZERO,
         settings: kv::Settings::default(),
         sql_memory_bytes: sql::DEFAULT_QUERY_MEMORY_BYTES,
+        cache_bytes: kv::engine::DEFAULT_CACHE_BYTES,
         faulty: !demo.latency.is_zero(),
         fault_hooks: false,
         beginning,

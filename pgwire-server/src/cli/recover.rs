@@ -56,7 +56,12 @@ fn on_store(data: &Path, work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>) -
     ensure!(Storage::exists(data), "{} is no data directory", data.display());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let storage = Storage::open(data, Arc::new(SystemTime::with_error(Duration::ZERO)), Duration::ZERO)?;
+        let storage = Storage::open(
+            data,
+            Arc::new(SystemTime::with_error(Duration::ZERO)),
+            Duration::ZERO,
+            kv::engine::DEFAULT_CACHE_BYTES,
+        )?;
         while !storage.hlc.may_serve() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -129,6 +129,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         max_clock_error: start.clock_error,
         settings,
         sql_memory_bytes: usize::try_from(u64::from(start.max_sql_memory_mib) << 20)?,
+        cache_bytes: u64::from(start.cache_mib) << 20,
         faulty: false,
         fault_hooks: start.fault_hooks,
         beginning,

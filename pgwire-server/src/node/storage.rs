@@ -40,12 +40,18 @@ impl Storage {
     ///
     /// # Errors
     /// When another process uses the directory, or it cannot be read.
-    pub fn open(path: &Path, source: Arc<dyn TimeSource>, max_clock_error: Duration) -> Result<Storage> {
+    pub fn open(
+        path: &Path,
+        source: Arc<dyn TimeSource>,
+        max_clock_error: Duration,
+        cache_bytes: u64,
+    ) -> Result<Storage> {
         let place = || format!("cannot use the data directory {}", path.display());
         let dir = OsDir::open(path).with_context(place)?;
         let lock = dir.lock().with_context(|| format!("{}: another process uses it", place()))?;
         let log_dir = Arc::new(dir.subdirectory("log").with_context(place)?);
-        let engine = FjallEngine::open(&path.join("engine"), FjallOptions::default()).with_context(place)?;
+        let engine = FjallEngine::open(&path.join("engine"), FjallOptions { cache_bytes, ..FjallOptions::default() })
+            .with_context(place)?;
         let dir: Arc<dyn Dir> = Arc::new(dir);
         let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
         let former = ceiling.read().with_context(place)?;
