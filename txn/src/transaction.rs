@@ -31,12 +31,13 @@ mod rollback;
 mod savepoint;
 mod write;
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{BatchHeader, BatchResponse, LockStrength, Span, TxnId, TxnMeta};
+use kv::api::{BatchHeader, BatchResponse, KvError, LockStrength, Request, Span, TxnId, TxnMeta};
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
@@ -76,6 +77,8 @@ pub struct Transaction {
     state: Mutex<State>,
     moving: tokio::sync::Mutex<()>,
     bulk: Bulk,
+    /// See [`Transaction::rounds`].
+    rounds: AtomicU32,
 }
 
 struct State {
@@ -194,6 +197,7 @@ impl Transaction {
             state: Mutex::new(state),
             moving: tokio::sync::Mutex::default(),
             bulk: Bulk::default(),
+            rounds: AtomicU32::new(0),
         })
     }
 
@@ -225,6 +229,19 @@ impl Transaction {
     /// The identifiers of the ranges that took part so far, in order.
     pub fn ranges_touched(&self) -> Vec<u64> {
         self.state.lock().ranges.clone()
+    }
+
+    /// How many requests it has waited for one after the other. Those that are under way together count as one; heartbeats, and
+    /// batches of a bulk load, as none.
+    pub fn rounds(&self) -> u32 {
+        self.rounds.load(Ordering::Relaxed)
+    }
+
+    async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
+        let round = self.rounds().saturating_add(1);
+        let answer = self.gateway.send(header, requests).await;
+        self.rounds.fetch_max(round, Ordering::Relaxed);
+        answer
     }
 
     /// Bytes of writes buffered at the gateway.

@@ -35,6 +35,8 @@ pub struct CommitOutcome {
     pub wrote: bool,
     /// The identifiers of the ranges that took part in the transaction, in order.
     pub ranges: Vec<u64>,
+    /// [`Transaction::rounds`], those of the commit included.
+    pub rounds: u32,
 }
 
 /// How the record ended.
@@ -140,7 +142,13 @@ impl Transaction {
             state.ranges.clone()
         };
         self.end(Phase::Committed, Ending::Committed(committed.timestamp));
-        Ok(CommitOutcome { commit_timestamp: committed.timestamp, one_phase: committed.one_phase, wrote: true, ranges })
+        Ok(CommitOutcome {
+            commit_timestamp: committed.timestamp,
+            one_phase: committed.one_phase,
+            wrote: true,
+            ranges,
+            rounds: self.rounds(),
+        })
     }
 
     /// Nothing was written: the reads hold at the snapshot, and that is all there is to it.
@@ -151,7 +159,13 @@ impl Transaction {
                 state.observed = state.observed.max(state.meta.write_timestamp);
             }
             let commit_timestamp = state.meta.read_timestamp;
-            CommitOutcome { commit_timestamp, one_phase: true, wrote: state.loaded, ranges: state.ranges.clone() }
+            CommitOutcome {
+                commit_timestamp,
+                one_phase: true,
+                wrote: state.loaded,
+                ranges: state.ranges.clone(),
+                rounds: self.rounds(),
+            }
         };
         self.end(Phase::Committed, Ending::RollBack);
         outcome
@@ -179,7 +193,7 @@ impl Transaction {
                 (self.header(&state), requests, state.moves)
             };
             let sent = Sent::new(true, header, requests);
-            match self.gateway.send(sent.header.clone(), sent.requests.clone()).await {
+            match self.send(sent.header.clone(), sent.requests.clone()).await {
                 Err(KvError::NotOnePhase(_)) => return Ok(None),
                 answer => {
                     if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
@@ -213,7 +227,7 @@ impl Transaction {
                 (header, vec![Request::from(RequestKind::EndTxn(end))], state.moves)
             };
             let sent = Sent::new(false, header, requests);
-            let answer = self.gateway.send(sent.header.clone(), sent.requests.clone()).await;
+            let answer = self.send(sent.header.clone(), sent.requests.clone()).await;
             if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
                 return Ok(committed);
             }

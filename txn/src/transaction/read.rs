@@ -225,7 +225,7 @@ impl Transaction {
         loop {
             let (mut header, moves) = self.open(lock, &lock_spans)?;
             adjust(&mut header);
-            match self.gateway.send(header, build()).await {
+            match self.send(header, build()).await {
                 Ok(response) => {
                     let mut state = self.state.lock();
                     state.check_active()?;

@@ -141,7 +141,7 @@ impl Transaction {
         }
         let mut lost = 0;
         loop {
-            match self.gateway.send(self.gateway.header(Some(meta.clone())), requests.clone()).await {
+            match self.send(self.gateway.header(Some(meta.clone())), requests.clone()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     return Ok(());

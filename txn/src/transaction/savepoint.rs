@@ -70,7 +70,7 @@ impl Transaction {
         let alone = |request: &Request| matches!(&request.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty());
         let (spans, points): (Vec<Request>, Vec<Request>) = held.into_iter().partition(alone);
         for batch in points.chunks(RELEASED_A_BATCH).chain(spans.chunks(1)) {
-            if let Err(error) = self.gateway.send(self.gateway.header(None), batch.to_vec()).await {
+            if let Err(error) = self.send(self.gateway.header(None), batch.to_vec()).await {
                 // Reads under them are refreshed like any others: that they stay costs others time, and nothing else.
                 tracing::debug!(%error, "locks stay until the end of their transaction");
                 break;

@@ -96,7 +96,7 @@ impl Transaction {
                 let state = self.state.lock();
                 (self.header(&state), state.moves)
             };
-            match self.gateway.send(header, requests.clone()).await {
+            match self.send(header, requests.clone()).await {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     return Ok(());

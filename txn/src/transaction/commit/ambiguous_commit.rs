@@ -48,7 +48,7 @@ impl Transaction {
         loop {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
-            match self.gateway.send(header.clone(), requests.clone()).await {
+            match self.send(header.clone(), requests.clone()).await {
                 Ok(response) => return self.read_ending(&response),
                 Err(KvError::AlreadyCommitted(detail)) => {
                     return Ok(Committed::already(detail.actual, one_phase));
@@ -88,7 +88,7 @@ impl Transaction {
         loop {
             let intents = self.state.lock().intents.to_sorted();
             let end = EndTxn { intents, ..EndTxn::default() };
-            match self.gateway.send(header.clone(), vec![RequestKind::EndTxn(end).into()]).await {
+            match self.send(header.clone(), vec![RequestKind::EndTxn(end).into()]).await {
                 Ok(_) => return Proof::RolledBack,
                 Err(KvError::AlreadyCommitted(detail)) => {
                     return Proof::Committed(Committed::already(detail.actual, one_phase));
