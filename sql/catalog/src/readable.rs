@@ -54,7 +54,7 @@ pub fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
         if let Some(named) = table.columns.iter().find(|named| named.id == part.column_id && !named.hidden) {
             names.push(named.name.as_str());
             let text = to_text(&value, column.ty, -1, &TypeSettings::default());
-            values.push(if value.is_null() { "null".to_owned() } else { shortened(text) });
+            values.push(if value.is_null() { "null".to_owned() } else { sql_error::shortened(&text, MAX_SHOWN) });
         }
     }
     let words = match (names.is_empty(), of_primary) {
@@ -85,14 +85,6 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
         keys::Kind::Sequence(id) => format!("the counter of sequence \"{}\"", catalog.sequence(id)?.name),
     };
     Some(words)
-}
-
-/// No more of a value than an error should show.
-fn shortened(text: String) -> String {
-    match text.char_indices().nth(MAX_SHOWN) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
-    }
 }
 
 fn readable_system(area: &str, rest: &[u8]) -> String {

@@ -166,6 +166,11 @@ impl SqlError {
         SqlError::new(code::QUERY_CANCELED, "canceling statement due to user request")
     }
 
+    /// 22012.
+    pub fn division_by_zero() -> Self {
+        Self::new("22012", "division by zero")
+    }
+
     /// `lock_timeout` went by.
     pub fn lock_timeout() -> Self {
         SqlError::new(code::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout")
@@ -335,5 +340,13 @@ impl From<kv::zone::InvalidZone> for SqlError {
             kv::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string()),
             _ => SqlError::new(code::INVALID_PARAMETER_VALUE, error.to_string()),
         }
+    }
+}
+
+/// As much of a text as a message shows: its first characters, and three dots if there are more.
+pub fn shortened(text: &str, characters: usize) -> String {
+    match text.char_indices().nth(characters) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text.to_owned(),
     }
 }

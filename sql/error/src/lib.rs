@@ -5,4 +5,4 @@
 mod error;
 pub mod stack;
 
-pub use error::{ErrorFields, RetryScope, SqlError, code};
+pub use error::{ErrorFields, RetryScope, SqlError, code, shortened};

@@ -38,9 +38,6 @@ const LEVEL_BYTES: usize = if cfg!(debug_assertions) { 40 << 10 } else { 20 << 1
 /// What a statement takes besides: the frames below the ones that recur.
 const BASE_BYTES: usize = 384 << 10;
 
-/// What a client is told of a panic.
-pub const PANICKED: &str = "internal error";
-
 /// 54001: there are too many levels.
 pub fn too_deep() -> SqlError {
     SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
@@ -68,25 +65,37 @@ pub fn level_async<F: Future + Unpin>(mut work: F) -> impl Future<Output = F::Ou
 /// Does work on trees of so many levels where there is room for it; a panic is an error.
 pub fn contained<T>(levels: usize, work: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
     let done = catch_unwind(AssertUnwindSafe(|| with_room(levels, work)));
-    done.unwrap_or_else(|panic| Err(panicked(&*panic)))
+    done.unwrap_or_else(|panic| Err(panicked(code::INTERNAL_ERROR, &*panic)))
 }
 
 /// The same for work that waits. After a panic it leaves behind what a cancelled statement does.
-pub async fn contained_async<T>(levels: usize, work: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
+pub fn contained_async<T>(
+    levels: usize,
+    work: impl Future<Output = Result<T, SqlError>>,
+) -> impl Future<Output = Result<T, SqlError>> {
+    contained_as(code::INTERNAL_ERROR, levels, work)
+}
+
+/// The same, where a panic is an error of this SQLSTATE.
+pub async fn contained_as<T>(
+    code: &'static str,
+    levels: usize,
+    work: impl Future<Output = Result<T, SqlError>>,
+) -> Result<T, SqlError> {
     let mut work = std::pin::pin!(work);
     std::future::poll_fn(|context| {
         let polled = catch_unwind(AssertUnwindSafe(|| with_room(levels, || work.as_mut().poll(context))));
-        polled.unwrap_or_else(|panic| Poll::Ready(Err(panicked(&*panic))))
+        polled.unwrap_or_else(|panic| Poll::Ready(Err(panicked(code, &*panic))))
     })
     .await
 }
 
-/// XX000: a panic, which is logged. The panic's hook has said where it was.
-fn panicked(panic: &(dyn Any + Send)) -> SqlError {
+/// The error for a panic, which is logged. The panic's hook has said where it was.
+fn panicked(code: &'static str, panic: &(dyn Any + Send)) -> SqlError {
     let said = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     let said = said.unwrap_or("no message");
     tracing::error!(panic = said, "a statement panicked");
-    SqlError::internal(PANICKED).detail(said.to_owned())
+    SqlError::new(code, "internal error").detail(said.to_owned())
 }
 
 /// A tree that is dropped where there is room for it.
@@ -152,7 +161,7 @@ where
         polled.unwrap_or_else(|panic| {
             let inner = this.inner.take();
             with_room(levels, || drop(inner));
-            Poll::Ready(Some(Err(panicked(&*panic))))
+            Poll::Ready(Some(Err(panicked(code::INTERNAL_ERROR, &*panic))))
         })
     }
 }

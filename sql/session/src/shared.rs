@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
 use sql_context::RowIds;
 use sql_context::activity::{Activity, Sessions};
-use sql_error::SqlError;
+use sql_error::{SqlError, shortened};
 use sql_execute::{NodeSequences, Resources};
 use txn::TxnId;
 
@@ -131,16 +131,8 @@ impl Shared {
 /// The session of this node that runs a transaction, with the statement that it has come to.
 pub(crate) fn session_in_words(manager: &CatalogManager, txn: TxnId) -> Option<String> {
     let (pid, statement) = manager.who_runs(txn)?;
-    Some(format!("process {pid} with the statement \"{}\"", shortened(&statement)))
+    Some(format!("process {pid} with the statement \"{}\"", shortened(statement.trim(), MAX_SHOWN)))
 }
 
 /// Characters of a statement that an error shows.
 const MAX_SHOWN: usize = 200;
-
-fn shortened(statement: &str) -> String {
-    let statement = statement.trim();
-    match statement.char_indices().nth(MAX_SHOWN) {
-        Some((end, _)) => format!("{}...", &statement[..end]),
-        None => statement.to_owned(),
-    }
-}

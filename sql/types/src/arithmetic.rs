@@ -43,10 +43,6 @@ fn out_of_range(name: &str) -> SqlError {
     SqlError::new("22003", format!("{name} out of range"))
 }
 
-fn division_by_zero() -> SqlError {
-    SqlError::new("22012", "division by zero")
-}
-
 /// The type of `left operator right`; none when PostgreSQL has no such operator. Meant for planning: [`arithmetic`] gives a value of
 /// this type.
 pub fn result_type(operator: BinaryOperator, left: PgType, right: PgType) -> Option<PgType> {
@@ -181,7 +177,7 @@ fn int4(operator: BinaryOperator, a: i32, b: i32) -> Result<Datum, SqlError> {
         Add => a.checked_add(b),
         Subtract => a.checked_sub(b),
         Multiply => a.checked_mul(b),
-        Divide | Modulo if b == 0 => return Err(division_by_zero()),
+        Divide | Modulo if b == 0 => return Err(SqlError::division_by_zero()),
         Divide => a.checked_div(b),
         Modulo => Some(a.wrapping_rem(b)),
         Power => return float(Power, f64::from(a), f64::from(b)).map(Datum::Float8),
@@ -201,7 +197,7 @@ fn integer(
         Add => a.checked_add(b),
         Subtract => a.checked_sub(b),
         Multiply => a.checked_mul(b),
-        Divide | Modulo if b == 0 => return Err(division_by_zero()),
+        Divide | Modulo if b == 0 => return Err(SqlError::division_by_zero()),
         Divide => a.checked_div(b),
         _ => Some(a.wrapping_rem(b)),
     };
@@ -225,7 +221,7 @@ fn float(operator: BinaryOperator, a: f64, b: f64) -> Result<f64, SqlError> {
         Add => a + b,
         Subtract => a - b,
         Multiply => a * b,
-        Divide if b == 0.0 && !a.is_nan() => return Err(division_by_zero()),
+        Divide if b == 0.0 && !a.is_nan() => return Err(SqlError::division_by_zero()),
         Divide => a / b,
         Modulo => a % b,
         Power if a == 0.0 && b < 0.0 => {
@@ -357,7 +353,7 @@ fn temporal(operator: BinaryOperator, left: &Datum, right: &Datum) -> Option<Res
             by.scale(as_f64(number)).map(Datum::Interval)
         }
         (Divide, Datum::Interval(by), number) => match as_f64(number) {
-            0.0 => Err(division_by_zero()),
+            0.0 => Err(SqlError::division_by_zero()),
             divisor => by.divide(divisor).map(Datum::Interval),
         },
         (Subtract, a, b) if instant(a).is_some() && instant(b).is_some() => difference(instant(a)?, instant(b)?),

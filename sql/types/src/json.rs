@@ -8,21 +8,44 @@ use sql_error::{SqlError, code};
 
 use super::Numeric;
 
-/// How deep the library reads.
+/// How deep serde_json reads.
 const NESTING_MAX: usize = 127;
 
-fn invalid(error: &serde_json::Error) -> SqlError {
-    if error.to_string().starts_with("recursion limit exceeded") {
-        return SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-            .detail(format!("JSON nests {NESTING_MAX} levels deep at most."));
+/// 54001 if a value cannot nest so deep.
+pub fn check_depth(levels: usize) -> Result<(), SqlError> {
+    if levels <= NESTING_MAX {
+        return Ok(());
     }
+    Err(SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+        .detail(format!("JSON nests {NESTING_MAX} levels deep at most.")))
+}
+
+/// How deep the arrays and objects of a valid text nest.
+fn depth(text: &str) -> usize {
+    let (mut depth, mut deepest, mut is_quoted, mut bytes) = (0, 0, false, text.bytes());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_quoted = !is_quoted,
+            b'[' | b'{' if !is_quoted => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
+            b']' | b'}' if !is_quoted => depth -= 1,
+            _ => {}
+        }
+    }
+    deepest
+}
+
+fn invalid(error: &serde_json::Error) -> SqlError {
     SqlError::new("22P02", "invalid input syntax for type json")
         .detail(format!("The input is not valid JSON: {error}."))
 }
 
 /// Parses, or says why not.
 pub fn parse(text: &str) -> Result<Value, SqlError> {
-    serde_json::from_str(text).map_err(|error| invalid(&error))
+    // serde_json tells a text that is too deep from one that is wrong only in words; it validates one of any depth.
+    serde_json::from_str(text).map_err(|error| {
+        validate(text).and_then(|()| check_depth(depth(text))).err().unwrap_or_else(|| invalid(&error))
+    })
 }
 
 /// Whether this is JSON.

@@ -9,7 +9,7 @@ use sql_bind::tree::{Constraints, EvalContext};
 use sql_catalog::Table;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row, timed_out};
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, code, shortened};
 use sql_types::parse_text;
 
 use super::fields::{Cutter, Field};
@@ -187,12 +187,14 @@ impl CopyIn {
         });
         let table = &self.table.name;
         let context = match at_fault {
-            Some((column, Some(value))) => format!("COPY {table}, line {line}, column {column}: \"{}\"", shown(value)),
+            Some((column, Some(value))) => {
+                format!("COPY {table}, line {line}, column {column}: \"{}\"", shortened(value, MAX_SHOWN))
+            }
             Some((column, None)) => format!("COPY {table}, line {line}, column {column}: null input"),
             None => {
                 let values: Vec<&str> = fields.iter().map(|field| field.as_deref().unwrap_or("\\N")).collect();
                 let separator = if self.format == CopyFormat::Csv { "," } else { "\t" };
-                format!("COPY {table}, line {line}: \"{}\"", shown(&values.join(separator)))
+                format!("COPY {table}, line {line}: \"{}\"", shortened(&values.join(separator), MAX_SHOWN))
             }
         };
         error.context(context)
@@ -220,14 +222,6 @@ impl CopyIn {
             row.push(value);
         }
         Ok(row)
-    }
-}
-
-/// As much of the data as an error shows.
-fn shown(data: &str) -> String {
-    match data.char_indices().nth(MAX_SHOWN) {
-        Some((end, _)) => format!("{}...", &data[..end]),
-        None => data.to_owned(),
     }
 }
 

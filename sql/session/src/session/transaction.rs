@@ -14,7 +14,7 @@ use std::time::Duration;
 use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, dropped};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
-use sql_error::stack::{PANICKED, contained_async};
+use sql_error::stack::contained_as;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_types::Datum;
@@ -415,12 +415,5 @@ impl Session {
 
 /// A commit in which a panic is an error. Whether it happened all the same is not known then.
 async fn contained_commit<T>(commit: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
-    let result = contained_async(0, commit).await;
-    result.map_err(|error| match (error.code, error.message.as_str()) {
-        (code::INTERNAL_ERROR, PANICKED) => {
-            let unknown = SqlError::new(code::STATEMENT_COMPLETION_UNKNOWN, PANICKED);
-            unknown.detail(error.detail.clone().unwrap_or_default())
-        }
-        _ => error,
-    })
+    contained_as(code::STATEMENT_COMPLETION_UNKNOWN, 0, commit).await
 }

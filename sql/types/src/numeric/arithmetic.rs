@@ -23,10 +23,6 @@ pub(super) fn overflow() -> SqlError {
     SqlError::new("22003", "value overflows numeric format")
 }
 
-fn division_by_zero() -> SqlError {
-    SqlError::new("22012", "division by zero")
-}
-
 /// The sign of a value that is not NaN.
 fn sign(value: &Numeric) -> i32 {
     match value {
@@ -97,7 +93,7 @@ impl Numeric {
             return Ok(Numeric::NaN);
         }
         if other.is_zero() {
-            return Err(division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         match (self, other) {
             (Numeric::Finite { unscaled: a, scale: s }, Numeric::Finite { unscaled: b, scale: t }) => {
@@ -122,7 +118,7 @@ impl Numeric {
             return Ok(Numeric::NaN);
         }
         if other.is_zero() {
-            return Err(division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         match (self, other) {
             (Numeric::Finite { unscaled: a, scale: s }, Numeric::Finite { unscaled: b, scale: t }) => {
