@@ -118,11 +118,17 @@ impl Session {
 
     /// The table of that name, locked against everybody else, for a transaction that changes the catalog.
     async fn table_to_change(&mut self, parts: &[String]) -> Result<Arc<Table>, SqlError> {
-        let (_, catalog, view) = {
-            self.handle().await?;
-            self.ddl()
+        self.handle().await?;
+        let (_, catalog, view) = self.ddl();
+        let table = match sql_bind::find_table(&catalog, &view, parts) {
+            Ok(table) => table,
+            // Another node may have created it since this one last looked. Whoever changes the catalog sees it as it is.
+            Err(_) => {
+                self.begin_ddl().await?;
+                let (_, catalog, view) = self.ddl();
+                sql_bind::find_table(&catalog, &view, parts)?
+            }
         };
-        let table = sql_bind::find_table(&catalog, &view, parts)?;
         self.lock_for_ddl(&table).await?;
         let (_, catalog, _) = self.ddl();
         catalog
