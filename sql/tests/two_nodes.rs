@@ -105,7 +105,15 @@ fn a_definition_knows_the_table_that_another_node_has_just_created() {
     in_runtime(async {
         let (one, two) = nodes().await;
         let (mut a, mut b) = (session(&one).await, session(&two).await);
-        for text in ["CREATE INDEX ON t (n); DROP TABLE t", "DROP TABLE IF EXISTS t", "SHOW COLUMNS FROM t"] {
+        let texts = [
+            "CREATE INDEX ON t (n); DROP TABLE t",
+            "DROP TABLE IF EXISTS t",
+            "BEGIN; SELECT 1; ALTER TABLE IF EXISTS t RENAME TO u; DROP TABLE u; COMMIT",
+            "BEGIN; SELECT 1; TRUNCATE t; DROP TABLE t; COMMIT",
+            "VACUUM t; DROP TABLE t",
+            "SHOW COLUMNS FROM t",
+        ];
+        for text in texts {
             run(&mut a, "CREATE TABLE t (n int)").await.expect("there is none yet");
             run(&mut b, text).await.expect(text);
         }

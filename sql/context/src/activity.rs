@@ -40,6 +40,8 @@ pub struct State {
     pub transaction: Option<TxnId>,
     /// When the open transaction began, in microseconds since the Unix epoch.
     pub transaction_micros: Option<i64>,
+    /// When its last statement began to be executed, likewise.
+    pub statement_micros: Option<i64>,
     /// The beginning of its last statement.
     pub statement: Option<Arc<str>>,
     /// Its prepared statements that have names.
@@ -85,14 +87,16 @@ impl Activity {
         self.sessions.0.lock().values().filter_map(Weak::upgrade).collect()
     }
 
-    /// A statement begins. What it says is kept until the next one, so of a long one only the beginning is.
-    pub fn runs(&self, statement: &Arc<str>) {
+    /// A statement begins. What it says is kept until the next one, so of a long one only the beginning is. `micros` is the
+    /// time, unless it is only being prepared.
+    pub fn runs(&self, statement: &Arc<str>, micros: Option<i64>) {
         let kept = match statement.len() > KEPT_STATEMENT_BYTES {
             true => Arc::from(&statement[..statement.floor_char_boundary(KEPT_STATEMENT_BYTES)]),
             false => statement.clone(),
         };
         let mut state = self.state.lock();
         (state.statement, state.phase) = (Some(kept), Phase::Active);
+        state.statement_micros = micros.or(state.statement_micros);
     }
 
     /// A transaction begins, at so many microseconds since the Unix epoch.

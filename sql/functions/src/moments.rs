@@ -38,9 +38,15 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn clocks(r: &mut Registry) {
-    for name in ["now", "transaction_timestamp", "current_timestamp", "statement_timestamp"] {
+    for name in ["now", "transaction_timestamp", "current_timestamp"] {
         r.strict(name, &[], TimestampTz, |call, _| Ok(Datum::TimestampTz(call.settings().transaction_micros))).stable();
     }
+    r.strict("statement_timestamp", &[], TimestampTz, |call, _| {
+        // The first statement begins its transaction, and has that time.
+        let begun = call.context.session.activity.state.lock().statement_micros;
+        Ok(Datum::TimestampTz(begun.unwrap_or(i64::MIN).max(call.settings().transaction_micros)))
+    })
+    .stable();
     r.strict("localtimestamp", &[], Timestamp, |call, _| {
         Ok(Datum::Timestamp(local(call, call.settings().transaction_micros)))
     })

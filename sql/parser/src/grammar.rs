@@ -16,6 +16,7 @@ mod dialect;
 mod dml;
 mod expression;
 mod from;
+mod maintenance;
 mod names;
 mod operand;
 mod query;
@@ -63,9 +64,10 @@ pub(crate) struct Parsed {
 pub(crate) fn read<T>(
     text: Arc<str>,
     origin: Origin,
+    admit: lexer::Admit<'_>,
     rule: impl FnOnce(&mut Grammar<'_, '_>) -> Result<T>,
 ) -> Result<T> {
-    let (tokens, lexemes) = lexer::lex(&text, origin);
+    let (tokens, lexemes) = lexer::lex(&text, origin, admit)?;
     let levels = levels_at_most(&lexemes, tokens.len());
     let dialect = Postgres { text, lexemes, ..Postgres::default() };
     let mut parser = Parser::new(&dialect).with_recursion_limit(LEVELS_MAX).with_tokens_with_locations(tokens);

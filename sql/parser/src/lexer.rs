@@ -62,12 +62,34 @@ impl Lexemes {
     }
 }
 
-/// The tokens of a text, up to the first that is wrong.
-pub(crate) fn lex(text: &str, origin: Origin) -> (Vec<TokenWithSpan>, Lexemes) {
+/// How much of a text has been cut into tokens.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TokenCount {
+    /// All of them.
+    pub tokens: usize,
+    /// Those that end statements.
+    pub semicolons: usize,
+}
+
+/// Is told how many tokens there are so far, and says whether there is room for them and their trees.
+pub(crate) type Admit<'a> = &'a mut dyn FnMut(TokenCount) -> Result<(), SqlError>;
+
+/// The tokens of a text, up to the first that is wrong. Fails only as `admit` does, which is asked now and then, and at the end.
+pub(crate) fn lex(text: &str, origin: Origin, admit: Admit<'_>) -> Result<(Vec<TokenWithSpan>, Lexemes), SqlError> {
+    const TOKENS_A_TURN: usize = 2_048;
     let (tokens, lexemes) = Default::default();
     let mut lexer = Lexer { text, origin, start: 0, at: 0, located: (0, Location::new(1, 1)), tokens, lexemes };
-    lexer.lexemes.error = lexer.run().err();
-    (lexer.tokens, lexer.lexemes)
+    let mut count = TokenCount::default();
+    loop {
+        let has_more = lexer.run(count.tokens + TOKENS_A_TURN);
+        count.semicolons += lexer.tokens[count.tokens..].iter().filter(|new| new.token == Token::SemiColon).count();
+        count.tokens = lexer.tokens.len();
+        admit(count)?;
+        if !matches!(has_more, Ok(true)) {
+            lexer.lexemes.error = has_more.err();
+            return Ok((lexer.tokens, lexer.lexemes));
+        }
+    }
 }
 
 /// An error at a byte of a text.
@@ -98,12 +120,13 @@ struct Lexer<'t> {
 }
 
 impl<'t> Lexer<'t> {
-    fn run(&mut self) -> Result<(), SqlError> {
-        loop {
+    /// Goes on until there are so many tokens. Answers whether more may follow.
+    fn run(&mut self, tokens: usize) -> Result<bool, SqlError> {
+        while self.tokens.len() < tokens {
             self.skip_blanks()?;
             self.start = self.at;
             match self.rest().as_bytes() {
-                [] => return Ok(()),
+                [] => return Ok(false),
                 [b'\'' | b'"', ..]
                 | [b'e' | b'E' | b'n' | b'N' | b'b' | b'B' | b'x' | b'X', b'\'', ..]
                 | [b'u' | b'U', b'&', b'\'' | b'"', ..] => self.quoted()?,
@@ -116,6 +139,7 @@ impl<'t> Lexer<'t> {
                 _ => self.symbol(1),
             }
         }
+        Ok(true)
     }
 
     fn rest(&self) -> &'t str {

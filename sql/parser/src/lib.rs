@@ -43,6 +43,7 @@ mod type_statement;
 
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, ROWS_FROM, subscripted_target};
 pub use levels::check_kept;
-pub use parse::{parse, parse_expression, position_of};
-pub use statement::{Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};
+pub use lexer::TokenCount;
+pub use parse::{parse, parse_counted, parse_expression, position_of};
+pub use statement::{Maintained, Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};

@@ -11,7 +11,7 @@ use sqlparser::tokenizer::{Location, Token};
 
 use crate::grammar::{self, Parsed};
 use crate::levels::{self, check_kept};
-use crate::lexer::Origin;
+use crate::lexer::{Origin, TokenCount};
 use crate::statement::Statement;
 
 /// Cuts a text into statements.
@@ -19,8 +19,19 @@ use crate::statement::Statement;
 /// # Errors
 /// 42601 with a position in `text`, 0A000, 54001.
 pub fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
+    parse_counted(text, |_| Ok(()))
+}
+
+/// The same, where memory is counted: `admit` is told of the tokens as they are made, and of all of them before any tree is.
+///
+/// # Errors
+/// As [`parse`], and as `admit`.
+pub fn parse_counted(
+    text: &str,
+    mut admit: impl FnMut(TokenCount) -> Result<(), SqlError>,
+) -> Result<Vec<Statement>, SqlError> {
     let whole: Arc<str> = Arc::from(text);
-    grammar::read(whole.clone(), Origin::Client, |grammar| {
+    grammar::read(whole.clone(), Origin::Client, &mut admit, |grammar| {
         let mut statements = Vec::new();
         while let Some(Parsed { kind, bytes, as_of, annotations }) = grammar.next_statement()? {
             as_of.iter().try_for_each(check_kept)?;
@@ -43,7 +54,9 @@ pub fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
 /// As [`parse`].
 pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     let kept = |expr| check_kept(&expr).map(|()| expr);
-    match grammar::read(Arc::from(text), Origin::Catalog, |grammar| grammar.only_expression().and_then(kept)) {
+    match grammar::read(Arc::from(text), Origin::Catalog, &mut |_| Ok(()), |grammar| {
+        grammar.only_expression().and_then(kept)
+    }) {
         // Earlier builds kept whatever sqlparser's own dialect reads, such as reserved words as names. Their tables must stay writable.
         Err(error) if error.code == code::SYNTAX_ERROR => contained(KEPT_LEVELS_MAX, || {
             let parser = Parser::new(&PostgreSqlDialect {}).with_recursion_limit(2 * KEPT_LEVELS_MAX);

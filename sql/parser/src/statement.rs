@@ -73,8 +73,21 @@ pub enum StatementKind {
     ShowSetting { name: String },
     /// `SHOW TABLES | SCHEMAS | DATABASES | INDEXES FROM t | COLUMNS FROM t | CREATE TABLE t`: answered by a query.
     ShowObjects { what: &'static str, table: Option<ast::ObjectName> },
-    /// Accepted and ignored, with the tag to answer and a notice where something was asked that is not done.
-    Ignored { tag: &'static str, notice: Option<&'static str> },
+    /// `SET TRANSACTION AS OF SYSTEM TIME …` without other modes.
+    SetTransactionTime,
+    /// VACUUM, ANALYZE, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
+    Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
+}
+
+/// What a statement of maintenance names, and so must exist.
+#[derive(Clone, Debug)]
+pub enum Maintained {
+    /// A table or an index, and some of its columns.
+    Relation(ObjectName, Vec<Ident>),
+    /// A schema.
+    Schema(Ident),
+    /// A database.
+    Database(Ident),
 }
 
 /// Whose zone a statement is about.
@@ -186,7 +199,7 @@ impl Statement {
 
     /// Whether it is SET TRANSACTION.
     pub fn sets_transaction(&self) -> bool {
-        matches!(&**self.kind, StatementKind::Ignored { tag: "SET", .. })
+        matches!(&**self.kind, StatementKind::SetTransactionTime)
             || matches!(self.ast(), Some(ast::Statement::Set(ast::Set::SetTransaction { .. })))
     }
 
@@ -199,7 +212,8 @@ impl Statement {
             | StatementKind::ShowCluster
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }
-            | StatementKind::Ignored { .. } => true,
+            | StatementKind::SetTransactionTime
+            | StatementKind::Maintenance { .. } => true,
             StatementKind::Sql(statement) => matches!(
                 statement,
                 ast::Statement::Set(_)

@@ -38,7 +38,7 @@ use sql_types::PgType;
 use crate::shared::Shared;
 use settings::{Settings, Severity};
 use transaction::Open;
-use weight::Weight;
+use weight::parse_held;
 
 /// A text that is longer than this is parsed and bound apart.
 const LONG_TEXT_BYTES: usize = 16 << 10;
@@ -167,19 +167,13 @@ impl Session {
     /// # Errors
     /// As [`Session::parse`]; 57014, 53200.
     pub async fn parse_in_time(&self, sql: String, options: &ExecuteOptions) -> Result<Vec<Statement>, SqlError> {
-        let weight = Weight::of(&sql);
-        let hold = self.memory.hold(weight.parsing_bytes())?;
-        let (mut statements, mut hold) = if sql.len() <= LONG_TEXT_BYTES {
-            (sql_parser::parse(&sql)?, hold)
-        } else {
-            // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.
-            let parsed = self.shared.resources.apart.run(async move { Ok((sql_parser::parse(&sql)?, hold)) });
-            self.deadline(options).hold(&options.cancel, parsed).await?
-        };
-        hold.resize(weight.kept_bytes())?;
-        let hold = Arc::new(hold);
-        statements.iter_mut().for_each(|statement| statement.hold = Some(hold.clone()));
-        Ok(statements)
+        let hold = self.memory.hold(sql.len())?;
+        if sql.len() <= LONG_TEXT_BYTES {
+            return parse_held(&sql, hold);
+        }
+        // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.
+        let parsed = self.shared.resources.apart.run(async move { parse_held(&sql, hold) });
+        self.deadline(options).hold(&options.cancel, parsed).await
     }
 
     /// When a statement that is executed so has to be over.
@@ -197,7 +191,7 @@ impl Session {
         param_types: &[Option<PgType>],
         options: &ExecuteOptions,
     ) -> Result<Arc<Prepared>, SqlError> {
-        self.activity.runs(&statement.sql);
+        self.activity.runs(&statement.sql, None);
         let mut deadline = self.deadline(options);
         deadline.hold(&options.cancel, self.prepare_at_length(statement, param_types)).await
     }
@@ -267,10 +261,14 @@ impl Session {
             Some(handle) => Arc::new(self.settings.view(handle.view.types.transaction_micros, handle.catalog())),
             None => {
                 // What is said of the moment ('now', 'today') is said of the time of its planning.
-                let now_micros = self.shared.database.now().map_or(0, |now| (now.wall_ns / 1_000) as i64);
-                Arc::new(self.settings.view(now_micros, &self.shared.manager.current()))
+                Arc::new(self.settings.view(self.now_micros().unwrap_or(0), &self.shared.manager.current()))
             }
         }
+    }
+
+    /// Microseconds since the Unix epoch, while the clock answers.
+    fn now_micros(&self) -> Option<i64> {
+        self.shared.database.now().ok().map(|now| (now.wall_ns / 1_000) as i64)
     }
 
     /// Looks for a newer catalog, for whoever does not find a type or a label in [`Session::view`]: another node may have made it a

@@ -139,7 +139,7 @@ impl Grammar<'_, '_> {
     pub(super) fn explain(&mut self) -> Result<Statement> {
         self.advance();
         let has_options = self.at("(") && !matches!(self.peek_nth(1), "select" | "with" | "values" | "table" | "(");
-        let options = has_options.then(|| self.tuple(Self::explain_option)).transpose()?;
+        let options = has_options.then(|| self.tuple(Self::utility_option)).transpose()?;
         let analyze = !has_options && (self.take("analyze") || self.take("analyse"));
         let verbose = !has_options && self.take("verbose");
         self.refuse_any("EXPLAIN ", &["create", "declare", "refresh"])?;
@@ -155,7 +155,8 @@ impl Grammar<'_, '_> {
         })
     }
 
-    fn explain_option(&mut self) -> Result<UtilityOption> {
+    /// `name [value]`, as EXPLAIN and VACUUM have them.
+    pub(super) fn utility_option(&mut self) -> Result<UtilityOption> {
         let name =
             if self.take("analyze") || self.take("analyse") { Ident::new("analyze") } else { self.unreserved_word()? };
         let arg = if matches!(self.peek(), "," | ")") { None } else { Some(self.option_value()?) };
@@ -177,7 +178,7 @@ impl Grammar<'_, '_> {
                 self.expect(if session { "session characteristics as transaction" } else { "transaction" })?;
                 let modes = if self.at_end() { self.unexpected() } else { self.transaction_modes() }?;
                 if modes.is_empty() && self.dialect.as_of.borrow().is_some() {
-                    return Ok(StatementKind::Ignored { tag: "SET", notice: None });
+                    return Ok(StatementKind::SetTransactionTime);
                 }
                 Set::SetTransaction { modes, snapshot: None, session }
             }

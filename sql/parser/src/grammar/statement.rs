@@ -102,11 +102,7 @@ impl Grammar<'_, '_> {
             ("reset", _) => self.reset(),
             ("show", _) => return self.show(),
             ("check", "replicas" | "table") => return self.check(),
-            ("vacuum", _) => return Ok(self.ignored("VACUUM", "old versions of rows are removed in the background")),
-            ("analyze" | "analyse", _) => return Ok(self.ignored("ANALYZE", "plans are made without statistics")),
-            ("checkpoint", _) => return Ok(self.ignored("CHECKPOINT", "what is acknowledged is durable")),
-            ("reindex", _) => return Ok(self.ignored("REINDEX", "indexes are kept in order as they are written")),
-            ("cluster", _) => return Ok(self.ignored("CLUSTER", "rows are always in the order of the primary key")),
+            ("vacuum" | "analyze" | "analyse" | "checkpoint" | "reindex" | "cluster", _) => return self.maintenance(),
             _ => self.unexpected(),
         };
         tree.map(StatementKind::Sql)
@@ -167,13 +163,5 @@ impl Grammar<'_, '_> {
         {}
         self.refuse_any(verb, &OBJECTS)?;
         self.unexpected()
-    }
-
-    /// A statement there is nothing to do for, whatever else it says, and why.
-    fn ignored(&mut self, tag: &'static str, why: &'static str) -> StatementKind {
-        while !self.at_end() {
-            self.advance();
-        }
-        StatementKind::Ignored { tag, notice: Some(why) }
     }
 }

@@ -45,7 +45,7 @@ impl Session {
                 format!("{} parameters were given where {} are needed", params.len(), prepared.params.len()),
             ));
         }
-        self.activity.runs(&prepared.statement.sql);
+        self.activity.runs(&prepared.statement.sql, self.now_micros());
         let result = match self.adopt_as_of(&prepared.statement).await {
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),

@@ -2,6 +2,7 @@
 
 mod cluster;
 pub(super) mod explain;
+mod maintenance;
 mod show;
 
 use std::sync::Arc;
@@ -38,10 +39,10 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
-            StatementKind::Ignored { tag, notice } => {
-                if let Some(notice) = notice {
-                    self.notice(format!("{tag} does nothing: {notice}"));
-                }
+            StatementKind::SetTransactionTime => done("SET"),
+            StatementKind::Maintenance { tag, why, objects } => {
+                self.find_maintained(objects).await?;
+                self.notice(format!("{tag} does nothing: {why}"));
                 done(*tag)
             }
             StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,

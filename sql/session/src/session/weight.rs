@@ -1,7 +1,13 @@
-//! What a text takes in memory once it is parsed, before it is parsed.
+//! What a text takes in memory while it is parsed, and afterwards.
 //!
-//! Trees are many times as large as their text: a literal in a list of a million costs as much as one by itself. So tokens are counted,
-//! roughly, at a fraction of the cost of making them.
+//! Trees are many times as large as their text: a literal in a list of a million costs as much as one by itself. So room is taken for
+//! each token as it is made, before any tree is built.
+
+use std::sync::Arc;
+
+use sql_context::memory::Hold;
+use sql_error::SqlError;
+use sql_parser::{Statement, TokenCount};
 
 /// What a token takes while its statement is parsed and planned: itself, and its part of a tree.
 const PARSING_BYTES: usize = 384;
@@ -10,60 +16,45 @@ const KEPT_BYTES: usize = 192;
 /// What a statement takes besides.
 const STATEMENT_BYTES: usize = 1 << 10;
 
-/// What was counted in a text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Weight {
-    text_bytes: usize,
-    tokens: usize,
-    statements: usize,
-}
-
-impl Weight {
-    /// Counts. Words, numbers, quoted strings, and all other characters but blanks are tokens.
-    pub fn of(text: &str) -> Weight {
-        let mut weight = Weight { text_bytes: text.len(), tokens: 0, statements: 1 };
-        let (bytes, mut at) = (text.as_bytes(), 0);
-        while let Some(&byte) = bytes.get(at) {
-            at += 1;
-            match byte {
-                _ if byte.is_ascii_whitespace() => continue,
-                b'\'' | b'"' => at = text[at..].find(char::from(byte)).map_or(text.len(), |length| at + length + 1),
-                b';' => weight.statements += 1,
-                _ if is_of_word(byte) => at += bytes[at..].iter().take_while(|next| is_of_word(**next)).count(),
-                _ => {}
-            }
-            weight.tokens += 1;
-        }
-        weight
-    }
-
-    /// What parsing it takes: tokens, trees, and the text itself, whole, by statements and in literals.
-    pub fn parsing_bytes(&self) -> usize {
-        3 * self.text_bytes + self.tokens * PARSING_BYTES + self.statements * STATEMENT_BYTES
-    }
-
-    /// What is kept of it as long as a statement of it is.
-    pub fn kept_bytes(&self) -> usize {
-        2 * self.text_bytes + self.tokens * KEPT_BYTES + self.statements * STATEMENT_BYTES
-    }
-}
-
-fn is_of_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | b'.') || byte >= 0x80
+/// The statements of a text, which share a hold for what they take.
+///
+/// # Errors
+/// As [`sql_parser::parse`]; 53200.
+pub(super) fn parse_held(text: &str, mut hold: Hold) -> Result<Vec<Statement>, SqlError> {
+    let bytes = |copies: usize, token_bytes: usize, count: TokenCount| {
+        copies * text.len() + count.tokens * token_bytes + (1 + count.semicolons) * STATEMENT_BYTES
+    };
+    // The text is there whole, by statements, and in literals.
+    let mut all = TokenCount::default();
+    hold.resize(bytes(3, PARSING_BYTES, all))?;
+    let mut statements = sql_parser::parse_counted(text, |count| {
+        all = count;
+        hold.resize(bytes(3, PARSING_BYTES, count))
+    })?;
+    hold.resize(bytes(2, KEPT_BYTES, all))?;
+    let hold = Arc::new(hold);
+    statements.iter_mut().for_each(|statement| statement.hold = Some(hold.clone()));
+    Ok(statements)
 }
 
 #[cfg(test)]
 mod tests {
+    use sql_context::memory::{ClientMemory, Pool};
+
     use super::*;
 
     #[test]
-    fn tokens_are_counted_not_bytes() {
-        let tokens = |text| Weight::of(text).tokens;
-        assert_eq!(tokens("SELECT 1, 2.5 FROM t_1 WHERE a <> 'it''s; long'"), 12);
-        let long = format!("'{}'", "x".repeat(1_000));
-        assert_eq!(tokens(&long), 1);
-        assert_eq!(tokens("((((1))))"), 9);
-        assert_eq!(tokens("'never ended"), 1);
-        assert_eq!(Weight::of("SELECT 1; SELECT 2;").statements, 3);
+    fn no_quote_hides_the_tokens_behind_it() {
+        let memory = ClientMemory::new(&Pool::new(8 << 20));
+        let list = ", 1".repeat(20_000);
+        for start in ["1", "1 /* it's */", "1 -- it's\n", "$$'$$", r"E'\''"] {
+            let refused = parse_held(&format!("SELECT 1 IN ({start}{list})"), memory.nothing()).expect_err(start);
+            assert_eq!((refused.code, memory.held_bytes()), ("53200", 0), "{start}");
+        }
+        let text = format!("SELECT '{list}'");
+        let statements = parse_held(&text, memory.nothing()).expect("a string is one token");
+        assert_eq!(memory.held_bytes(), 2 * text.len() + 2 * KEPT_BYTES + STATEMENT_BYTES);
+        drop(statements);
+        assert_eq!(memory.held_bytes(), 0);
     }
 }

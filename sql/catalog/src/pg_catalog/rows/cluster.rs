@@ -122,6 +122,7 @@ pub(super) fn pg_stat_activity(table: &SystemTable, context: &Context) -> Vec<Ro
             "usename",
             "application_name",
             "xact_start",
+            "query_start",
             "state",
             "query",
             "backend_type",
@@ -140,6 +141,7 @@ pub(super) fn pg_stat_activity(table: &SystemTable, context: &Context) -> Vec<Ro
             text(session.user.as_str()),
             text(state.application_name.as_str()),
             state.transaction_micros.map_or(Datum::Null, Datum::TimestampTz),
+            state.statement_micros.map_or(Datum::Null, Datum::TimestampTz),
             text(match state.phase {
                 Phase::Idle => "idle",
                 Phase::Active => "active",
