@@ -134,6 +134,7 @@ fn changes(r: &mut Registry) {
             edit(a, Edit::Insert { is_after: a.get(3) == Some(&Datum::Bool(true)) })
         });
     }
+    r.strict("jsonb[]=", &[Jsonb, TextArray, Jsonb], Jsonb, |_, a| assign(a)).called_on_null();
     r.strict("jsonb_strip_nulls", &[Jsonb], Jsonb, |_, a| {
         let mut value = parse(&a[0])?;
         strip_nulls(&mut value);
@@ -205,6 +206,48 @@ fn edit(a: &[Datum], edit: Edit) -> Result<Datum, SqlError> {
         }
     }
     give(&whole)
+}
+
+/// `SET column[…] = value`, with the arguments of `jsonb_set`. What the path lacks is made: an array for a number, else an object.
+fn assign(a: &[Datum]) -> Result<Datum, SqlError> {
+    let null = || SqlError::new("22004", "jsonb subscript in assignment must not be null");
+    let path = a[1].elements().iter().map(|step| step.as_str().ok_or_else(null)).collect::<Result<Vec<_>, _>>()?;
+    json::check_depth(path.len())?;
+    let mut whole = parse(&a[0])?;
+    let (mut at, mut is_new) = (&mut whole, false);
+    for (number, key) in (1..).zip(path) {
+        let wrong = |code, what: String| SqlError::new(code, format!("path element at position {number} is {what}"));
+        let index = key.trim_ascii_start().parse::<i32>();
+        if is_new {
+            *at = if index.is_ok() { Value::Array(Vec::new()) } else { Value::Object(Default::default()) };
+        }
+        (is_new, at) = match at {
+            Value::Object(members) => (!members.contains_key(key), members.entry(key).or_insert(Value::Null)),
+            Value::Array(items) => {
+                let index = index.map_err(|_| wrong("22P02", format!("not an integer: \"{key}\"")))?;
+                let place = match usize::try_from(index) {
+                    Ok(place) => place,
+                    Err(_) if is_new => 0,
+                    Err(_) => (items.len().checked_sub(index.unsigned_abs() as usize))
+                        .ok_or_else(|| wrong("22023", format!("out of range: {index}")))?,
+                };
+                let is_beyond = place >= items.len();
+                if is_beyond {
+                    super::strings::bounded((place + 1) * size_of::<Value>())?;
+                    items.resize(place + 1, Value::Null);
+                }
+                (is_beyond, &mut items[place])
+            }
+            _ => {
+                return Err(SqlError::new("22023", "cannot replace existing key")
+                    .detail("The path assumes key is a composite object, but it is a scalar value."));
+            }
+        };
+    }
+    *at = if a[2].is_null() { Value::Null } else { parse(&a[2])? };
+    // It may be deeper now than can be read again.
+    let assigned = give(&whole)?;
+    parse(&assigned).map(|_| assigned)
 }
 
 fn strip_nulls(value: &mut Value) {

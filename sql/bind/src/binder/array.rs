@@ -3,7 +3,7 @@
 use sql_catalog::ColumnDescriptor;
 use sql_error::stack::{KEPT_LEVELS_MAX, level, too_deep};
 use sql_error::{SqlError, code};
-use sql_types::{CastContext, Dimension, PgType, Type, cast_context};
+use sql_types::{CastContext, Datum, Dimension, PgType, Type, cast_context};
 use sqlparser::ast::{AccessExpr, Expr as Ast, Subscript};
 
 use super::literal::integer;
@@ -43,10 +43,8 @@ impl Binder<'_> {
     pub(super) fn subscripted(&mut self, value: Expr, chain: &[AccessExpr]) -> Result<Expr> {
         if value.ty.base == PgType::Jsonb {
             return chain.iter().try_fold(value, |value, access| {
-                let AccessExpr::Subscript(Subscript::Index { index }) = access else {
-                    return fail(code::DATATYPE_MISMATCH, "jsonb subscript does not support slices");
-                };
-                let path = self.array(std::slice::from_ref(index), Some(PgType::Text))?;
+                let step = self.jsonb_subscript(access)?;
+                let path = self.jsonb_path(vec![step])?;
                 self.call("#>", vec![value, path])
             });
         }
@@ -69,9 +67,23 @@ impl Binder<'_> {
             return Err(too_deep());
         }
         let ty = column.full_type();
-        super::refuse_any(&[(ty.base == PgType::Jsonb, "assignment to a subscript of jsonb")])?;
+        if ty.base == PgType::Jsonb {
+            let steps = chain.iter().map(|access| self.jsonb_subscript(access)).collect::<Result<Vec<_>>>()?;
+            let empty = if steps.first().is_some_and(|first| first.ty.base == PgType::Int4) { "[]" } else { "{}" };
+            let before = vec![before, Expr::constant(Datum::Jsonb(empty.to_owned()), PgType::Jsonb)];
+            let (path, value) = (self.jsonb_path(steps)?, self.assigned_part(value, &PgType::Jsonb.into(), column)?);
+            let after = self.call("jsonb[]=", vec![Expr::new(Op::Coalesce, before, PgType::Jsonb), path, value])?;
+            return self.assign(after, column);
+        }
         let Subscripts { is_slice, args } = self.subscripts(&ty, chain)?;
         let wanted = Type::new(ty.base.element().filter(|_| !is_slice).unwrap_or(ty.base), ty.typmod);
+        let value = self.assigned_part(value, &wanted, column)?;
+        let after =
+            self.call(if is_slice { "[:]=" } else { "[]=" }, [before, value].into_iter().chain(args).collect())?;
+        self.assign(after, column)
+    }
+
+    fn assigned_part(&mut self, value: Expr, wanted: &Type, column: &ColumnDescriptor) -> Result<Expr> {
         if !is_assignable(&value, wanted.base) {
             let (name, wanted, found) = (&column.name, wanted.base, value.ty.base);
             let message = format!(
@@ -80,10 +92,29 @@ impl Binder<'_> {
             let hint = "You will need to rewrite or cast the expression.";
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message).hint(hint));
         }
-        let value = self.cast(value, &wanted, CastContext::Assignment)?;
-        let after =
-            self.call(if is_slice { "[:]=" } else { "[]=" }, [before, value].into_iter().chain(args).collect())?;
-        self.assign(after, column)
+        self.cast(value, wanted, CastContext::Assignment)
+    }
+
+    /// A subscript of jsonb: an integer or a text.
+    fn jsonb_subscript(&mut self, access: &AccessExpr) -> Result<Expr> {
+        let AccessExpr::Subscript(Subscript::Index { index }) = access else {
+            return fail(code::DATATYPE_MISMATCH, "jsonb subscript does not support slices");
+        };
+        let index = self.bind(index)?;
+        let is_implicit = |to: &PgType| cast_context(index.ty.base, *to) == Some(CastContext::Implicit);
+        match [PgType::Text, PgType::Int4].into_iter().find(is_implicit) {
+            Some(ty) => self.coerce(index, ty),
+            None => Err(SqlError::new(
+                code::DATATYPE_MISMATCH,
+                format!("subscript type {} is not supported", index.ty.base),
+            )
+            .hint("jsonb subscript must be coercible to either integer or text.")),
+        }
+    }
+
+    fn jsonb_path(&mut self, steps: Vec<Expr>) -> Result<Expr> {
+        let steps = steps.into_iter().map(|step| self.coerce(step, PgType::Text)).collect::<Result<_>>()?;
+        self.make(Op::Array, steps, PgType::TextArray)
     }
 
     /// Where one subscript is a slice, all are: `[n]` is then `[1:n]`.
