@@ -30,8 +30,8 @@ pub use sql_catalog as catalog;
 pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
 pub use sql_context::{CancelToken, Column, Row, SessionView, Timeouts};
 pub use sql_error::{SqlError, code};
-pub use sql_execute::RowStream;
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
+pub use sql_execute::{Cell, RowStream, Rows};
 pub use sql_parser::Statement;
 pub use sql_session::cluster::{
     CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SessionLookup, SettingView,

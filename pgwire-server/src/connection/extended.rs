@@ -7,7 +7,7 @@ use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete, PortalSuspended};
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use sql::types::{self, Datum, PgType, TypeSettings};
-use sql::{Column, Hold, Outcome, Prepared, Row, RowStream, RowsTag, SqlError, Statement, TransactionStatus};
+use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::rows::{Formats, append_rows, canceled, describe_columns, next_batch};
@@ -40,8 +40,9 @@ struct Running {
     columns: Arc<[Column]>,
     formats: Formats,
     rows: RowStream,
-    /// Rows taken from the stream and not yet sent.
-    held: std::vec::IntoIter<Row>,
+    /// The batch that was taken from the stream last, and how many of its rows are sent.
+    held: Rows,
+    sent: usize,
     tag: RowsTag,
 }
 
@@ -159,8 +160,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let tag = match watched(&mut self.framed, cancel, work).await? {
                 Outcome::Rows { columns, rows, tag } => {
                     let formats = Formats::of(&portal.formats, columns.len())?;
-                    let held = Vec::new().into_iter();
-                    portal.progress = Progress::Running(Running { columns, formats, rows, held, tag });
+                    let held = Rows::default();
+                    portal.progress = Progress::Running(Running { columns, formats, rows, held, sent: 0, tag });
                     return self.run_rows(portal, max_rows, end_of_implicit, cancel).await;
                 }
                 Outcome::Empty => {
@@ -207,15 +208,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.scratch.settings = self.session.view().types.clone();
         let (mut left, mut count) = (if max_rows == 0 { u64::MAX } else { u64::from(max_rows) }, 0);
         while left > 0 {
-            if running.held.len() == 0 {
+            if running.held.is_empty() {
                 match next_batch(&mut self.framed, &mut running.rows, cancel).await? {
-                    Some(batch) => running.held = batch.into_iter(),
+                    Some(batch) => (running.held, running.sent) = (batch, 0),
                     None => break,
                 }
             }
-            let some = running.held.by_ref().take(usize::try_from(left).unwrap_or(usize::MAX));
+            let end = running.held.len().min(running.sent.saturating_add(usize::try_from(left).unwrap_or(usize::MAX)));
+            let some = (&running.held, std::mem::replace(&mut running.sent, end)..end);
             let sent =
                 append_rows(&mut self.framed, &mut self.scratch, some, &running.columns, &running.formats).await?;
+            if end == running.held.len() {
+                running.held = Rows::default();
+            }
             count += sent;
             left -= sent;
         }

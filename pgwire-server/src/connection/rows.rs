@@ -1,12 +1,13 @@
 //! Rows on their way to the client.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use clock::TimeSlice;
 use pgwire::messages::data::{FieldDescription, RowDescription};
-use sql::types::{self, Datum, TypeSettings};
-use sql::{CancelToken, Column, Row, RowStream, SqlError};
+use sql::types::{self, TypeSettings};
+use sql::{CancelToken, Cell, Column, RowStream, Rows, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Connection, Failure, PROTOCOL_VIOLATION};
@@ -79,26 +80,29 @@ pub(super) fn describe_columns(columns: &[Column], formats: &Formats) -> RowDesc
 fn append_row(
     out: &mut BytesMut,
     scratch: &mut Scratch,
-    row: &[Datum],
+    (rows, row): (&Rows, usize),
     columns: &[Column],
     formats: &Formats,
 ) -> Result<(), SqlError> {
     backend::in_place(out, b'D', |out| {
-        out.put_i16(row.len() as i16);
-        for (index, datum) in row.iter().enumerate() {
-            if matches!(datum, Datum::Null) {
-                out.put_i32(-1);
-                continue;
-            }
-            let column = &columns[index];
-            let bytes = if formats.is_binary(index) {
-                scratch.binary.clear();
-                types::encode_binary(datum, column.ty, column.typmod, &mut scratch.binary)?;
-                scratch.binary.as_slice()
-            } else {
-                scratch.text.clear();
-                types::format_text(datum, column.ty, column.typmod, &scratch.settings, &mut scratch.text);
-                scratch.text.as_bytes()
+        out.put_i16(columns.len() as i16);
+        for (index, column) in columns.iter().enumerate() {
+            let bytes = match rows.cell(row, index)? {
+                Cell::Text(text) => text.as_bytes(),
+                Cell::Value(datum) if datum.is_null() => {
+                    out.put_i32(-1);
+                    continue;
+                }
+                Cell::Value(datum) if formats.is_binary(index) => {
+                    scratch.binary.clear();
+                    types::encode_binary(&datum, column.ty, column.typmod, &mut scratch.binary)?;
+                    scratch.binary.as_slice()
+                }
+                Cell::Value(datum) => {
+                    scratch.text.clear();
+                    types::format_text(&datum, column.ty, column.typmod, &scratch.settings, &mut scratch.text);
+                    scratch.text.as_bytes()
+                }
             };
             out.put_i32(bytes.len() as i32);
             out.put_slice(bytes);
@@ -107,11 +111,11 @@ fn append_row(
     })
 }
 
-/// Appends rows, sending whenever the buffer is full.
+/// Appends some of the rows, sending whenever the buffer is full.
 pub(super) async fn append_rows<S>(
     framed: &mut Framed<S>,
     scratch: &mut Scratch,
-    rows: impl IntoIterator<Item = Row>,
+    (rows, some): (&Rows, Range<usize>),
     columns: &[Column],
     formats: &Formats,
 ) -> Result<u64, Failure>
@@ -119,8 +123,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (mut count, mut slice) = (0, TimeSlice::begin());
-    for row in rows {
-        append_row(framed.outgoing(), scratch, &row, columns, formats)?;
+    for row in some {
+        append_row(framed.outgoing(), scratch, (rows, row), columns, formats)?;
         framed.flush_if_full().await?;
         slice.give_way().await;
         count += 1;
@@ -134,13 +138,13 @@ pub(super) async fn next_batch<S>(
     framed: &mut Framed<S>,
     rows: &mut RowStream,
     cancel: &CancelToken,
-) -> Result<Option<Vec<Row>>, Failure>
+) -> Result<Option<Rows>, Failure>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     tokio::select! {
         biased;
-        batch = rows.next() => Ok(batch?),
+        batch = rows.next_as_computed() => Ok(batch?),
         () = cancel.cancelled() => Err(canceled().into()),
         () = framed.closed() => Err(canceled().into()),
     }
@@ -167,7 +171,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.scratch.settings = self.session.view().types.clone();
         let mut count = 0;
         while let Some(batch) = next_batch(&mut self.framed, rows, cancel).await? {
-            count += append_rows(&mut self.framed, &mut self.scratch, batch, columns, formats).await?;
+            count +=
+                append_rows(&mut self.framed, &mut self.scratch, (&batch, 0..batch.len()), columns, formats).await?;
         }
         Ok(count)
     }

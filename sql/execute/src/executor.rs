@@ -21,9 +21,11 @@ mod cursor;
 mod explain;
 mod expression;
 mod join;
+mod lookup;
 mod pipeline;
 mod projection;
 mod query;
+mod reader;
 mod scan;
 mod set_operation;
 mod sort;
@@ -36,7 +38,7 @@ mod window;
 pub use explain::{analyze, explain};
 pub use projection::Projection;
 pub use query::execute;
-pub use scan::Reader;
+pub use reader::Reader;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -77,6 +79,8 @@ pub struct Execution<'p> {
     spools: BTreeMap<usize, source::Spool<'p>>,
     probes: BTreeMap<usize, join::ProbeState<'p>>,
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
+    /// A scan that a look-up join has begun ahead, until its operator is opened.
+    looked_up: Option<(usize, Box<scan::TableScan<'p>>)>,
     /// For EXPLAIN ANALYZE, by operator.
     statistics: Option<BTreeMap<usize, explain::Statistics>>,
 }
@@ -98,6 +102,7 @@ impl<'p> Execution<'p> {
             spools: BTreeMap::new(),
             probes: BTreeMap::new(),
             work_tables: BTreeMap::new(),
+            looked_up: None,
             statistics: None,
         }
     }
@@ -146,4 +151,10 @@ fn aside<T>(account: Option<&Account>, work: impl FnOnce() -> T) -> T {
         Some(account) => account.aside(work),
         None => work(),
     }
+}
+
+/// The same for work that waits.
+async fn aside_async<T>(account: Option<&Account>, work: impl Future<Output = T>) -> T {
+    let mut work = Box::pin(work);
+    std::future::poll_fn(|context| aside(account, || work.as_mut().poll(context))).await
 }

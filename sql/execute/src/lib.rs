@@ -9,6 +9,7 @@
 
 pub mod check_table;
 pub mod codec;
+mod columns;
 pub mod copy;
 pub mod dml;
 mod engine;
@@ -19,6 +20,7 @@ mod rows;
 mod running;
 mod sequences;
 
-pub use rows::{Batch, KeptRows, RowStream};
+pub use columns::ColumnRows;
+pub use rows::{Batch, Cell, KeptRows, RowStream, Rows};
 pub use running::{Resources, Running};
 pub use sequences::{NodeSequences, SessionSequences};

@@ -1,12 +1,15 @@
 //! The rows of a statement, on their way to whoever asked for them.
 
+use std::borrow::Cow;
 use std::pin::Pin;
 
 use futures::{Stream, StreamExt};
 use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
 use sql_error::SqlError;
-use sql_types::row_bytes;
+use sql_types::{Datum, row_bytes};
+
+use crate::columns::ColumnRows;
 
 /// Batches of rows, in order. What large ones hold is counted until the next one is asked for.
 pub struct RowStream {
@@ -23,11 +26,69 @@ enum RowSource {
     Stream(Batches),
 }
 
+/// Some rows, in the form in which they were computed.
+#[derive(Debug)]
+pub enum Rows {
+    /// Row by row.
+    Values(Vec<Row>),
+    /// Column by column.
+    Columns(ColumnRows),
+}
+
+/// One value of a row.
+#[derive(Debug)]
+pub enum Cell<'a> {
+    /// A string whose text and binary formats are its bytes.
+    Text(&'a str),
+    /// Any value.
+    Value(Cow<'a, Datum>),
+}
+
+impl Default for Rows {
+    fn default() -> Self {
+        Rows::Values(Vec::new())
+    }
+}
+
+impl Rows {
+    /// How many they are.
+    pub fn len(&self) -> usize {
+        match self {
+            Rows::Values(rows) => rows.len(),
+            Rows::Columns(columns) => columns.count(),
+        }
+    }
+
+    /// Whether there is none.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The value in a row and a column, both counted from 0.
+    ///
+    /// # Errors
+    /// XX001 when it does not decode.
+    pub fn cell(&self, row: usize, column: usize) -> Result<Cell<'_>, SqlError> {
+        Ok(match self {
+            Rows::Values(rows) => Cell::Value(Cow::Borrowed(&rows[row][column])),
+            Rows::Columns(columns) if let Some(text) = columns.text(row, column) => Cell::Text(text),
+            Rows::Columns(columns) => Cell::Value(Cow::Owned(columns.value(row, column)?)),
+        })
+    }
+
+    fn into_values(self) -> Result<Vec<Row>, SqlError> {
+        match self {
+            Rows::Values(rows) => Ok(rows),
+            Rows::Columns(columns) => (0..columns.count()).map(|row| columns.row(row)).collect(),
+        }
+    }
+}
+
 /// Rows, with what they hold where that is much.
 #[derive(Debug, Default)]
 pub struct Batch {
     /// In their order.
-    pub rows: Vec<Row>,
+    pub rows: Rows,
     hold: Option<Hold>,
 }
 
@@ -47,7 +108,14 @@ impl Batch {
             largest = row_bytes.max(largest);
         }
         let hold = (bytes > PIECE_BYTES).then(|| memory.hold(bytes + 2 * largest)).transpose()?;
-        Ok(Batch { rows, hold })
+        Ok(Batch { rows: Rows::Values(rows), hold })
+    }
+
+    /// The same for rows that lie in columns, of which one may be nearly all.
+    pub(crate) fn of_columns(columns: ColumnRows, memory: &ClientMemory) -> Result<Batch, SqlError> {
+        let bytes = columns.bytes();
+        let hold = (bytes > PIECE_BYTES).then(|| memory.hold(3 * bytes)).transpose()?;
+        Ok(Batch { rows: Rows::Columns(columns), hold })
     }
 }
 
@@ -93,7 +161,7 @@ impl RowStream {
 
     /// Rows that are here: few, and small.
     pub fn few(rows: Vec<Row>) -> Self {
-        Self::from(RowSource::Ready(Batch { rows, hold: None }))
+        Self::from(RowSource::Ready(Batch { rows: Rows::Values(rows), hold: None }))
     }
 
     /// Rows that are here.
@@ -104,7 +172,7 @@ impl RowStream {
     /// Rows that were kept.
     pub fn kept(rows: KeptRows) -> Self {
         let (rows, hold) = rows.into_parts();
-        Self::from(RowSource::Ready(Batch { rows, hold: Some(hold) }))
+        Self::from(RowSource::Ready(Batch { rows: Rows::Values(rows), hold: Some(hold) }))
     }
 
     /// Rows as they are computed.
@@ -144,6 +212,14 @@ impl RowStream {
     /// # Errors
     /// Whatever computing the rows met. Nothing comes after an error.
     pub async fn next(&mut self) -> Result<Option<Vec<Row>>, SqlError> {
+        self.next_as_computed().await?.map(Rows::into_values).transpose()
+    }
+
+    /// The same, for whoever looks at each value once.
+    ///
+    /// # Errors
+    /// As [`RowStream::next`].
+    pub async fn next_as_computed(&mut self) -> Result<Option<Rows>, SqlError> {
         self.held = None;
         let Some(batch) = self.next_batch().await? else { return Ok(None) };
         self.held = batch.hold;

@@ -9,7 +9,7 @@
 //! fast: an equality with an outer column becomes a [`sql_bind::tree::Probe`], whose hash table is built once.
 //!
 //! There are no statistics yet: [`estimate`] takes all tables for equally large, and a probe chooses between its index and its hash
-//! table while it runs.
+//! table while it runs. A join through an index looks many rows up at once.
 //!
 //! Invariants:
 //! - `plan_holds_no_transaction`: a plan may be executed any number of times, side by side.

@@ -59,6 +59,7 @@ impl Planner<'_> {
         order::use_indexes(&mut rel);
         prune::prune(&mut rel, needed);
         choose_engine(&mut rel, is_correlated);
+        joins::batch_lookups(&mut rel);
         rel
     }
 
@@ -104,6 +105,7 @@ impl Planner<'_> {
             subquery.rel = level(|| self.plan(rel, &needed, !subquery.outer.is_empty()));
             if subquery.kind == SubqueryKind::Exists {
                 order::expect_few(&mut subquery.rel, &[order::count(1)]);
+                joins::batch_lookups(&mut subquery.rel);
             }
             self.subqueries.insert(shared.id, shared.clone());
         });

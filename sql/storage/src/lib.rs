@@ -18,7 +18,7 @@ mod key;
 mod value;
 
 pub use key::{KeyColumn, decode_key, encode_key, is_key_type, key_keeps_value};
-pub use value::{RowCodec, StoredColumn};
+pub use value::{Encoded, RowCodec, StoredColumn, StoredValue};
 pub use value::{integer_datum, pack, unpack};
 
 #[cfg(test)]

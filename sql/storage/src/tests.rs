@@ -120,6 +120,28 @@ proptest! {
     }
 
     #[test]
+    fn what_is_read_undecoded_is_what_decodes(row in TYPES.map(datum), wanted in any::<u32>()) {
+        let codec = RowCodec::new(TYPES.iter().enumerate().map(|(id, ty)| column(id as u32 + 1, *ty, Datum::Null)));
+        let (is_wanted, mut read) = (|place: usize| wanted >> place & 1 == 1, Vec::new());
+        let give = |place: usize, value: StoredValue<'_>| {
+            read.push(match value {
+                StoredValue::Integer(value) => integer_datum(value, TYPES[place])?,
+                StoredValue::Text(text) => text.into(),
+                StoredValue::Decoded(value) => value,
+                StoredValue::Encoded(value) => {
+                    let mut packed = Vec::new();
+                    value.pack(&mut packed);
+                    unpack(&mut &packed[..])?
+                }
+            });
+            Ok(())
+        };
+        codec.only(is_wanted).read(&codec.encode(&row), give).expect("what was encoded");
+        let expected: Vec<&Datum> = (0..row.len()).filter(|place| is_wanted(*place)).map(|place| &row[place]).collect();
+        prop_assert_eq!(format!("{read:?}"), format!("{expected:?}"));
+    }
+
+    #[test]
     fn key_order_and_round_trip(
         (ty, left, right) in (0..TYPES.len()).prop_map(|index| TYPES[index])
             .prop_filter("a key type", |ty| is_key_type(*ty))

@@ -34,6 +34,9 @@ const FALSE: u64 = 5;
 const TRUE: u64 = 6;
 const SIXTEEN: u64 = 7;
 
+/// The room of a longer string is given back with its row.
+const REUSED_BYTES_MAX: usize = 4 << 10;
+
 /// A column as a codec stores it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredColumn {
@@ -101,8 +104,51 @@ impl RowCodec {
         }
     }
 
-    /// Decodes into the places that its columns have in a row.
-    pub fn decode_into(&self, mut input: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
+    /// Decodes into the places that its columns have in a row. A string that is there already lends its room to the new one.
+    pub fn decode_into(&self, bytes: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
+        self.find(bytes, |column, place, kind, input| {
+            match (kind, &mut row[place]) {
+                (Some(VARINT), slot) => *slot = integer_datum(unzigzag(take_varint(input)?), column.ty)?,
+                (Some(BYTES), Datum::Text(text)) if column.ty.is_string() && text.capacity() <= REUSED_BYTES_MAX => {
+                    take_text(input)?.clone_into(text);
+                }
+                (Some(kind), slot) => *slot = user::take_stored(input, kind, column.ty, &self.user_types)?,
+                (None, slot) => slot.clone_from(&column.missing),
+            }
+            Ok(())
+        })
+    }
+
+    /// Gives each of its columns, with its place in a row, decoded no further than a column of Arrow's needs.
+    pub fn read(
+        &self,
+        bytes: &[u8],
+        mut give: impl FnMut(usize, StoredValue<'_>) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
+        self.find(bytes, |column, place, kind, input| {
+            let value = match kind {
+                Some(VARINT) => StoredValue::Integer(unzigzag(take_varint(input)?)),
+                Some(BYTES) if column.ty.is_string() => StoredValue::Text(take_text(input)?),
+                Some(kind @ (EIGHT | FOUR | SIXTEEN | BYTES)) if column.ty.user_oid().is_none() => {
+                    let rest = *input;
+                    skip(input, kind)?;
+                    let payload = &rest[..rest.len() - input.len()];
+                    StoredValue::Encoded(Encoded { header: column.ty.code() << 3 | kind, payload })
+                }
+                Some(kind) => StoredValue::Decoded(user::take_stored(input, kind, column.ty, &self.user_types)?),
+                None => StoredValue::Decoded(column.missing.clone()),
+            };
+            give(place, value)
+        })
+    }
+
+    /// Has `take` take the payload of each of its columns off the input. The kind is `None` where the row lacks the column.
+    #[inline]
+    fn find(
+        &self,
+        mut input: &[u8],
+        mut take: impl FnMut(&StoredColumn, usize, Option<u64>, &mut &[u8]) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
         // The column that the input has come to, and its kind while its payload is not taken.
         let (mut id, mut pending) = (0_u64, None);
         for (column, place) in &self.columns {
@@ -114,12 +160,37 @@ impl RowCodec {
                 let header = take_varint(&mut input)?;
                 (id, pending) = (id.saturating_add(header >> 3), Some(header & 7));
             }
-            row[*place] = match pending.take_if(|_| id == u64::from(column.id)) {
-                Some(kind) => user::take_stored(&mut input, kind, column.ty, &self.user_types)?,
-                None => column.missing.clone(),
-            };
+            take(column, *place, pending.take_if(|_| id == u64::from(column.id)), &mut input)?;
         }
         Ok(())
+    }
+}
+
+/// A column of a stored row, as [`RowCodec::read`] gives it.
+#[derive(Debug)]
+pub enum StoredValue<'a> {
+    /// Of a type that is held as an integer: see [`integer_datum`].
+    Integer(i64),
+    /// Of a type of strings.
+    Text(&'a str),
+    /// Of another built-in type.
+    Encoded(Encoded<'a>),
+    /// NULL, a boolean, a value of a user's type, or the default of a column that is younger than the row.
+    Decoded(Datum),
+}
+
+/// A value as it is stored, with its type.
+#[derive(Debug)]
+pub struct Encoded<'a> {
+    header: u64,
+    payload: &'a [u8],
+}
+
+impl Encoded<'_> {
+    /// Appends it so that [`unpack`] gives the value.
+    pub fn pack(&self, out: &mut Vec<u8>) {
+        put_varint(out, self.header);
+        out.extend_from_slice(self.payload);
     }
 }
 
@@ -160,6 +231,7 @@ fn take_type(input: &mut &[u8]) -> Result<Type, SqlError> {
     })
 }
 
+#[cold]
 fn corrupt() -> SqlError {
     SqlError::new("XX001", "a stored row does not decode")
 }
@@ -197,6 +269,11 @@ fn take<'a>(input: &mut &'a [u8], count: usize) -> Result<&'a [u8], SqlError> {
     let (head, rest) = input.split_at_checked(count).ok_or_else(corrupt)?;
     *input = rest;
     Ok(head)
+}
+
+fn take_text<'a>(input: &mut &'a [u8]) -> Result<&'a str, SqlError> {
+    let length = usize::try_from(take_varint(input)?).map_err(|_| corrupt())?;
+    std::str::from_utf8(take(input, length)?).map_err(|_| corrupt())
 }
 
 fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
@@ -319,6 +396,7 @@ fn numeric_from(bytes: &[u8]) -> Result<Numeric, SqlError> {
     })
 }
 
+#[inline]
 fn skip(input: &mut &[u8], kind: u64) -> Result<(), SqlError> {
     match kind {
         NULL | FALSE | TRUE => {}
@@ -351,6 +429,7 @@ fn take_datum(input: &mut &[u8], kind: u64, ty: PgType) -> Result<Datum, SqlErro
 }
 
 /// The value of a type that is held as an integer.
+#[inline]
 pub fn integer_datum(value: i64, ty: PgType) -> Result<Datum, SqlError> {
     Ok(match ty {
         PgType::Int4 => Datum::Int4(value as i32),

@@ -21,6 +21,8 @@ pub struct Rel {
     pub columns: Vec<ColumnId>,
     /// Whether DataFusion may execute it; known once it is planned.
     pub is_vectorized: bool,
+    /// Of a look-up join: how many rows of its first input are looked up together at first; 0 for each by itself.
+    pub lookahead_rows: usize,
 }
 
 /// What an operator does.
@@ -417,6 +419,17 @@ impl Rel {
             Node::Filter(conditions) => (conditions, &self.inputs[0]),
             _ => (&[], self),
         }
+    }
+
+    /// Itself and the operators below it that each start the next one once; through a probe, the way of its index.
+    pub fn lookup_path(&self) -> impl Iterator<Item = &Rel> {
+        std::iter::successors(Some(self), |rel| match &rel.node {
+            Node::Filter(_) | Node::Map(_) | Node::Sort(..) | Node::Limit(..) | Node::Aggregate(_) => {
+                rel.inputs.first()
+            }
+            Node::Probe(probe) if probe.is_indexed => rel.inputs.get(1),
+            _ => None,
+        })
     }
 
     /// Visits itself and its inputs, but not subqueries and WITH queries.

@@ -10,7 +10,7 @@ use sql_bind::tree::{Aggregate, ColumnId, Rel};
 use sql_functions::Accumulator;
 use sql_types::Datum;
 
-use super::buffer::{KeyMap, key_of, load, packed, sort_key, unpacked};
+use super::buffer::{KeyMap, key_of, load, packed, put_key, sort_key, unpacked};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result, vectorized};
 
@@ -40,20 +40,34 @@ struct Groups<'p> {
     /// The input that was left when the table was full, sorted; and the group that it has come to, with its key.
     rest: Option<Opened<'p>>,
     current: Option<(Vec<u8>, Group)>,
+    /// Room for the key of a row, and for the arguments of a call.
+    key: Vec<u8>,
+    args: Vec<Datum>,
 }
 
 pub(super) async fn open<'p>(rel: &'p Rel, aggregate: &'p Aggregate, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     let sets = aggregate.sets.as_ref().map_or(std::slice::from_ref(&aggregate.keys), |(_, sets)| sets);
     let places = vec![KeyMap::default(); sets.len()];
-    let (mut groups, mut input) =
-        (Groups { aggregate, sets, places, groups: [].into(), rest: None, current: None }, Cursor::below(rel));
+    let (mut groups, mut input) = (
+        Groups {
+            aggregate,
+            sets,
+            places,
+            groups: [].into(),
+            rest: None,
+            current: None,
+            key: Vec::new(),
+            args: Vec::new(),
+        },
+        Cursor::below(rel),
+    );
     // A total has its row even if there is no input.
     let totals: Vec<Option<usize>> =
         (0..sets.len()).map(|set| sets[set].is_empty().then(|| groups.place(set, run))).collect();
     while input.next(run).await? {
         for (set, total) in totals.iter().enumerate() {
             let place = total.unwrap_or_else(|| groups.place(set, run));
-            groups.groups[place].add(aggregate, run).await?;
+            groups.groups[place].add(aggregate, &mut groups.args, run).await?;
         }
         if groups.groups.len() * (1 + aggregate.calls.len()) >= STATES_MAX && sets.len() == 1 && run.vectorizes {
             groups.rest = Some(Box::pin(vectorized::stable_sort(input, &aggregate.keys, run)).await?);
@@ -77,11 +91,14 @@ impl<'p> Groups<'p> {
 
     /// The place of the group that the row at hand has in a set.
     fn place(&mut self, set: usize, run: &Execution<'p>) -> usize {
-        let place = *self.places[set].entry(key_of(run.values(&self.sets[set]))).or_insert(self.groups.len());
-        if place == self.groups.len() {
-            self.groups.push_back(self.new_group(set, run));
+        self.key.clear();
+        put_key(&mut self.key, run.values(&self.sets[set]));
+        if let Some(place) = self.places[set].get(&self.key) {
+            return *place;
         }
-        place
+        self.places[set].insert(self.key.clone(), self.groups.len());
+        self.groups.push_back(self.new_group(set, run));
+        self.groups.len() - 1
     }
 
     async fn next_group(&mut self, run: &mut Execution<'p>) -> Result<Option<Group>> {
@@ -90,12 +107,12 @@ impl<'p> Groups<'p> {
         {
             let key = key_of(run.values(&self.aggregate.keys));
             if let Some(place) = self.places[0].get(&key) {
-                self.groups[*place].add(self.aggregate, run).await?;
+                self.groups[*place].add(self.aggregate, &mut self.args, run).await?;
                 continue;
             }
             let finished = self.current.take_if(|(current, _)| *current != key);
             let current = self.current.take().unwrap_or_else(|| (key, self.new_group(0, run)));
-            self.current.insert(current).1.add(self.aggregate, run).await?;
+            self.current.insert(current).1.add(self.aggregate, &mut self.args, run).await?;
             if let Some((_, finished)) = finished {
                 return Ok(Some(finished));
             }
@@ -106,18 +123,27 @@ impl<'p> Groups<'p> {
 }
 
 impl Group {
-    async fn add<'p>(&mut self, aggregate: &'p Aggregate, run: &mut Execution<'p>) -> Result<()> {
+    /// `args` is room for the arguments of a call.
+    async fn add<'p>(
+        &mut self,
+        aggregate: &'p Aggregate,
+        args: &mut Vec<Datum>,
+        run: &mut Execution<'p>,
+    ) -> Result<()> {
         for ((_, call), state) in aggregate.calls.iter().zip(&mut self.states) {
             if !run.all_hold(call.filter.as_slice()).await? {
                 continue;
             }
-            let args = run.eval_all(&call.args).await?;
+            args.clear();
+            for arg in &call.args {
+                args.push(run.eval(arg).await?);
+            }
             if !call.is_distinct && call.order.is_empty() {
                 state.accumulator.add(&call.function, args, &run.running.view.types)?;
                 continue;
             }
-            let mut key = sort_key(&call.order, &args);
-            key.extend(if call.is_distinct { key_of(&args) } else { state.sorted.len().to_be_bytes().into() });
+            let mut key = sort_key(&call.order, args);
+            key.extend(if call.is_distinct { key_of(&*args) } else { state.sorted.len().to_be_bytes().into() });
             state.sorted.entry(key.into()).or_insert_with(|| packed(&args[..call.function.arity()]).into());
         }
         Ok(())
@@ -136,7 +162,7 @@ impl<'p> Operator<'p> for Groups<'p> {
         for ((id, call), State { mut accumulator, sorted }) in self.aggregate.calls.iter().zip(group.states) {
             for args in sorted.into_values() {
                 run.spend(args.len())?;
-                accumulator.add(&call.function, unpacked(&args)?, &run.running.view.types)?;
+                accumulator.add(&call.function, &mut unpacked(&args)?, &run.running.view.types)?;
             }
             run.row[*id] = accumulator.finish(&call.function)?;
         }

@@ -66,16 +66,24 @@ pub(super) fn load(mut bytes: &[u8], ids: &[ColumnId], row: &mut [Datum]) -> Res
 /// Equal for values that are not distinct: `1.0` and `1.00`, NULL and NULL.
 pub(super) fn key_of<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Vec<u8> {
     let mut key = Vec::new();
-    values.into_iter().for_each(|value| encode_key(&mut key, value, &KeyColumn::ascending(PgType::Unknown)));
+    put_key(&mut key, values);
     key
+}
+
+pub(super) fn put_key<'v>(key: &mut Vec<u8>, values: impl IntoIterator<Item = &'v Datum>) {
+    values.into_iter().for_each(|value| encode_key(key, value, &KeyColumn::ascending(PgType::Unknown)));
 }
 
 pub(super) fn sort_key(keys: &[SortKey], row: &[Datum]) -> Vec<u8> {
     let mut key = Vec::new();
-    for &SortKey { column, descending, nulls_first } in keys {
-        encode_key(&mut key, &row[column], &KeyColumn { ty: PgType::Unknown, descending, nulls_first });
-    }
+    put_sort_key(&mut key, keys, row);
     key
+}
+
+pub(super) fn put_sort_key(key: &mut Vec<u8>, keys: &[SortKey], row: &[Datum]) {
+    for &SortKey { column, descending, nulls_first } in keys {
+        encode_key(key, &row[column], &KeyColumn { ty: PgType::Unknown, descending, nulls_first });
+    }
 }
 
 /// Gives the rows of a buffer under these columns.

@@ -1,19 +1,38 @@
 //! An operator of a plan under way.
 
 use async_trait::async_trait;
+use datafusion::arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use sql_bind::tree::{JoinKind, Node, Rel};
 use sql_error::stack::level_async;
+use tokio::time::Instant;
 
 use super::{
     Execution, Result, aggregate, buffer, identity, join, pipeline, scan, set_operation, sort, source, vectorized,
     window,
 };
+use crate::columns::BatchBuilder;
 
 #[async_trait]
 pub(super) trait Operator<'p>: Send {
     /// Writes the next row's columns into the execution's row; `false` when there is none, after which it is not called again.
     async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool>;
+
+    /// The same, if it can be done without waiting, and so without a future. It calls no other operator.
+    fn next_now(&mut self, _: &mut Execution<'p>) -> Result<Option<bool>> {
+        Ok(None)
+    }
+
+    /// Itself, if it can give Arrow's columns without making rows of values first.
+    fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {
+        None
+    }
+}
+
+#[async_trait]
+pub(super) trait Batches<'p>: Send {
+    /// The next rows of the operator's columns, which are also the builder's; none at the end.
+    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch>;
 }
 
 pub(super) type Opened<'p> = Box<dyn Operator<'p> + 'p>;
@@ -46,21 +65,58 @@ impl<'p> Cursor<'p> {
         if run.steps == run.looked_at {
             tokio::task::coop::consume_budget().await;
         }
-        let (begun, is_new) =
-            (run.statistics.as_ref().map(|_| super::explain::now()), matches!(self.state, State::New));
+        let (begun, is_new) = self.begin_call(run);
         if is_new {
             self.state = State::Open(level_async(open(self.rel, run)).await?);
         }
         let State::Open(operator) = &mut self.state else { return Ok(false) };
-        let has_row = level_async(operator.next(run)).await?;
-        if !has_row {
+        let has_row = match operator.next_now(run)? {
+            Some(has_row) => has_row,
+            None => level_async(operator.next(run)).await?,
+        };
+        self.end_call(begun, is_new, has_row.into(), run);
+        Ok(has_row)
+    }
+
+    /// The next rows as a batch, by the shortest way; none at the end. It may be called again then.
+    pub async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
+        let (begun, is_new) = self.begin_call(run);
+        if is_new && gives_batches(self.rel, run) {
+            self.state = State::Open(level_async(open(self.rel, run)).await?);
+        }
+        let batches = if let State::Open(operator) = &mut self.state { operator.batches() } else { None };
+        let Some(batches) = batches else { return self.gather(builder, run).await };
+        let batch = level_async(batches.next_batch(builder, run)).await?;
+        self.end_call(begun, is_new, batch.num_rows(), run);
+        Ok(batch)
+    }
+
+    /// The same, row by row.
+    pub async fn gather(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
+        while !builder.is_full() && self.next(run).await? {
+            builder.push(run.values(&self.rel.columns));
+        }
+        builder.finish()
+    }
+
+    /// The time, where it is taken, and whether this is the first call.
+    fn begin_call(&self, run: &Execution<'p>) -> (Option<Instant>, bool) {
+        (run.statistics.as_ref().map(|_| super::explain::now()), matches!(self.state, State::New))
+    }
+
+    fn end_call(&mut self, begun: Option<Instant>, is_first: bool, rows: usize, run: &mut Execution<'p>) {
+        if rows == 0 {
             self.state = State::Done;
         }
         if let (Some(statistics), Some(begun)) = (&mut run.statistics, begun) {
-            statistics.entry(identity(self.rel)).or_default().count(is_new, has_row, begun.elapsed());
+            statistics.entry(identity(self.rel)).or_default().count(is_first, rows, begun.elapsed());
         }
-        Ok(has_row)
     }
+}
+
+/// Whether an operator is opened as one that has [`Operator::batches`].
+pub(super) fn gives_batches(rel: &Rel, run: &Execution<'_>) -> bool {
+    run.vectorizes && (scan::of(rel).is_some() || vectorized::takes(rel, run.plan))
 }
 
 #[async_trait]
@@ -74,6 +130,7 @@ fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Resul
     let opened = match &rel.node {
         _ if run.vectorizes && vectorized::takes(rel, run.plan) => return Box::pin(vectorized::open(rel, run)),
         Node::Scan(table) => return Box::pin(scan::open(rel, table, run)),
+        Node::Filter(_) if let Some(table) = scan::of(rel) => return Box::pin(scan::open(rel, table, run)),
         Node::Functions(calls, number) => return Box::pin(source::functions(calls, *number, run)),
         Node::Join(JoinKind::Full, on) => return Box::pin(join::full(rel, on, run)),
         Node::Probe(probe) => return Box::pin(join::probe(rel, probe, run)),

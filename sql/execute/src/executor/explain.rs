@@ -31,14 +31,16 @@ const VARYING_WIDTH: usize = 32;
 pub(super) struct Statistics {
     loops: u32,
     rows: u64,
+    /// Of a scan, before its conditions.
+    pub rows_read: u64,
     until_first: Duration,
     total: Duration,
 }
 
 impl Statistics {
-    pub fn count(&mut self, is_first: bool, has_row: bool, took: Duration) {
+    pub fn count(&mut self, is_first: bool, rows: usize, took: Duration) {
         self.loops = self.loops.saturating_add(is_first.into());
-        self.rows += u64::from(has_row);
+        self.rows += rows as u64;
         self.until_first += took * u32::from(is_first);
         self.total += took;
     }
@@ -119,7 +121,7 @@ impl Printer<'_, '_> {
         node.output = top.columns.iter().map(|id| self.column(*id)).collect();
         node.detail("Filter", self.list(conditions, " AND "));
         node.actual = match self.statistics(top) {
-            Some(Statistics { loops, rows, until_first, total }) => Some(Actual {
+            Some(Statistics { loops, rows, until_first, total, .. }) => Some(Actual {
                 startup: until_first / loops,
                 total: total / loops,
                 rows: rows as f64 / f64::from(loops),
@@ -129,8 +131,9 @@ impl Printer<'_, '_> {
             None if is_within_batches || matches!(rel.node, Node::Probe(_)) => None,
             None => self.run.statistics.as_ref().map(|_| Actual::default()),
         };
-        if let (Node::Scan(_), Some(read)) = (&rel.node, self.statistics(rel)) {
-            node.details.push(("Rows Read", Property::Number(read.rows.to_string())));
+        if matches!(rel.node, Node::Scan(_)) && node.actual.as_ref().is_some_and(|actual| actual.loops > 0) {
+            let read = self.statistics(rel).unwrap_or_default();
+            node.details.push(("Rows Read", Property::Number(read.rows_read.to_string())));
         }
         if is_vectorized {
             node.detail("Engine", "DataFusion".to_owned());

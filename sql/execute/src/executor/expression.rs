@@ -38,6 +38,17 @@ impl<'p> Execution<'p> {
         Ok(true)
     }
 
+    /// The same for conditions none of which waits.
+    pub(super) fn all_hold_now(&mut self, conditions: &[Expr]) -> Result<bool> {
+        self.steps += conditions.len();
+        for condition in conditions {
+            if condition.eval_ref(&self.context(&[]))?.as_bool() != Some(true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// The sum of a count of rows and an offset; `None` where there is no limit.
     pub(super) fn row_count(&self, terms: &[Expr]) -> Result<Option<usize>> {
         let mut sum = terms.first().map(|_| 0_usize);

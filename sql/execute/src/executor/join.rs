@@ -1,8 +1,8 @@
 //! Joins: a loop over the left rows, and for each a probe that finds the right ones.
 //!
 //! A probe does not know how often it will be asked, nor how large its table is. With an index it begins by looking each key up; from
-//! [`LOOKUPS_ALONE`] on it also reads [`ROWS_A_LOOKUP`] rows into a hash table each time, and uses that once it is whole. Whichever
-//! way would have been the better one, it takes a small multiple of that.
+//! [`LOOKUPS_ALONE`] on it also reads as many rows into a hash table each time as the look-up costs, and uses that once it is
+//! whole. Whichever way would have been the better one, it takes a small multiple of that.
 //!
 //! Source: the ski-rental problem (Karlin et al., "Competitive Snoopy Caching", 1988).
 
@@ -14,10 +14,14 @@ use sql_types::Datum;
 
 use super::buffer::{KeyMap, RowBuffer, key_of, packed};
 use super::cursor::{Cursor, Opened, Operator};
+use super::lookup::ReadAhead;
 use super::{Execution, Result, identity};
 
 const LOOKUPS_ALONE: usize = 32;
+
+/// How many rows a scan reads in the time of a look-up: of one by itself, and of one in a batch.
 const ROWS_A_LOOKUP: usize = 128;
+const ROWS_A_BATCHED_LOOKUP: usize = 16;
 
 /// A hash table that an index can stand in for is given up at this size.
 const OPTIONAL_BYTES_MAX: usize = 32 << 20;
@@ -26,14 +30,24 @@ const OPTIONAL_BYTES_MAX: usize = 32 << 20;
 const ENTRY_BYTES: usize = 80;
 
 pub(super) fn nested_loop(rel: &Rel, kind: JoinKind) -> Opened<'_> {
-    Box::new(NestedLoop { rel, kind, left: Cursor::below(rel), right: None })
+    Box::new(NestedLoop { rel, kind, left: Cursor::below(rel), ahead: ReadAhead::of(rel), right: None })
 }
 
 struct NestedLoop<'p> {
     rel: &'p Rel,
     kind: JoinKind,
     left: Cursor<'p>,
+    ahead: Option<ReadAhead<'p>>,
     right: Option<Cursor<'p>>,
+}
+
+impl<'p> NestedLoop<'p> {
+    async fn next_left(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        match &mut self.ahead {
+            Some(ahead) => ahead.next(&mut self.left, run).await,
+            None => self.left.next(run).await,
+        }
+    }
 }
 
 #[async_trait]
@@ -44,9 +58,12 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
         {
             return Ok(true);
         }
-        while self.left.next(run).await? {
+        while self.next_left(run).await? {
             let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
-            if right.next(run).await? {
+            let has_row = right.next(run).await?;
+            // A scan that was begun for this row is of no use for another.
+            run.looked_up = None;
+            if has_row {
                 return Ok(true);
             }
             if self.kind == JoinKind::Left {
@@ -115,10 +132,18 @@ pub(super) struct ProbeState<'p> {
     /// The values of the outer columns that its table is for.
     outer: Vec<u8>,
     asked: usize,
-    /// How much work has gone into its table.
+    /// How much work may go into its table, and how much has.
+    allowed: usize,
     steps: usize,
     building: Option<Box<(HashTable, Cursor<'p>)>>,
     built: Option<Arc<HashTable>>,
+}
+
+impl Execution<'_> {
+    /// Whether a probe has its hash table.
+    pub(super) fn is_hashed(&self, probe: &Rel) -> bool {
+        self.probes.get(&identity(probe)).is_some_and(|state| state.built.is_some())
+    }
 }
 
 pub(super) async fn probe<'p>(rel: &'p Rel, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
@@ -127,6 +152,7 @@ pub(super) async fn probe<'p>(rel: &'p Rel, probe: &'p Probe, run: &mut Executio
         run.probes.remove(&identity(rel)).filter(|state| state.outer == outer).unwrap_or_else(|| ProbeState {
             outer,
             asked: 0,
+            allowed: 0,
             steps: 0,
             building: Some(Box::new((HashTable::default(), Cursor::below(rel)))),
             built: None,
@@ -134,8 +160,12 @@ pub(super) async fn probe<'p>(rel: &'p Rel, probe: &'p Probe, run: &mut Executio
     state.asked += 1;
     if let Some(mut building) = state.building.take() {
         let allowed = match (probe.is_indexed, rel.inputs.len(), state.asked) {
-            // Reading, keeping and hashing a row are a step each.
-            (true, _, asked) => (3 * ROWS_A_LOOKUP * asked.saturating_sub(LOOKUPS_ALONE)).saturating_sub(state.steps),
+            (true, _, ..=LOOKUPS_ALONE) => 0,
+            (true, ..) => {
+                // Reading, giving, keeping and hashing a row are a step each.
+                state.allowed += 4 * if run.looked_up.is_some() { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
+                state.allowed.saturating_sub(state.steps)
+            }
             // It may be the only time.
             (false, 2, 1) => 0,
             _ => usize::MAX,

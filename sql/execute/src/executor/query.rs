@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::array::RecordBatch;
 use futures::{FutureExt, SinkExt, StreamExt, stream};
 use sql_bind::tree::{Node, Traits};
 use sql_context::apart::Items;
@@ -10,14 +11,18 @@ use sql_context::memory::PIECE_BYTES;
 use sql_context::{Row, interrupt};
 use sql_error::stack::DeepStream;
 use sql_plan::QueryPlan;
-use sql_types::row_bytes;
+use sql_types::{PgType, row_bytes};
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, gives_batches};
 use super::{Execution, Result, aside};
+use crate::columns::{BatchBuilder, ColumnRows};
 use crate::{Batch, RowStream, Running};
 
 /// The steps of work after which a query leaves its session's thread: a millisecond or two, and some two thousand rows.
 const BUDGET_STEPS: usize = 10_000;
+
+/// Half a piece, so that the row which passes it still leaves a batch too small to be counted.
+const SENT_BYTES: usize = PIECE_BYTES / 2;
 
 /// Starts a query.
 pub async fn execute(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
@@ -63,10 +68,12 @@ fn batches(plan: Arc<QueryPlan>, running: Running, work: Work) -> Items<Batch> {
     let ((mut sender, receiver), levels) = (futures::channel::mpsc::channel(0), running.levels);
     let producer = interrupt::scope(work.clone(), async move {
         let (mut run, mut cursor) = (apart(&plan, &running, &work), Cursor::new(&plan.rel));
+        let mut columns = ColumnOutput::of(&run);
         loop {
-            // Half a piece, so that the row which passes it still leaves a batch too small to be counted.
-            let batch =
-                run.rows(&mut cursor, PIECE_BYTES / 2).await.and_then(|rows| Batch::counted(rows, &running.memory));
+            let batch = match &mut columns {
+                Some(columns) => columns.next(&mut cursor, &mut run).await,
+                None => run.rows(&mut cursor, SENT_BYTES).await.and_then(|rows| Batch::counted(rows, &running.memory)),
+            };
             let is_last = !batch.as_ref().is_ok_and(|batch| !batch.rows.is_empty());
             if sender.send(batch).await.is_err() || is_last {
                 return;
@@ -94,5 +101,44 @@ impl<'p> Execution<'p> {
             }
         }
         Ok(rows)
+    }
+}
+
+/// The result of a plan that selects nothing but columns of an operator which gives batches: these are handed on as they are.
+struct ColumnOutput {
+    /// The type of each selected column, and its place in the batches.
+    columns: Vec<(PgType, usize)>,
+    builder: BatchBuilder,
+    /// The batch at hand, and how many of its rows are handed on.
+    batch: RecordBatch,
+    at: usize,
+}
+
+impl ColumnOutput {
+    fn of(run: &Execution<'_>) -> Option<Self> {
+        let QueryPlan { rel, outputs, columns, .. } = Some(run.plan).filter(|plan| gives_batches(&plan.rel, run))?;
+        let place = |id: usize| Some((columns[id].ty.base, rel.columns.iter().position(|own| *own == id)?));
+        let builder = BatchBuilder::new(rel.columns.iter().map(|id| (id.to_string(), columns[*id].ty.base)));
+        Some(ColumnOutput {
+            columns: outputs.iter().map(|output| place(output.as_column()?)).collect::<Option<_>>()?,
+            batch: RecordBatch::new_empty(builder.schema()),
+            builder,
+            at: 0,
+        })
+    }
+
+    /// The next rows, in a copy that whoever gets them frees; none at the end.
+    async fn next<'p>(&mut self, cursor: &mut Cursor<'p>, run: &mut Execution<'p>) -> Result<Batch> {
+        if self.at == self.batch.num_rows() {
+            (self.batch, self.at) = (cursor.next_batch(&mut self.builder, run).await?, 0);
+        }
+        let bytes = |(_, place): &(PgType, usize)| self.batch.column(*place).to_data().get_slice_memory_size();
+        let bytes: usize = self.columns.iter().flat_map(bytes).sum();
+        let all = self.batch.num_rows();
+        let rows = self.at..all.min(self.at + (all * SENT_BYTES / bytes.max(1)).max(1));
+        self.at = rows.end;
+        interrupt::check()?;
+        let copy = aside(run.account.as_deref(), || ColumnRows::copied(&self.batch, &self.columns, rows))?;
+        Batch::of_columns(copy, &run.running.memory)
     }
 }

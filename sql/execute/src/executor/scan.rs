@@ -1,196 +1,152 @@
-//! Reading the rows that an access path leads to.
-//!
-//! ```text
-//!   spans ─▶ page of rows ───────────────────────────▶ the columns asked for, decoded
-//!        └─▶ page of entries ─▶ rows' keys ─▶ rows ─┘
-//! ```
-//!
-//! Pages grow, so that the first row comes soon and a long scan takes few requests. One page is held at a time.
+//! A scan with the conditions above it. Of each stored row it decodes what they need, and the rest only if they hold.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use sql_bind::tree::{ColumnId, Rel, Scan};
-use sql_catalog::Table;
-use sql_context::memory::PIECE_BYTES;
+use datafusion::arrow::array::RecordBatch;
+use sql_bind::tree::{ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
+use sql_context::memory::Account;
 use sql_storage::RowCodec;
-use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest, Transaction};
+use txn::{KeyValue, LockStrength};
 
-use super::cursor::{Opened, Operator};
-use super::spans::Span;
-use super::{Execution, Result};
-use crate::codec::{possible_span, row_key_of_entry};
-use crate::index_scan::IndexScan;
+use super::cursor::{Batches, Opened, Operator};
+use super::{Execution, Reader, Result, aside, aside_async, identity};
+use crate::columns::BatchBuilder;
 
-/// Bytes of a scan's first page, and of its largest.
-const FIRST_PAGE_BYTES: u64 = 32 << 10;
-const LARGEST_PAGE_BYTES: u64 = 1 << 20;
-
-/// Rows that are fetched by their keys at once.
-const KEYS_MAX: u64 = 1024;
-
-/// By how much each page is larger than the one before.
-const GROWTH: u64 = 4;
-
-/// The stored rows of a scan, page by page. What its statement writes meanwhile does not show.
-pub struct Reader<'p> {
-    table: &'p Table,
-    transaction: &'p Transaction,
-    lock: LockStrength,
-    reverse: bool,
-    /// It is of one row, which is read before its statement writes.
-    is_one_get: bool,
-    spans: VecDeque<Span>,
-    /// The span that is being read, and whether it is of a secondary index.
-    scan: Option<(IndexScan, bool)>,
-    /// The keys of the rows that come next.
-    keys: VecDeque<Bytes>,
-    /// Those of all rows so far, where several indexes may lead to one.
-    seen: Option<BTreeSet<Bytes>>,
-    page_rows: u64,
-    page_bytes: u64,
-}
-
-impl<'p> Reader<'p> {
-    /// Computes the spans of a scan. Its rows are locked so as they are read.
-    pub async fn new(
-        Scan { table, access, .. }: &'p Scan,
-        lock: LockStrength,
-        run: &mut Execution<'p>,
-    ) -> Result<Self> {
-        let mut spans = run.spans(table, access).await?;
-        if access.reverse {
-            spans.reverse();
+/// The scan that an operator is, or that it filters by conditions which do not wait.
+pub(super) fn of(rel: &Rel) -> Option<&Scan> {
+    match rel.unfiltered() {
+        (conditions, Rel { node: Node::Scan(scan), .. }) => {
+            conditions.iter().all(|condition| !condition.traits.has(Traits::WAITS)).then_some(scan)
         }
-        Ok(Reader {
-            table,
-            transaction: &run.running.transaction,
-            lock,
-            reverse: access.reverse,
-            is_one_get: (run.is_before_writes || lock != LockStrength::None)
-                && matches!(&spans[..], [only] if only.is_row()),
-            scan: None,
-            keys: VecDeque::new(),
-            seen: spans.iter().any(|span| span.index != spans[0].index).then(BTreeSet::new),
-            spans: spans.into(),
-            page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
-            page_bytes: FIRST_PAGE_BYTES,
-        })
-    }
-
-    /// Whether all rows were given.
-    pub fn is_done(&self) -> bool {
-        self.spans.is_empty() && self.scan.is_none() && self.keys.is_empty()
-    }
-
-    /// The next rows, perhaps none.
-    pub async fn next(&mut self) -> Result<Vec<KeyValue>> {
-        let mut rows = Vec::new();
-        if self.keys.is_empty() {
-            if self.scan.is_none() {
-                self.begin_spans();
-            }
-            if let Some((scan, is_secondary)) = self.scan.take() {
-                rows = Box::pin(self.read_on(scan, is_secondary)).await?;
-            }
-        }
-        if !self.keys.is_empty() {
-            rows = self.fetch().await?;
-        }
-        // Rows that are locked are about to be changed, for which they are held several times.
-        let largest = if self.lock == LockStrength::None { LARGEST_PAGE_BYTES } else { PIECE_BYTES as u64 };
-        (self.page_rows, self.page_bytes) =
-            (self.page_rows.saturating_mul(GROWTH), (self.page_bytes * GROWTH).min(largest));
-        if let Some(seen) = &mut self.seen {
-            rows.retain(|row| seen.insert(Bytes::copy_from_slice(&row.key)));
-        }
-        Ok(rows)
-    }
-
-    /// Takes up the next span; or the next ones, while each is the key of a row.
-    fn begin_spans(&mut self) {
-        let rows =
-            self.spans.iter().take(self.page_rows.min(KEYS_MAX) as usize).take_while(|span| span.is_row()).count();
-        let primary = self.table.keys(&self.table.primary);
-        self.keys.extend(self.spans.drain(..rows).map(|span| Bytes::from(primary.stored(span.start))));
-        if rows == 0
-            && let Some(span) = self.spans.pop_front()
-        {
-            let (keys, lock) = span
-                .index
-                .map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
-            let (start, end) = possible_span(span.start.clone(), span.end());
-            let (reverse, own_writes) = (self.reverse, OwnWrites::BeforeStatement);
-            let request = ScanRequest { lock, reverse, own_writes, ..ScanRequest::over(start.into(), end.into()) };
-            self.scan = Some((IndexScan::new(keys, request, span.end.is_none()), span.index.is_some()));
-        }
-    }
-
-    async fn read_on(&mut self, mut scan: IndexScan, is_secondary: bool) -> Result<Vec<KeyValue>> {
-        let most = self.page_rows.min(if is_secondary { KEYS_MAX } else { u64::from(u32::MAX) });
-        let mut page = scan.next(self.transaction, most, self.page_bytes).await?;
-        self.scan = (!scan.is_done()).then_some((scan, is_secondary));
-        if is_secondary {
-            self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
-        }
-        Ok(page)
-    }
-
-    /// The rows of the first keys: as many as make about a page.
-    async fn fetch(&mut self) -> Result<Vec<KeyValue>> {
-        let values = match self.keys.make_contiguous() {
-            [key] if self.is_one_get => vec![self.transaction.get(key.clone(), self.lock).await?],
-            keys => {
-                Box::pin(self.transaction.get_within(keys, self.lock, OwnWrites::BeforeStatement, PIECE_BYTES)).await?
-            }
-        };
-        Ok(self
-            .keys
-            .drain(..values.len())
-            .zip(values)
-            .filter_map(|(key, value)| Some(KeyValue { key, value: value? }))
-            .collect())
+        _ => None,
     }
 }
 
 pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    let codec = scan.table.codec.only(|position| rel.columns.contains(&(scan.first + position)));
-    let (reader, account) = (Reader::new(scan, LockStrength::None, run).await?, run.account.clone());
-    Ok(Box::new(TableScan { reader, codec, first: scan.first, page: Vec::new(), at: 0, account }))
+    Ok(match run.looked_up.take_if(|(operator, _)| *operator == identity(rel)) {
+        Some((_, begun)) => begun,
+        None => Box::new(TableScan::new(rel, scan, run).await?),
+    })
 }
 
-struct TableScan<'p> {
+pub(super) struct TableScan<'p> {
+    rel: &'p Rel,
+    scan: &'p Scan,
     reader: Reader<'p>,
-    codec: RowCodec,
-    first: ColumnId,
+    conditions: &'p [Expr],
+    /// Of the columns that the conditions use, and of the others that are wanted.
+    tested: Option<RowCodec>,
+    rest: RowCodec,
     /// The storage engine's, which is not counted as the query's when it is made, nor when it is dropped.
     page: Vec<KeyValue>,
     at: usize,
-    account: Option<std::sync::Arc<sql_context::memory::Account>>,
+    account: Option<Arc<Account>>,
+}
+
+impl<'p> TableScan<'p> {
+    pub async fn new(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
+        let (conditions, mut used) = (rel.unfiltered().0, Columns::new());
+        conditions.iter().for_each(|condition| condition.for_each_column(|id| _ = used.insert(id)));
+        Ok(TableScan {
+            rel,
+            scan,
+            reader: Reader::new(scan, LockStrength::None, run).await?,
+            conditions,
+            tested: (!conditions.is_empty()).then(|| codec_of(scan, |id| used.contains(id))),
+            rest: codec_of(scan, |id| rel.columns.contains(id) && !used.contains(id)),
+            page: Vec::new(),
+            at: 0,
+            account: run.account.clone(),
+        })
+    }
+
+    /// Reads the first pages of several scans together. Returns how many bytes these have.
+    pub async fn begin_all(scans: &mut [Box<Self>], account: Option<&Account>) -> Result<usize> {
+        let readers = scans.iter_mut().map(|scan| &mut scan.reader).collect();
+        let pages = aside_async(account, Reader::first_pages(readers)).await?;
+        let bytes = pages.iter().flatten().map(|row| row.value.len()).sum();
+        aside(account, || scans.iter_mut().zip(pages).for_each(|(scan, page)| scan.page = page));
+        Ok(bytes)
+    }
+
+    /// Reads the next page; `false` when there is none.
+    async fn turn_page(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        if self.reader.is_done() {
+            return Ok(false);
+        }
+        if self.at > 0 {
+            tokio::task::coop::consume_budget().await;
+        }
+        let account = self.account.as_deref();
+        let page = aside_async(account, self.reader.next()).await?;
+        aside(account, || (self.page, self.at) = (page, 0));
+        run.spend(0).map(|()| true)
+    }
+
+    /// The page's next row for which the conditions hold, by its place.
+    fn next_in_page(&mut self, run: &mut Execution<'p>) -> Result<Option<usize>> {
+        while let Some(KeyValue { value, .. }) = self.page.get(self.at) {
+            self.at += 1;
+            run.spend(value.len())?;
+            if let Some(statistics) = &mut run.statistics {
+                statistics.entry(identity(self.rel.unfiltered().1)).or_default().rows_read += 1;
+            }
+            if let Some(tested) = &self.tested {
+                tested.decode_into(value, &mut run.row[self.scan.first..])?;
+            }
+            if run.all_hold_now(self.conditions)? {
+                return Ok(Some(self.at - 1));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn codec_of(scan: &Scan, is_wanted: impl Fn(&ColumnId) -> bool) -> RowCodec {
+    scan.table.codec.only(|position| is_wanted(&(scan.first + position)))
 }
 
 #[async_trait]
 impl<'p> Operator<'p> for TableScan<'p> {
     async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        while self.at == self.page.len() {
-            if self.reader.is_done() {
-                return Ok(false);
+        loop {
+            if let Some(has_row) = self.next_now(run)? {
+                return Ok(has_row);
             }
-            let (mut reading, account) = (Box::pin(self.reader.next()), self.account.as_deref());
-            let page = std::future::poll_fn(|context| super::aside(account, || reading.as_mut().poll(context))).await?;
-            super::aside(account, || (self.page, self.at) = (page, 0));
-            run.spend(0)?;
+            self.turn_page(run).await?;
         }
-        let value = &self.page[self.at].value;
-        self.at += 1;
-        run.steps += value.len() / super::BYTES_A_STEP;
-        self.codec.decode_into(value, &mut run.row[self.first..]).map(|()| true)
+    }
+
+    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        let Some(at) = self.next_in_page(run)? else { return Ok(self.reader.is_done().then_some(false)) };
+        self.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
+    }
+
+    fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl<'p> Batches<'p> for TableScan<'p> {
+    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
+        let (codec, mut column_of) = (codec_of(self.scan, |id| self.rel.columns.contains(id)), Vec::new());
+        column_of.resize(codec.width(), 0);
+        self.rel.columns.iter().enumerate().for_each(|(column, id)| column_of[id - self.scan.first] = column);
+        while !builder.is_full() {
+            match self.next_in_page(run)? {
+                Some(at) => builder.push_stored(&codec, &self.page[at].value, &column_of)?,
+                None if self.turn_page(run).await? => {}
+                None => break,
+            }
+        }
+        builder.finish()
     }
 }
 
 impl Drop for TableScan<'_> {
     fn drop(&mut self) {
-        super::aside(self.account.as_deref(), || self.page = Vec::new());
+        aside(self.account.as_deref(), || self.page = Vec::new());
     }
 }

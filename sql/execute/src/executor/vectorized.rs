@@ -8,7 +8,6 @@
 //! Only what DataFusion computes exactly as PostgreSQL does is left to it. Every expression is ours, as one of its functions; and where
 //! equal values may differ in their bytes, it sorts and joins by their keys.
 
-mod columns;
 mod function;
 mod lower;
 
@@ -29,10 +28,10 @@ use sql_context::memory::Account;
 use sql_types::Datum;
 use tokio::sync::{mpsc, oneshot};
 
-use super::cursor::{Cursor, Opened, Operator};
+use super::cursor::{Batches, Cursor, Opened, Operator};
 use super::{Execution, Result};
+use crate::columns::{BatchBuilder, datum_at};
 use crate::engine::from_datafusion;
-use columns::{BatchBuilder, datum_at};
 use lower::Lowering;
 
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
@@ -73,16 +72,19 @@ struct Leaf<'p> {
     /// It runs ahead of the operators above, and so has a row of its own.
     row: Vec<Datum>,
     builder: BatchBuilder,
+    /// Its batches have a column more, which numbers the rows.
+    is_numbered: bool,
 }
 
 impl<'p> Leaf<'p> {
     async fn next_batch(&mut self, run: &mut Execution<'p>) -> Result<RecordBatch> {
         std::mem::swap(&mut run.row, &mut self.row);
-        while !self.builder.is_full() && self.cursor.next(run).await? {
-            self.builder.push(run.values(&self.cursor.rel.columns));
-        }
+        let batch = match self.is_numbered {
+            true => self.cursor.gather(&mut self.builder, run).await,
+            false => self.cursor.next_batch(&mut self.builder, run).await,
+        };
         std::mem::swap(&mut run.row, &mut self.row);
-        self.builder.finish()
+        batch
     }
 }
 
@@ -120,7 +122,8 @@ struct Vectorized<'p> {
 }
 
 impl<'p> Vectorized<'p> {
-    async fn next_batch(&mut self, run: &mut Execution<'p>) -> Result<Option<RecordBatch>> {
+    /// DataFusion's next batch, which may be empty.
+    async fn compute(&mut self, run: &mut Execution<'p>) -> Result<Option<RecordBatch>> {
         loop {
             let (place, answer) = tokio::select! {
                 biased;
@@ -139,14 +142,37 @@ impl<'p> Vectorized<'p> {
 #[async_trait]
 impl<'p> Operator<'p> for Vectorized<'p> {
     async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        while self.at == self.batch.num_rows() {
-            let Some(batch) = Box::pin(self.next_batch(run)).await? else { return Ok(false) };
+        while self.next_now(run)?.is_none() {
+            let Some(batch) = Box::pin(self.compute(run)).await? else { return Ok(false) };
             (self.batch, self.at) = (batch, 0);
+        }
+        Ok(true)
+    }
+
+    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        if self.at == self.batch.num_rows() {
+            return Ok(None);
         }
         for (id, array) in self.ids.iter().zip(self.batch.columns()) {
             run.row[*id] = datum_at(run.plan.columns[*id].ty.base, array, self.at)?;
         }
         self.at += 1;
-        Ok(true)
+        Ok(Some(true))
+    }
+
+    fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl<'p> Batches<'p> for Vectorized<'p> {
+    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
+        while let Some(batch) = self.compute(run).await? {
+            if batch.num_rows() > 0 {
+                return Ok(batch);
+            }
+        }
+        builder.finish()
     }
 }

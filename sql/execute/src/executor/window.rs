@@ -287,7 +287,7 @@ impl CallState<'_> {
             run.spend(0)?;
             match self.arguments(row)? {
                 Some(args) if row < frame.start => self.accumulator.remove(&args),
-                Some(args) => self.accumulator.add(function, args, &run.running.view.types)?,
+                Some(mut args) => self.accumulator.add(function, &mut args, &run.running.view.types)?,
                 None => {}
             }
         }
@@ -306,8 +306,8 @@ impl CallState<'_> {
         let mut accumulator = Accumulator::default();
         for row in rows {
             run.spend(0)?;
-            if let Some(args) = self.arguments(row)? {
-                accumulator.add(function, args, &run.running.view.types)?;
+            if let Some(mut args) = self.arguments(row)? {
+                accumulator.add(function, &mut args, &run.running.view.types)?;
             }
         }
         let value = accumulator.finish(function)?;

@@ -23,11 +23,11 @@ pub struct Accumulator {
 }
 
 impl Accumulator {
-    /// Takes in the arguments of one row. Fails where a sum overflows.
+    /// Takes in the arguments of one row, and leaves those that it does not keep. Fails where a sum overflows.
     pub fn add(
         &mut self,
         function: &AggregateFunction,
-        mut args: Vec<Datum>,
+        args: &mut Vec<Datum>,
         settings: &TypeSettings,
     ) -> Result<(), SqlError> {
         let is_skipped = match function.kind {
@@ -42,11 +42,11 @@ impl Accumulator {
         match (function.kind, &mut self.value) {
             (Kind::Count, _) => {}
             _ if function.sums_integers() => self.integers += i128::from(args[0].as_i64().unwrap_or(0)),
-            (Kind::Spread | Kind::Regression, _) => self.statistics.get_or_insert_default().add(&args, self.count)?,
-            (Kind::JsonArray | Kind::JsonObject, Datum::Text(all)) => add_json(all, function, &args, settings)?,
+            (Kind::Spread | Kind::Regression, _) => self.statistics.get_or_insert_default().add(args, self.count)?,
+            (Kind::JsonArray | Kind::JsonObject, Datum::Text(all)) => add_json(all, function, args, settings)?,
             (Kind::JsonArray | Kind::JsonObject, value) => {
                 let mut all = String::new();
-                add_json(&mut all, function, &args, settings)?;
+                add_json(&mut all, function, args, settings)?;
                 *value = Datum::Text(all);
             }
             (Kind::Array, all) if function.args[0].is_nested_in_arrays() => {
@@ -55,9 +55,9 @@ impl Accumulator {
                 }
                 all.accumulate(args.swap_remove(0))?;
             }
-            (Kind::Array | Kind::OrderedSet | Kind::RangeUnion, Datum::Array(array)) => array.values.append(&mut args),
+            (Kind::Array | Kind::OrderedSet | Kind::RangeUnion, Datum::Array(array)) => array.values.append(args),
             (Kind::Array | Kind::OrderedSet | Kind::RangeUnion, value) => {
-                *value = Datum::array(function.args[0].base, args)
+                *value = Datum::array(function.args[0].base, std::mem::take(args))
             }
             (_, value @ Datum::Null) => *value = args.swap_remove(0),
             (Kind::Sum | Kind::Average, sum) => *sum = arithmetic(BinaryOperator::Add, sum, &args[0])?,

@@ -63,7 +63,18 @@ fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path,
             .min_by_key(|(_, (equal, _))| is_list(equal))
             .filter(|(_, (equal, _))| !is_list(equal) || !path.equal.iter().any(is_list));
         let Some((place, (equal, is_exact))) = found else {
-            path.bounds = conditions.iter().filter_map(|condition| bound(scan, &parts[at..], condition)).collect();
+            // The keys of other types may be too long to be bounds as they are, and the spans of a list may be joined.
+            let is_short = |part: &IndexColumn| {
+                scan.table
+                    .column_by_id(part.column_id)
+                    .is_some_and(|column| column.ty.is_integer() || column.ty.category() == 'D')
+            };
+            let may_be_exact = parts[..=at].iter().all(is_short) && !path.equal.iter().any(is_list);
+            for (place, condition) in conditions.iter().enumerate() {
+                let Some(bound) = bound(scan, &parts[at..], condition) else { continue };
+                path.bounds.push(bound);
+                exact.extend((may_be_exact && compares_as_it_is(scan, part, condition)).then_some(place));
+            }
             break;
         };
         path.equal.push(equal);
@@ -87,6 +98,12 @@ fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
         _ => expr,
     };
     (scan.table.columns[scan.position(column.as_column()?)?].id == part.column_id).then_some(expr.args.is_empty())
+}
+
+/// Whether a condition compares a column, under no cast, with one value of its own type.
+fn compares_as_it_is(scan: &Scan, part: &IndexColumn, condition: &Expr) -> bool {
+    matches!((&condition.op, &condition.args[..]), (Op::Compare(_), [one, other])
+        if one.ty.base == other.ty.base && [one, other].into_iter().any(|side| as_key(scan, part, side) == Some(true)))
 }
 
 fn is_value(scan: &Scan, expr: &Expr) -> bool {

@@ -22,7 +22,9 @@ pub fn estimate(rel: &Rel) -> f64 {
                 false if path.is_unique(&scan.table) => 1.0,
                 false => INDEXED_ROWS,
             };
-            scan.access.paths.iter().map(of_path).sum()
+            // Bounds that are tested again count as the conditions that they are.
+            let bounds = |path: &Path| if scan.access.is_rechecked { 0 } else { path.bounds.len() as i32 };
+            scan.access.paths.iter().map(|path| of_path(path) * SELECTIVITY.powi(bounds(path))).sum()
         }
         Node::Values(_, rows) => rows.len() as f64,
         Node::System(..) | Node::Functions(..) | Node::Cte(..) => TABLE_ROWS * SELECTIVITY,

@@ -1,9 +1,10 @@
 //! The order of joins: a chain that begins with the fewest rows, and goes on with whatever multiplies them least.
 //!
 //! The right side of a LEFT JOIN, and what is LATERAL, takes its turn once all that it refers to is there. A LEFT JOIN is an inner one
-//! if a condition above it rejects the rows that it would make up.
+//! if a condition above it rejects the rows that it would make up. A test by a correlated subquery costs as much as a join, and
+//! waits until the joins are done that give no more rows than they get.
 
-use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Rel, SubqueryKind};
+use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Rel, SubqueryKind, Traits};
 use sql_error::stack::level;
 
 use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, SELECTIVITY, estimate};
@@ -11,6 +12,9 @@ use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
 
 /// For up to so many rows, an index is likely to be faster than reading all of a table.
 const LOOKUP_ROWS_MAX: f64 = 1_000.0;
+
+/// So many rows are looked up together at first, unless few are likely to be wanted.
+const LOOKAHEAD_ROWS: usize = 32;
 
 /// The next item is chosen among so many of those that are written first, so that thousands of joins are planned in time.
 const CANDIDATES_MAX: usize = 32;
@@ -42,20 +46,37 @@ pub(super) fn plan(rel: Rel, mut above: Vec<Expr>) -> Rel {
     let all: Columns = items.iter().flat_map(|item| &item.defined).copied().collect();
     let (volatile, conditions) = conjuncts(written);
     let waiting = conditions.into_iter().map(|condition| Waiting { missing: &condition.columns() & &all, condition });
-    let (mut waiting, mut missing, mut chain) = (waiting.collect::<Vec<_>>(), all.clone(), None);
-    while let Some(next) = choose(&items, &waiting, &missing, &all) {
+    let (mut late, mut waiting): (Vec<_>, Vec<_>) = waiting.partition(|waiting| is_costly(&waiting.condition));
+    let (mut missing, mut chain) = (all.clone(), None);
+    while let Some((next, rows)) = choose(&items, &waiting, &missing, &all) {
+        if rows > 1.0 {
+            chain = chain.map(|chain| filtered(chain, take_ready(&mut late)));
+        }
         let item = items.remove(next);
         missing.retain(|id| !item.defined.contains(id));
-        waiting.iter_mut().for_each(|waiting| waiting.missing.retain(|id| !item.defined.contains(id)));
-        let ready =
-            waiting.extract_if(.., |waiting| waiting.missing.is_empty()).map(|waiting| waiting.condition).collect();
+        for waiting in waiting.iter_mut().chain(&mut late) {
+            waiting.missing.retain(|id| !item.defined.contains(id));
+        }
+        let ready = take_ready(&mut waiting);
         chain = Some(match chain {
             None => push(item.rel, ready),
             Some(left) => join(left, item, ready, &all),
         });
     }
     assert!(items.is_empty(), "the order in which joins are written is always possible");
-    chain.unwrap_or_default().filter(volatile)
+    filtered(chain.unwrap_or_default(), take_ready(&mut late)).filter(volatile)
+}
+
+fn take_ready(waiting: &mut Vec<Waiting>) -> Vec<Expr> {
+    waiting.extract_if(.., |waiting| waiting.missing.is_empty()).map(|waiting| waiting.condition).collect()
+}
+
+/// Whether a condition runs a subquery for each row, and is no equality, by which an index or a hash table could find the rows.
+fn is_costly(condition: &Expr) -> bool {
+    let mut is_correlated = false;
+    condition
+        .walk(&mut |part| is_correlated |= matches!(&part.op, Op::Subquery(subquery) if !subquery.outer.is_empty()));
+    is_correlated && condition.op != Op::Compare(Comparison::Equal)
 }
 
 /// Both sides are read whole, the right one into a hash table.
@@ -85,8 +106,8 @@ fn gather(mut rel: Rel, items: &mut Vec<Item>, conditions: &mut Vec<Expr>) {
     }
 }
 
-/// The item to be joined next, while those that define `missing` are not.
-fn choose(items: &[Item], waiting: &[Waiting], missing: &Columns, all: &Columns) -> Option<usize> {
+/// The item to be joined next, while those that define `missing` are not, and how many rows it gives for each.
+fn choose(items: &[Item], waiting: &[Waiting], missing: &Columns, all: &Columns) -> Option<(usize, f64)> {
     let is_first = missing.len() == all.len();
     let cost = |(place, item): (usize, &Item)| {
         let is_missing = |id: ColumnId| missing.contains(&id) && !item.defined.contains(&id);
@@ -106,7 +127,7 @@ fn choose(items: &[Item], waiting: &[Waiting], missing: &Columns, all: &Columns)
         Some((!is_connected && rows > 1.0, rows, place))
     };
     let costs = items.iter().take(CANDIDATES_MAX).enumerate().filter_map(cost);
-    costs.min_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1))).map(|(.., place)| place)
+    costs.min_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1))).map(|(_, rows, place)| (place, rows))
 }
 
 /// How many rows of an item satisfy conditions, for one row of what is joined already.
@@ -150,6 +171,37 @@ fn join(left: Rel, item: Item, ready: Vec<Expr>, all: &Columns) -> Rel {
     let is_vectorized = matches!(&right.unfiltered().1.node, Node::Probe(probe)
         if !probe.keys.is_empty() && probe.outer.is_empty() && (!probe.is_indexed || estimate(&left) > LOOKUP_ROWS_MAX));
     filtered(Rel { is_vectorized, ..Rel::new(Node::Join(kind, Vec::new()), vec![left, right]) }, above)
+}
+
+/// Has the joins that look their right rows up do that for many left rows at once. Answers the traits of all that the operator computes,
+/// and whether only its first rows are likely to be wanted.
+pub(super) fn batch_lookups(rel: &mut Rel) -> (Traits, bool) {
+    let inputs: Vec<_> = rel.inputs.iter_mut().map(|input| level(|| batch_lookups(input))).collect();
+    let mut traits = inputs.iter().fold(Traits::default(), |all, (traits, _)| all | *traits);
+    rel.node.for_each_expr(|expr| traits = traits | expr.traits);
+    match (&rel.node, &inputs[..]) {
+        (Node::Scan(scan), _) => return (traits, !scan.access.wanted.is_empty()),
+        (Node::Cte(cte, _), _) => traits = traits | cte.traits,
+        // What has effects is not computed before it is asked for.
+        (Node::Join(JoinKind::Inner | JoinKind::Left, _), [(left, are_few_wanted), _])
+            if !left.has(Traits::VOLATILE | Traits::EFFECTS) && is_lookup(&rel.inputs[1]) =>
+        {
+            rel.lookahead_rows = if *are_few_wanted { 1 } else { LOOKAHEAD_ROWS };
+        }
+        _ => {}
+    }
+    (traits, inputs.first().is_some_and(|(_, are_few_wanted)| *are_few_wanted))
+}
+
+/// Whether rows come from a part of an index that outer columns lead to, and nothing else.
+fn is_lookup(right: &Rel) -> bool {
+    let Some(Node::Scan(scan)) = right.lookup_path().last().map(|rel| &rel.node) else { return false };
+    let (mut is_correlated, mut waits) = (false, false);
+    scan.access.for_each_expr(&mut |value| {
+        is_correlated |= value.uses(|_| true);
+        waits |= value.traits.has(Traits::WAITS);
+    });
+    is_correlated && !waits
 }
 
 /// Whether a condition cannot hold where these columns are NULL.

@@ -47,6 +47,7 @@ impl Printer<'_, '_> {
             Node::Functions(calls, _) => {
                 node.detail("Function Call", self.list(calls.iter().map(|(_, call)| call), ", "))
             }
+            Node::Join(..) if rel.lookahead_rows > 0 && !is_vectorized => node.detail("Lookups", "Batched".to_owned()),
             Node::Join(_, on) => node.detail("Join Filter", self.list(on, " AND ")),
             Node::Probe(probe) if !probe.keys.is_empty() => {
                 node.detail(

@@ -12,8 +12,8 @@ use sql_storage::pack;
 use sql_types::{Datum, PgType};
 
 use super::Result;
-use super::columns::{ColumnBuilder, data_type, datum_at};
 use crate::Running;
+use crate::columns::{ColumnBuilder, data_type, datum_at};
 use crate::executor::buffer::key_of;
 
 pub(super) struct Function {

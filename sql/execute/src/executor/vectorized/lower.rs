@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Column, JoinType};
 use datafusion::datasource::provider_as_source;
@@ -15,9 +14,9 @@ use sql_plan::{QueryPlan, estimate};
 use sql_types::PgType;
 use tokio::sync::mpsc;
 
-use super::columns::{BatchBuilder, data_type, is_plain};
 use super::function::Function;
 use super::{Cursor, Execution, Leaf, LeafStream, Request};
+use crate::columns::{BatchBuilder, is_plain};
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
@@ -128,11 +127,11 @@ impl<'p> Lowering<'_, 'p> {
     }
 
     fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool) -> Result<LogicalPlanBuilder> {
-        let fields = cursor.rel.columns.iter().map(|id| Field::new(name(*id), data_type(self.type_of(*id)), true));
-        let number = is_numbered.then(|| Field::new(NUMBER, DataType::Int64, true));
-        let schema = Arc::new(Schema::new(fields.chain(number).collect::<Vec<_>>()));
+        let fields = cursor.rel.columns.iter().map(|id| (name(*id), self.type_of(*id)));
+        let builder = BatchBuilder::new(fields.chain(is_numbered.then(|| (NUMBER.to_owned(), PgType::Int8))));
+        let schema = builder.schema();
         let stream = LeafStream { place: self.leaves.len(), schema: schema.clone(), requests: self.requests.clone() };
-        self.leaves.push(Leaf { cursor, row: self.run.row.clone(), builder: BatchBuilder::new(schema.clone()) });
+        self.leaves.push(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered });
         let table = StreamingTable::try_new(schema, vec![Arc::new(stream)])?;
         LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)
     }

@@ -17,7 +17,8 @@ use crate::session::plan::Plan;
 use crate::session::settings::boolean;
 use crate::session::{Outcome, RowsTag, Session};
 
-/// The last line of the summary.
+/// The last lines of the summary: how many requests to ranges were waited for one after the other, and which ranges answered.
+const ROUNDS: &str = "Rounds";
 const RANGES: &str = "Ranges Touched";
 
 /// The options of an EXPLAIN. BUFFERS, WAL and SETTINGS are taken and add nothing, as where PostgreSQL has nothing to tell of them.
@@ -94,6 +95,7 @@ impl Session {
         self.handle().await?;
         self.use_tables(&planned.tables).await?;
         let (running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
+        let rounds_before = running.transaction.rounds();
         let (source, change) = match &planned.plan {
             Plan::Rows(plan, _) => (plan, None),
             Plan::Insert(plan) => (&plan.source, Some(("Insert", &plan.table))),
@@ -121,6 +123,7 @@ impl Session {
         }
         if options.analyze {
             report.summary.push(("Execution Time", Property::Time(self.since(begun))));
+            report.summary.push((ROUNDS, rounds(running.transaction.rounds() - rounds_before)));
             report.summary.push((RANGES, ranges(&running.transaction.ranges_touched())));
         }
         let outcome = told(&report);
@@ -141,10 +144,11 @@ pub(in crate::session) fn with_commit(
     took: Duration,
 ) -> Result<Outcome, SqlError> {
     let phases = Property::Number(if committed.one_phase { "1" } else { "2" }.to_owned());
-    report.summary.retain(|(label, _)| *label != RANGES);
+    report.summary.retain(|(label, _)| ![ROUNDS, RANGES].contains(label));
     report.summary.extend([
         ("Commit Phases", phases),
         ("Commit Time", Property::Time(took)),
+        (ROUNDS, rounds(committed.rounds)),
         (RANGES, ranges(&committed.ranges)),
     ]);
     told(&report)
@@ -154,6 +158,10 @@ fn told(report: &Report) -> Result<Outcome, SqlError> {
     let value = if report.options.format == Format::Json { Datum::Json } else { Datum::Text };
     let rows = RowStream::few(report.rows()?.into_iter().map(|text| vec![value(text)]).collect());
     Ok(Outcome::Rows { columns: columns(report.options), rows, tag: RowsTag::Fixed("EXPLAIN") })
+}
+
+fn rounds(count: u32) -> Property {
+    Property::Number(count.to_string())
 }
 
 fn ranges(ids: &[u64]) -> Property {

@@ -6,25 +6,27 @@
 //!   strings                                 Utf8      ┘
 //!   all others                              Binary      packed; only carried along
 //! ```
+//!
+//! A stored row becomes part of a batch, and a batch part of a message to the client, without a row of values between.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, BinaryBuilder, BooleanBuilder, Int64Builder, RecordBatch, RecordBatchOptions,
-    StringBuilder,
+    Array, ArrayRef, AsArray, BinaryBuilder, BooleanBuilder, Int64Builder, MutableArrayData, RecordBatch,
+    RecordBatchOptions, StringBuilder, make_array,
 };
-use datafusion::arrow::datatypes::{DataType, Int64Type, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use sql_error::SqlError;
-use sql_storage::{integer_datum, pack, unpack};
+use sql_storage::{RowCodec, StoredValue, integer_datum, pack, unpack};
 use sql_types::{Datum, PgType};
 
-use super::Result;
+type Result<T> = std::result::Result<T, SqlError>;
 
 /// How large a batch grows.
 const BATCH_ROWS: usize = 8192;
 const BATCH_BYTES: usize = 1 << 20;
 
-pub(super) fn data_type(ty: PgType) -> DataType {
+pub(crate) fn data_type(ty: PgType) -> DataType {
     match ty {
         PgType::Bool => DataType::Boolean,
         ty if ty.is_integer() || ty.is_oid() || ty.category() == 'D' => DataType::Int64,
@@ -33,11 +35,11 @@ pub(super) fn data_type(ty: PgType) -> DataType {
     }
 }
 
-pub(super) fn is_plain(ty: PgType) -> bool {
+pub(crate) fn is_plain(ty: PgType) -> bool {
     data_type(ty) != DataType::Binary
 }
 
-pub(super) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum> {
+pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum> {
     match array.data_type() {
         _ if array.is_null(at) => Ok(Datum::Null),
         DataType::Boolean => Ok(Datum::Bool(array.as_boolean().value(at))),
@@ -47,7 +49,7 @@ pub(super) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum>
     }
 }
 
-pub(super) enum ColumnBuilder {
+pub(crate) enum ColumnBuilder {
     Boolean(BooleanBuilder),
     Integer(Int64Builder),
     Text(StringBuilder),
@@ -83,6 +85,31 @@ impl ColumnBuilder {
         }
     }
 
+    /// Returns how many bytes the value takes besides what every value does.
+    fn push_stored(&mut self, value: StoredValue<'_>) -> Result<usize> {
+        Ok(match (self, value) {
+            (ColumnBuilder::Integer(builder), StoredValue::Integer(value)) => {
+                builder.append_value(value);
+                0
+            }
+            (ColumnBuilder::Text(builder), StoredValue::Text(text)) => {
+                builder.append_value(text);
+                text.len()
+            }
+            (ColumnBuilder::Binary(builder, _, bytes), StoredValue::Encoded(value)) => {
+                bytes.clear();
+                value.pack(bytes);
+                builder.append_value(&bytes);
+                bytes.len()
+            }
+            (builder, StoredValue::Decoded(value)) => {
+                builder.push(&value);
+                value.heap_bytes()
+            }
+            _ => return Err(SqlError::new("XX001", "a stored value is not of its column's type")),
+        })
+    }
+
     pub fn finish(&mut self) -> ArrayRef {
         let mut array: ArrayRef = match self {
             ColumnBuilder::Boolean(builder) => Arc::new(builder.finish()),
@@ -96,7 +123,7 @@ impl ColumnBuilder {
 }
 
 /// Makes batches of rows. If the schema has one column more than they have, that numbers them.
-pub(super) struct BatchBuilder {
+pub(crate) struct BatchBuilder {
     schema: SchemaRef,
     columns: Vec<ColumnBuilder>,
     rows: usize,
@@ -105,9 +132,16 @@ pub(super) struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    pub fn new(schema: SchemaRef) -> Self {
+    /// For columns of these names and types.
+    pub fn new(columns: impl Iterator<Item = (String, PgType)>) -> Self {
+        let fields = columns.map(|(name, ty)| Field::new(name, data_type(ty), true));
+        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         let columns = schema.fields().iter().map(|field| ColumnBuilder::new(field.data_type(), pack)).collect();
         BatchBuilder { schema, columns, rows: 0, bytes: 0, number: 0 }
+    }
+
+    pub fn schema(&self) -> SchemaRef {
+        self.schema.clone()
     }
 
     pub fn is_full(&self) -> bool {
@@ -124,10 +158,66 @@ impl BatchBuilder {
         (self.rows, self.number) = (self.rows + 1, self.number + 1);
     }
 
+    /// Adds a stored row. `column_of` tells for each place in the row which column of the batch it is.
+    pub fn push_stored(&mut self, codec: &RowCodec, row: &[u8], column_of: &[usize]) -> Result<()> {
+        self.rows += 1;
+        codec.read(row, |place, value| {
+            self.columns[column_of[place]].push_stored(value).map(|bytes| self.bytes += bytes)
+        })
+    }
+
     pub fn finish(&mut self) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
         (self.rows, self.bytes) = (0, 0);
         let arrays = self.columns.iter_mut().map(ColumnBuilder::finish).collect();
         RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options).map_err(SqlError::internal)
+    }
+}
+
+/// Rows of a result that lie in Arrow's columns.
+#[derive(Debug)]
+pub struct ColumnRows {
+    columns: Vec<(PgType, ArrayRef)>,
+    count: usize,
+}
+
+impl ColumnRows {
+    /// Some rows of some columns of a batch, which are given by type and place. It shares nothing with the batch.
+    pub(crate) fn copied(
+        batch: &RecordBatch,
+        columns: &[(PgType, usize)],
+        rows: std::ops::Range<usize>,
+    ) -> Result<Self> {
+        let copy = |(ty, place): &(PgType, usize)| {
+            let data = batch.column(*place).to_data();
+            let mut copy = MutableArrayData::new(vec![&data], false, rows.len());
+            copy.try_extend(0, rows.start, rows.end).map_err(SqlError::internal)?;
+            Ok((*ty, make_array(copy.freeze())))
+        };
+        Ok(ColumnRows { columns: columns.iter().map(copy).collect::<Result<_>>()?, count: rows.len() })
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.columns.iter().map(|(_, array)| array.get_buffer_memory_size()).sum()
+    }
+
+    /// The string in a row and column, if it is one that is sent as it stands.
+    pub(crate) fn text(&self, row: usize, column: usize) -> Option<&str> {
+        let (ty, array) = &self.columns[column];
+        let strings = array.as_string_opt::<i32>().filter(|_| matches!(ty, PgType::Text | PgType::Varchar))?;
+        strings.is_valid(row).then(|| strings.value(row))
+    }
+
+    pub(crate) fn value(&self, row: usize, column: usize) -> Result<Datum> {
+        let (ty, array) = &self.columns[column];
+        datum_at(*ty, array, row)
+    }
+
+    pub(crate) fn row(&self, row: usize) -> Result<Vec<Datum>> {
+        (0..self.columns.len()).map(|column| self.value(row, column)).collect()
     }
 }

@@ -1,0 +1,183 @@
+//! Reading the rows that an access path leads to.
+//!
+//! ```text
+//!   spans ─▶ page of rows ───────────────────────────▶ the columns asked for, decoded
+//!        └─▶ page of entries ─▶ rows' keys ─▶ rows ─┘
+//! ```
+//!
+//! Pages grow, so that the first row comes soon and a long scan takes few requests. One page is held at a time.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use sql_bind::tree::Scan;
+use sql_catalog::Table;
+use sql_context::memory::PIECE_BYTES;
+use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest, Transaction};
+
+use super::spans::Span;
+use super::{Execution, Result};
+use crate::codec::{possible_span, row_key_of_entry};
+use crate::index_scan::IndexScan;
+
+/// Bytes of a scan's first page, and of its largest.
+const FIRST_PAGE_BYTES: u64 = 32 << 10;
+const LARGEST_PAGE_BYTES: u64 = 1 << 20;
+
+/// Rows that are fetched by their keys at once.
+const KEYS_MAX: u64 = 1024;
+
+/// By how much each page is larger than the one before.
+const GROWTH: u64 = 4;
+
+/// The stored rows of a scan, page by page. What its statement writes meanwhile does not show.
+pub struct Reader<'p> {
+    table: &'p Table,
+    transaction: &'p Transaction,
+    lock: LockStrength,
+    reverse: bool,
+    /// It is of one row, which is read before its statement writes.
+    is_one_get: bool,
+    spans: VecDeque<Span>,
+    /// The span that is being read, and whether it is of a secondary index.
+    scan: Option<(IndexScan, bool)>,
+    /// The keys of the rows that come next.
+    keys: VecDeque<Bytes>,
+    /// Those of all rows so far, where several indexes may lead to one.
+    seen: Option<BTreeSet<Bytes>>,
+    page_rows: u64,
+    page_bytes: u64,
+}
+
+impl<'p> Reader<'p> {
+    /// Computes the spans of a scan. Its rows are locked so as they are read.
+    pub async fn new(
+        Scan { table, access, .. }: &'p Scan,
+        lock: LockStrength,
+        run: &mut Execution<'p>,
+    ) -> Result<Self> {
+        let mut spans = run.spans(table, access).await?;
+        if access.reverse {
+            spans.reverse();
+        }
+        Ok(Reader {
+            table,
+            transaction: &run.running.transaction,
+            lock,
+            reverse: access.reverse,
+            is_one_get: (run.is_before_writes || lock != LockStrength::None)
+                && matches!(&spans[..], [only] if only.is_row()),
+            scan: None,
+            keys: VecDeque::new(),
+            seen: spans.iter().any(|span| span.index != spans[0].index).then(BTreeSet::new),
+            spans: spans.into(),
+            page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
+            page_bytes: FIRST_PAGE_BYTES,
+        })
+    }
+
+    /// Whether all rows were given.
+    pub fn is_done(&self) -> bool {
+        self.spans.is_empty() && self.scan.is_none() && self.keys.is_empty()
+    }
+
+    /// The next rows, perhaps none.
+    pub async fn next(&mut self) -> Result<Vec<KeyValue>> {
+        let mut rows = self.advance().await?;
+        if !self.keys.is_empty() {
+            rows = self.fetch().await?;
+        }
+        Ok(self.finish_page(rows))
+    }
+
+    /// The first page of each of several readers that lock nothing, in two rounds at most: their spans are scanned side by side, and all
+    /// rows that are wanted by key are fetched in one batch.
+    pub(super) async fn first_pages(mut readers: Vec<&mut Self>) -> Result<Vec<Vec<KeyValue>>> {
+        let Some(transaction) = readers.first().map(|reader| reader.transaction) else { return Ok(Vec::new()) };
+        let share = (PIECE_BYTES / readers.len()) as u64;
+        readers.iter_mut().for_each(|reader| reader.page_bytes = reader.page_bytes.min(share));
+        let scans: Vec<_> = readers.iter_mut().map(|reader| reader.advance()).collect();
+        let pages = try_join_all(scans).await?;
+        let keys: Vec<Bytes> = readers.iter().flat_map(|reader| reader.keys.iter().cloned()).collect();
+        let values = transaction.get_within(&keys, LockStrength::None, OwnWrites::BeforeStatement, PIECE_BYTES).await?;
+        let mut values = values.into_iter();
+        let finish = |(reader, scanned): (&mut Self, Vec<KeyValue>)| {
+            let rows = if reader.keys.is_empty() { scanned } else { reader.rows_of(&mut values) };
+            reader.finish_page(rows)
+        };
+        Ok(readers.into_iter().zip(pages).map(finish).collect())
+    }
+
+    /// Unless keys are left to be fetched, scans on: that gives either rows or keys.
+    async fn advance(&mut self) -> Result<Vec<KeyValue>> {
+        if !self.keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.scan.is_none() {
+            self.begin_spans();
+        }
+        match self.scan.take() {
+            Some((scan, is_secondary)) => Box::pin(self.read_on(scan, is_secondary)).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Makes the next page larger, and drops the rows of this one that were given before.
+    fn finish_page(&mut self, mut rows: Vec<KeyValue>) -> Vec<KeyValue> {
+        // Rows that are locked are about to be changed, for which they are held several times.
+        let largest = if self.lock == LockStrength::None { LARGEST_PAGE_BYTES } else { PIECE_BYTES as u64 };
+        (self.page_rows, self.page_bytes) =
+            (self.page_rows.saturating_mul(GROWTH), (self.page_bytes * GROWTH).min(largest));
+        if let Some(seen) = &mut self.seen {
+            rows.retain(|row| seen.insert(Bytes::copy_from_slice(&row.key)));
+        }
+        rows
+    }
+
+    /// Takes up the next span; or the next ones, while each is the key of a row.
+    fn begin_spans(&mut self) {
+        let rows =
+            self.spans.iter().take(self.page_rows.min(KEYS_MAX) as usize).take_while(|span| span.is_row()).count();
+        let primary = self.table.keys(&self.table.primary);
+        self.keys.extend(self.spans.drain(..rows).map(|span| Bytes::from(primary.stored(span.start))));
+        if rows == 0
+            && let Some(span) = self.spans.pop_front()
+        {
+            let (keys, lock) = span
+                .index
+                .map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
+            let (start, end) = possible_span(span.start.clone(), span.end());
+            let (reverse, own_writes) = (self.reverse, OwnWrites::BeforeStatement);
+            let request = ScanRequest { lock, reverse, own_writes, ..ScanRequest::over(start.into(), end.into()) };
+            self.scan = Some((IndexScan::new(keys, request, span.end.is_none()), span.index.is_some()));
+        }
+    }
+
+    async fn read_on(&mut self, mut scan: IndexScan, is_secondary: bool) -> Result<Vec<KeyValue>> {
+        let most = self.page_rows.min(if is_secondary { KEYS_MAX } else { u64::from(u32::MAX) });
+        let mut page = scan.next(self.transaction, most, self.page_bytes).await?;
+        self.scan = (!scan.is_done()).then_some((scan, is_secondary));
+        if is_secondary {
+            self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
+        }
+        Ok(page)
+    }
+
+    /// The rows of the first keys: as many as make about a page.
+    async fn fetch(&mut self) -> Result<Vec<KeyValue>> {
+        let values = match self.keys.make_contiguous() {
+            [key] if self.is_one_get => vec![self.transaction.get(key.clone(), self.lock).await?],
+            keys => {
+                Box::pin(self.transaction.get_within(keys, self.lock, OwnWrites::BeforeStatement, PIECE_BYTES)).await?
+            }
+        };
+        Ok(self.rows_of(&mut values.into_iter()))
+    }
+
+    /// Takes the first keys and their values, as many as there are of both.
+    fn rows_of(&mut self, values: &mut std::vec::IntoIter<Option<Bytes>>) -> Vec<KeyValue> {
+        let keys = self.keys.drain(..values.len().min(self.keys.len()));
+        keys.zip(values).filter_map(|(key, value)| Some(KeyValue { key, value: value? })).collect()
+    }
+}

@@ -1,0 +1,58 @@
+//! Joins through an index ask for many rows at once, and scans give the same rows whichever way they take.
+#![allow(missing_docs)]
+
+use sql::types::Datum;
+use sql::{Session, SqlSettings};
+
+mod support;
+
+use support::{in_runtime, run, session};
+
+const TABLES: &str = "
+    CREATE TABLE big (id int PRIMARY KEY, s text, c char(4), n numeric, f float8, d date, b bool, a int[]);
+    INSERT INTO big SELECT g, nullif('s' || g % 7, 's0'), g % 5, g / 4.0, g / 8.0, date '2020-01-01' + g, g % 2 = 0, ARRAY[g, NULL]
+        FROM generate_series(1, 12000) g;
+    ALTER TABLE big ADD COLUMN late text DEFAULT 'late';
+    CREATE TABLE few (id int PRIMARY KEY, big_id int);
+    INSERT INTO few SELECT g, g * 100 FROM generate_series(1, 100) g";
+
+async fn rounds(session: &mut Session, query: &str) -> u64 {
+    let rows = run(session, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}")).await.expect(query);
+    let Datum::Json(text) = &rows[0][0] else { panic!("{rows:?}") };
+    sql::types::json::parse(text).expect("JSON")[0]["Rounds"].as_u64().expect("rounds are told")
+}
+
+#[test]
+fn a_hundred_lookups_take_a_few_rounds() {
+    in_runtime(async {
+        let node = support::nodes(1, 23, SqlSettings::default()).await.remove(0);
+        let mut a = session(&node).await;
+        run(&mut a, TABLES).await.expect("loaded");
+        assert_eq!(rounds(&mut a, "SELECT s FROM big WHERE id = 7").await, 1);
+        let lookup = "LEFT JOIN LATERAL (SELECT s FROM big WHERE id = big_id LIMIT 1) found ON true";
+        assert_eq!(rounds(&mut a, &format!("SELECT s FROM few {lookup}")).await, 3, "the left side, 32 keys, 68 keys");
+        // What is volatile is not computed ahead.
+        assert_eq!(rounds(&mut a, &format!("SELECT s FROM (SELECT *, random() FROM few) few {lookup}")).await, 101);
+    });
+}
+
+#[test]
+fn engines_agree() {
+    in_runtime(async {
+        let node = support::nodes(1, 23, SqlSettings::default()).await.remove(0);
+        let mut a = session(&node).await;
+        run(&mut a, TABLES).await.expect("loaded");
+        for query in [
+            "SELECT * FROM big",
+            "SELECT late, a, s, s FROM big WHERE f > 10 AND s <> 's3'",
+            "SELECT FROM big",
+            "SELECT * FROM big ORDER BY s, n DESC",
+            "SELECT c, b, count(*), min(s), max(d) FROM big GROUP BY c, b ORDER BY c, b",
+            "SELECT one.id, other.* FROM big one LEFT JOIN big other ON other.n = one.id ORDER BY one.id",
+        ] {
+            let by_rows = run(&mut a, &format!("SET vectorize = off; {query}")).await.expect(query);
+            let by_columns = run(&mut a, &format!("SET vectorize = always; {query}")).await.expect(query);
+            assert!(by_rows.len() >= 10 && by_rows == by_columns, "{query}");
+        }
+    });
+}
