@@ -6,7 +6,7 @@
 //! | the log of a group | a replica | groups that run here |
 //! | staged snapshots | an install | none |
 //! | data of a replica | its range | what the ranges held here span |
-//! | records of ended transactions | those who meet their intents | a few, where they are kept for less than a run |
+//! | records of transactions that ended before the healing | those who meet their intents | a few, where they are kept for less than a run |
 //! | tasks | what goes on | some for the node, some for each range |
 
 use std::time::Duration;
@@ -32,7 +32,7 @@ const BYTES_SLACK: u64 = 64 << 10;
 /// Records are looked at where they, and garbage, are kept for less than this.
 const KEPT_MS_MAX: u64 = 20_000;
 
-/// Records of ended transactions that may be left: those that ended just now.
+/// Records of ended transactions that may be left.
 const RECORDS_MAX: usize = 64;
 
 /// Tasks of a node by itself, and more for each replica.
@@ -51,11 +51,12 @@ fn looks_at_records(settings: &Settings) -> bool {
     settings.record_retention_ms + settings.gc_interval_ms < KEPT_MS_MAX
 }
 
-/// What there is too much of, if there is.
+/// What there is too much of, if there is. Records from `healed` on do not count: nodes go on renewing their leases on the catalog, as
+/// often as those are short.
 ///
 /// # Errors
 /// What it is.
-pub fn check(cluster: &SimCluster) -> Result<(), String> {
+pub fn check(cluster: &SimCluster, healed: Timestamp) -> Result<(), String> {
     let sample = cluster.sample();
     for stored in &sample.nodes {
         let Some(node) = cluster.node(stored.index) else { continue };
@@ -65,7 +66,7 @@ pub fn check(cluster: &SimCluster) -> Result<(), String> {
         }
         let number = stored.index + 1;
         check_log(cluster, &node).map_err(|words| format!("node {number} {words}"))?;
-        check_store(cluster.kv_settings(), stored).map_err(|words| format!("node {number} {words}"))?;
+        check_store(cluster.kv_settings(), stored, healed).map_err(|words| format!("node {number} {words}"))?;
         let (tasks, replicas) = (cluster.live_tasks(stored.index), node.store().all().len());
         if tasks > TASKS_MAX.0 + TASKS_MAX.1 * replicas {
             return Err(format!("node {number} has {tasks} tasks for {replicas} replicas"));
@@ -92,7 +93,7 @@ fn check_log(cluster: &SimCluster, node: &Node) -> Result<(), String> {
     Ok(())
 }
 
-fn check_store(settings: &Settings, stored: &NodeSample) -> Result<(), String> {
+fn check_store(settings: &Settings, stored: &NodeSample, healed: Timestamp) -> Result<(), String> {
     let reader = stored.engine.snapshot();
     let mut cursor = reader.cursor(&[keys::LOCAL], &[], false);
     let (mut records, mut oldest) = (0, Timestamp::MAX);
@@ -114,6 +115,7 @@ fn check_store(settings: &Settings, stored: &NodeSample) -> Result<(), String> {
         if keys::decode_txn_record(at).is_some()
             && let Some(record) = record_status(cursor.value())
             && matches!(record.status, TxnStatus::Committed | TxnStatus::Aborted)
+            && record.write_timestamp < healed
         {
             records += 1;
             oldest = oldest.min(record.write_timestamp);

@@ -145,8 +145,10 @@ async fn makes_progress(cluster: &SimCluster) -> Result<(), String> {
 async fn shrinks(cluster: &SimCluster) -> Result<(), String> {
     let kept = boundedness::kept_for(cluster.kv_settings());
     let end = tokio::time::Instant::now() + LIVENESS_BOUND + kept;
+    let clocks = (0..cluster.len()).filter_map(|index| Some(cluster.node(index)?.hlc().interval().latest_ns));
+    let healed = clock::Timestamp::new(clocks.max().ok_or("no node runs")?, 0);
     loop {
-        match boundedness::check(cluster) {
+        match boundedness::check(cluster, healed) {
             Ok(()) => return Ok(()),
             Err(problem) if tokio::time::Instant::now() > end => {
                 return Err(format!("{problem}, {:?} after all was healed", LIVENESS_BOUND + kept));
