@@ -12,10 +12,14 @@
 //!
 //! Knows nothing of why a figure is what it is.
 
+mod access_paths;
 mod load;
 pub(crate) mod postgres;
+mod queries;
 mod report;
 mod start;
+mod sysbench;
+mod tpch;
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,8 +28,9 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 use pgwire_server::cli::parse_duration;
 
-use crate::cluster::{Cluster, ClusterConfig};
-use load::{Line, Protocol, Workload};
+use crate::cluster::{Cluster, ClusterConfig, find_binary};
+use load::{Line, Protocol, Target, Workload};
+use queries::Answer;
 use report::{Report, System};
 
 pub(crate) use postgres::{Server, find as find_postgres};
@@ -58,6 +63,14 @@ pub struct BenchArguments {
 enum Piece {
     /// Reading a row by its key.
     Read,
+    /// Summing a column over 100 keys.
+    Sum,
+    /// The first ten of 100 rows, in an order that no index has.
+    Top,
+    /// Ten rows, each joined to a row of a large table by its key.
+    Join,
+    /// Inserting a row.
+    Insert,
     /// Updating a row by its key.
     Write,
     /// pgbench's transaction.
@@ -66,6 +79,12 @@ enum Piece {
     Demo,
     /// `pgbench -i -s 10`.
     Init,
+    /// sysbench's `oltp_read_only`.
+    Sysbench,
+    /// What queries read of a million rows, where an index should serve them.
+    AccessPaths,
+    /// The queries of TPC-H at scale factor 0.1.
+    TpcH,
 }
 
 impl BenchArguments {
@@ -74,8 +93,15 @@ impl BenchArguments {
     }
 
     fn workloads(&self) -> Vec<Workload> {
-        let pieces =
-            [(Piece::Read, Workload::PointRead), (Piece::Write, Workload::PointWrite), (Piece::TpcB, Workload::TpcB)];
+        let pieces = [
+            (Piece::Read, Workload::PointRead),
+            (Piece::Sum, Workload::SpanSum),
+            (Piece::Top, Workload::SpanTop),
+            (Piece::Join, Workload::LookupJoin),
+            (Piece::Insert, Workload::Insert),
+            (Piece::Write, Workload::PointWrite),
+            (Piece::TpcB, Workload::TpcB),
+        ];
         pieces.into_iter().filter(|(piece, _)| self.includes(*piece)).map(|(_, workload)| workload).collect()
     }
 }
@@ -87,35 +113,56 @@ impl BenchArguments {
 pub async fn run(arguments: &BenchArguments) -> Result<()> {
     let directory = tempfile::TempDir::with_prefix("meridian-bench-")?;
     println!(
-        "closed loop over loopback, {} rows, {:?} a line, {} processors, {} build; the load runs on the same machine",
+        "closed loop over loopback, {} rows, {:?} a line, {} processors, {}; the load runs on the same machine",
         arguments.rows,
         arguments.time,
         std::thread::available_parallelism().map_or(0, usize::from),
-        if cfg!(debug_assertions) { "development" } else { "release" },
+        find_binary()?.display(),
     );
     if arguments.includes(Piece::Demo) {
         start::demo(directory.path()).await?;
     }
-    let mut report = Report::default();
-    let init = arguments.includes(Piece::Init);
-    if arguments.workloads().is_empty() && !init {
+    if arguments.only == [Piece::Demo] {
         return Ok(());
     }
-    measure_meridian(arguments, &directory.path().join("meridian"), init, &mut report).await?;
-    let binaries = if arguments.no_postgres { None } else { postgres::find() };
-    match binaries {
-        Some(binaries) => measure_postgres(arguments, directory.path(), &binaries, init, &mut report).await?,
-        None if arguments.no_postgres => {}
+    let mut report = Report::default();
+    let ours = measure_meridian(arguments, &directory.path().join("meridian"), &mut report).await?;
+    let mut theirs = Answers::default();
+    match postgres::find() {
+        _ if arguments.no_postgres => {}
+        Some(binaries) => theirs = measure_postgres(arguments, directory.path(), &binaries, &mut report).await?,
         None => println!("no PostgreSQL is installed here: nothing to compare with"),
     }
     println!("{report}");
-    Ok(())
+    queries::compare(access_paths::TITLE, &ours.access_paths, &theirs.access_paths)?;
+    queries::compare(tpch::TITLE, &ours.tpch, &theirs.tpch)
 }
 
-async fn measure_meridian(arguments: &BenchArguments, directory: &Path, init: bool, report: &mut Report) -> Result<()> {
+/// What single queries came to on one system.
+#[derive(Default)]
+struct Answers {
+    access_paths: Vec<Answer>,
+    tpch: Vec<Answer>,
+}
+
+impl Answers {
+    async fn of(port: u16, arguments: &BenchArguments) -> Result<Answers> {
+        let mut answers = Answers::default();
+        if arguments.includes(Piece::AccessPaths) {
+            answers.access_paths = access_paths::measure(port).await?;
+        }
+        if arguments.includes(Piece::TpcH) {
+            answers.tpch = tpch::measure(port).await?;
+        }
+        Ok(answers)
+    }
+}
+
+async fn measure_meridian(arguments: &BenchArguments, directory: &Path, report: &mut Report) -> Result<Answers> {
     let config = ClusterConfig { fault_hooks: false, ..ClusterConfig::in_directory(directory)? };
     let cluster = Cluster::start(config).await?;
-    let sql_port = |index: usize| cluster.node(index).ports().sql;
+    let processes: Vec<u32> = (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect();
+    let target = |index: usize| Target { port: cluster.node(index).ports().sql, processes: processes.clone() };
     let resident = |when: &str| {
         let mib: Vec<String> = (0..cluster.len())
             .map(|index| (cluster.node(index).resident_bytes().unwrap_or(0) >> 20).to_string())
@@ -123,61 +170,55 @@ async fn measure_meridian(arguments: &BenchArguments, directory: &Path, init: bo
         println!("resident memory of the three processes {when}: {} MiB", mib.join(", "));
     };
     resident("at the start");
-    if init {
-        start::pgbench_init("meridian", sql_port(0)).await?;
+    if arguments.includes(Piece::Init) {
+        start::pgbench_init("meridian", target(0).port).await?;
         resident("after pgbench -i -s 10");
     }
-    let workloads = arguments.workloads();
-    if !workloads.is_empty() {
-        load::fill(sql_port(0), arguments.rows).await?;
-        let leaseholder = cluster.leaseholder("accounts").await?;
-        let other = (leaseholder + 1) % cluster.len();
-        measure(System::LeaseholderGateway, sql_port(leaseholder), arguments, &workloads, report).await?;
-        measure(System::OtherGateway, sql_port(other), arguments, &workloads, report).await?;
-        resident("at the end");
-    }
-    Ok(())
+    load::fill(target(0).port, arguments.rows).await?;
+    let leaseholder = cluster.leaseholder("accounts").await?;
+    measure(System::LeaseholderGateway, &target(leaseholder), arguments, report).await?;
+    measure(System::OtherGateway, &target((leaseholder + 1) % cluster.len()), arguments, report).await?;
+    let answers = Answers::of(target(leaseholder).port, arguments).await?;
+    resident("at the end");
+    Ok(answers)
 }
 
 async fn measure_postgres(
     arguments: &BenchArguments,
     directory: &Path,
     binaries: &Path,
-    init: bool,
     report: &mut Report,
-) -> Result<()> {
-    let workloads = arguments.workloads();
+) -> Result<Answers> {
+    let mut answers = Answers::default();
     for (system, standbys) in [(System::PostgresAlone, 0), (System::PostgresStandbys, 2)] {
         let server = postgres::Server::start(binaries, &directory.join(format!("pg{standbys}")), standbys).await?;
-        if init {
+        if arguments.includes(Piece::Init) {
             start::pgbench_init(system.name(), server.port()).await?;
         }
-        if !workloads.is_empty() {
-            load::fill(server.port(), arguments.rows).await?;
-            measure(system, server.port(), arguments, &workloads, report).await?;
+        load::fill(server.port(), arguments.rows).await?;
+        measure(system, &Target { port: server.port(), processes: server.processes() }, arguments, report).await?;
+        if system == System::PostgresAlone {
+            answers = Answers::of(server.port(), arguments).await?;
         }
         server.stop().await;
     }
-    Ok(())
+    Ok(answers)
 }
 
-async fn measure(
-    system: System,
-    port: u16,
-    arguments: &BenchArguments,
-    workloads: &[Workload],
-    report: &mut Report,
-) -> Result<()> {
+async fn measure(system: System, target: &Target, arguments: &BenchArguments, report: &mut Report) -> Result<()> {
     println!("{}: {}", system.name(), system.durability());
-    for workload in workloads {
+    for workload in arguments.workloads() {
         for protocol in &arguments.protocols {
             for clients in &arguments.clients {
-                let line = Line { workload: *workload, protocol: *protocol, clients: *clients };
-                let figures = load::run(port, line, arguments.time, arguments.rows).await?;
+                let line = Line { workload, protocol: *protocol, clients: *clients };
+                let figures = load::run(target, line, arguments.time, arguments.rows).await?;
                 println!("  {line}: {figures}");
                 report.add(line, system, figures);
             }
         }
+    }
+    if arguments.includes(Piece::Sysbench) {
+        sysbench::read_only(system.name(), target, arguments.time).await?;
     }
     Ok(())
 }

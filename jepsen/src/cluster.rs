@@ -16,6 +16,7 @@ mod namespaces;
 mod node;
 mod ports;
 mod process;
+pub mod usage;
 mod volume;
 
 use std::net::SocketAddr;

@@ -10,6 +10,7 @@ pub mod differential;
 mod disk;
 mod drivers;
 mod faults;
+mod footprint;
 mod garbage;
 mod hibernation;
 mod hostile;
@@ -100,6 +101,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("snapshots", |_, arguments| Box::pin(snapshots::check(arguments.load_mib))),
     ("rebalancing", |_, _| Box::pin(rebalance::check())),
     ("ranges hibernate", |_, arguments| Box::pin(hibernation::check(arguments.ranges))),
+    ("a million rows", |_, _| Box::pin(footprint::check())),
     ("sequential keys", |_, _| Box::pin(sequential_keys::check())),
     ("a lost quorum is recovered", |_, _| Box::pin(recovery::check())),
     ("load", |_, arguments| Box::pin(load::check(arguments.load_mib))),

@@ -104,6 +104,13 @@ impl Server {
         self.port
     }
 
+    /// The processes that have started all others of the primary and of each standby.
+    pub fn processes(&self) -> Vec<u32> {
+        let first =
+            |data: &PathBuf| std::fs::read_to_string(data.join("postmaster.pid")).ok()?.lines().next()?.parse().ok();
+        self.directories.iter().filter_map(first).collect()
+    }
+
     /// Ends all of it.
     pub async fn stop(self) {
         drop(self);

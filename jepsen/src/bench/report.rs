@@ -42,6 +42,7 @@ impl System {
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.0}/s, p50 {} µs, p99 {} µs", self.per_second, self.p50_us, self.p99_us)?;
+        write!(f, ", {:.0} µs of processor time each", self.processor_us)?;
         if self.errors > 0 {
             write!(f, ", {} errors", self.errors)?;
         }
@@ -67,7 +68,7 @@ impl fmt::Display for Report {
         if self.lines.is_empty() {
             return Ok(());
         }
-        writeln!(f, "\nEach cell: per second, p50/p99 in µs.")?;
+        writeln!(f, "\nEach cell: per second (p50/p99 in µs; processor time of all servers for each, in µs).")?;
         for system in System::ALL {
             writeln!(f, "- {}: {}", system.name(), system.durability())?;
         }
@@ -78,7 +79,11 @@ impl fmt::Display for Report {
             write!(f, "| {line} |")?;
             for system in System::ALL {
                 match cells.get(&system) {
-                    Some(cell) => write!(f, " {:.0} ({}/{}) |", cell.per_second, cell.p50_us, cell.p99_us)?,
+                    Some(cell) => write!(
+                        f,
+                        " {:.0} ({}/{}; {:.0}) |",
+                        cell.per_second, cell.p50_us, cell.p99_us, cell.processor_us
+                    )?,
                     None => write!(f, " |")?,
                 }
             }

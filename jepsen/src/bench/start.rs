@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::{connect, find_binary, free_port_run};
+use crate::cluster::{connect, find_binary, free_port_run, usage};
 
 /// How long the demo may take to get there.
 const DEMO_TIMEOUT: Duration = Duration::from_secs(60);
@@ -54,11 +54,12 @@ pub(super) async fn demo(directory: &Path) -> Result<()> {
     );
     tokio::time::sleep(Duration::from_secs(2)).await;
     if let Some(id) = demo.id() {
-        println!("meridian demo: {} MiB resident (three nodes in one process)", resident_mib(id));
-        let (before, wait) = (cpu_ticks(id), Duration::from_secs(5));
+        let mebibytes = usage::resident_bytes(id).unwrap_or(0) >> 20;
+        println!("meridian demo: {mebibytes} MiB resident (three nodes in one process)");
+        let used = || usage::processor_time(id).context("the demo has ended");
+        let (before, wait) = (used()?, Duration::from_secs(5));
         tokio::time::sleep(wait).await;
-        // A tick is a hundredth of a second wherever Linux runs today.
-        let share = (cpu_ticks(id) - before) as f64 / wait.as_secs_f64();
+        let share = 100.0 * (used()? - before).div_duration_f64(wait);
         println!("meridian demo: {share:.1} % of one processor while idle");
     }
     Ok(())
@@ -85,19 +86,6 @@ async fn get(port: u16, target: &str) -> Result<String> {
     let mut answer = String::new();
     socket.read_to_string(&mut answer).await?;
     Ok(answer)
-}
-
-fn resident_mib(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0) / 1024
-}
-
-/// User and system time, in ticks.
-fn cpu_ticks(process: u32) -> u64 {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    let after_name = stat.rsplit(')').next().unwrap_or_default();
-    after_name.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum()
 }
 
 /// Runs `pgbench -i -s 10` without vacuuming, and prints how long it took.

@@ -225,17 +225,12 @@ impl Node {
 
     /// The processor time that its process has used, while it runs.
     pub fn processor_time(&self) -> Option<Duration> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.id()?)).ok()?;
-        // In user mode and in the kernel, in hundredths of a second.
-        let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2).map(|ticks| ticks.parse::<u64>().ok());
-        Some(Duration::from_millis(10 * ticks.sum::<Option<u64>>()?))
+        super::usage::processor_time(self.id()?)
     }
 
     /// Resident memory in bytes, while it runs as a process of ours.
     pub fn resident_bytes(&self) -> Option<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()?)).ok()?;
-        let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
-        line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kib| kib * 1024)
+        super::usage::resident_bytes(self.id()?)
     }
 
     /// Bytes in the files of a part of its data (`log`, `engine`).

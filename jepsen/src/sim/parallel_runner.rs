@@ -13,6 +13,7 @@ use anyhow::{Context, Result};
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use super::run::{Outcome, RunOptions};
+use crate::cluster::usage::processor_time;
 
 /// Time of a core after which a run counts as hung: how busy the machine is with other things must make no difference.
 const HUNG_AFTER: Duration = Duration::from_secs(240);
@@ -206,17 +207,8 @@ async fn hangs(process: Option<u32>) {
     let mut taken = Duration::ZERO;
     while taken < HUNG_AFTER && begin.elapsed() < LOST_AFTER {
         tokio::time::sleep(LOOK_INTERVAL).await;
-        taken = process.and_then(core_time).unwrap_or_else(|| begin.elapsed());
+        taken = process.and_then(processor_time).unwrap_or_else(|| begin.elapsed());
     }
-}
-
-/// How much time of a core a process has taken; `None` where the system does not tell.
-fn core_time(process: u32) -> Option<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // Behind the name, which may contain anything, the fields are numbered from 3 on; 14 and 15 are hundredths of a second.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let hundredths = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    Some(Duration::from_millis(10 * (hundredths(14)? + hundredths(15)?)))
 }
 
 /// The arguments that replay a run.
@@ -265,7 +257,7 @@ mod tests {
     fn a_busy_process_takes_time_of_a_core() {
         let begin = Instant::now();
         let mut sum = 0u64;
-        while core_time(std::process::id()).expect("this system tells") < Duration::from_millis(20) {
+        while processor_time(std::process::id()).expect("this system tells") < Duration::from_millis(20) {
             sum = std::hint::black_box(sum.wrapping_add(1));
             assert!(begin.elapsed() < Duration::from_secs(60), "nothing is counted");
         }

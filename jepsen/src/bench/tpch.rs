@@ -1,0 +1,96 @@
+//! The 22 queries of TPC-H with the values of its validation run, at scale factor 0.1. The figures are no TPC results.
+
+use anyhow::{Context, Result};
+use tpchgen::generators::{
+    CustomerGenerator, LineItemGenerator, NationGenerator, OrderGenerator, PartGenerator, PartSuppGenerator,
+    RegionGenerator, SupplierGenerator,
+};
+
+use super::load::with_values;
+use super::queries::{Answer, ask, copy};
+use crate::cluster::connect;
+
+pub(super) const TITLE: &str = "The queries of TPC-H at scale factor 0.1";
+
+const SCALE: f64 = 0.1;
+
+const TABLES: &str = "
+    CREATE TABLE region (r_regionkey int PRIMARY KEY, r_name char(25), r_comment varchar(152));
+    CREATE TABLE nation (n_nationkey int PRIMARY KEY, n_name char(25), n_regionkey int, n_comment varchar(152));
+    CREATE TABLE part (p_partkey int PRIMARY KEY, p_name varchar(55), p_mfgr char(25), p_brand char(10), p_type varchar(25),
+        p_size int, p_container char(10), p_retailprice numeric(15, 2), p_comment varchar(23));
+    CREATE TABLE supplier (s_suppkey int PRIMARY KEY, s_name char(25), s_address varchar(40), s_nationkey int, s_phone char(15),
+        s_acctbal numeric(15, 2), s_comment varchar(101));
+    CREATE TABLE partsupp (ps_partkey int, ps_suppkey int, ps_availqty int, ps_supplycost numeric(15, 2), ps_comment varchar(199),
+        PRIMARY KEY (ps_partkey, ps_suppkey));
+    CREATE TABLE customer (c_custkey int PRIMARY KEY, c_name varchar(25), c_address varchar(40), c_nationkey int, c_phone char(15),
+        c_acctbal numeric(15, 2), c_mktsegment char(10), c_comment varchar(117));
+    CREATE TABLE orders (o_orderkey int PRIMARY KEY, o_custkey int, o_orderstatus char(1), o_totalprice numeric(15, 2),
+        o_orderdate date, o_orderpriority char(15), o_clerk char(15), o_shippriority int, o_comment varchar(79));
+    CREATE TABLE lineitem (l_orderkey int, l_partkey int, l_suppkey int, l_linenumber int, l_quantity numeric(15, 2),
+        l_extendedprice numeric(15, 2), l_discount numeric(15, 2), l_tax numeric(15, 2), l_returnflag char(1), l_linestatus char(1),
+        l_shipdate date, l_commitdate date, l_receiptdate date, l_shipinstruct char(25), l_shipmode char(10), l_comment varchar(44),
+        PRIMARY KEY (l_orderkey, l_linenumber))";
+
+/// Without it PostgreSQL takes minutes for the correlated subqueries of Q17 and Q20.
+const INDEX: &str = "CREATE INDEX ON lineitem (l_partkey, l_suppkey)";
+
+/// What stands for the marks of each query, parted by commas.
+const VALUES: [&str; 22] = [
+    "90",
+    "15,BRASS,EUROPE",
+    "BUILDING,1995-03-15",
+    "1993-07-01",
+    "ASIA,1994-01-01",
+    "1994-01-01,0.06,24",
+    "FRANCE,GERMANY",
+    "BRAZIL,AMERICA,ECONOMY ANODIZED STEEL",
+    "green",
+    "1993-10-01",
+    "GERMANY,0.001",
+    "MAIL,SHIP,1994-01-01",
+    "special,requests",
+    "1995-09-01",
+    "1996-01-01",
+    "Brand#45,MEDIUM POLISHED,49,14,23,45,19,3,36,9",
+    "Brand#23,MED BOX",
+    "300",
+    "Brand#12,Brand#23,Brand#34,1,10,20",
+    "forest,1994-01-01,CANADA",
+    "SAUDI ARABIA",
+    "13,31,23,29,30,18,17",
+];
+
+/// Makes the tables, and asks each query.
+pub(super) async fn measure(port: u16) -> Result<Vec<Answer>> {
+    let client = connect(port).await?;
+    client.batch_execute(TABLES).await?;
+    copy(&client, "region", RegionGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "nation", NationGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "part", PartGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "supplier", SupplierGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "partsupp", PartSuppGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "customer", CustomerGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "orders", OrderGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "lineitem", LineItemGenerator::new(SCALE, 1, 1)).await?;
+    client.batch_execute(INDEX).await?;
+    client.batch_execute("VACUUM ANALYZE").await?;
+    let mut answers = Vec::new();
+    for (number, values) in (1..).zip(VALUES) {
+        let template = tpchgen::q_and_a::queries::query(number).context("TPC-H has 22 queries")?;
+        let query = with_values(&as_one_query(template), ':', &values.split(',').collect::<Vec<_>>());
+        answers.push(ask(&client, &format!("Q{number}"), &query).await?);
+    }
+    Ok(answers)
+}
+
+/// Q15's view becomes a WITH query, as in the specification's variant; Q1's interval loses a precision that PostgreSQL does not read.
+fn as_one_query(template: &str) -> String {
+    match template.split(';').collect::<Vec<_>>()[..] {
+        [view, query, _, _] => {
+            let view = view.replacen("create view", "with", 1).replacen(" as", " as (", 1);
+            format!("{view}) {query}").replace("revenue:s", "revenue")
+        }
+        _ => template.replace("day (3)", "day"),
+    }
+}
