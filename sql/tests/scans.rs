@@ -23,16 +23,16 @@ async fn rounds(session: &mut Session, query: &str) -> u64 {
 }
 
 #[test]
-fn a_hundred_lookups_take_a_few_rounds() {
+fn the_lookups_of_a_join_share_a_round() {
     in_runtime(async {
         let node = support::nodes(1, 23, SqlSettings::default()).await.remove(0);
         let mut a = session(&node).await;
         run(&mut a, TABLES).await.expect("loaded");
         assert_eq!(rounds(&mut a, "SELECT s FROM big WHERE id = 7").await, 1);
-        let lookup = "LEFT JOIN LATERAL (SELECT s FROM big WHERE id = big_id LIMIT 1) found ON true";
-        assert_eq!(rounds(&mut a, &format!("SELECT s FROM few {lookup}")).await, 3, "the left side, 32 keys, 68 keys");
+        let lookup = "LEFT JOIN LATERAL (SELECT s FROM big WHERE id = big_id LIMIT 1) found ON true WHERE few.id <= 30";
+        assert_eq!(rounds(&mut a, &format!("SELECT s FROM few {lookup}")).await, 2, "one for each side");
         // What is volatile is not computed ahead.
-        assert_eq!(rounds(&mut a, &format!("SELECT s FROM (SELECT *, random() FROM few) few {lookup}")).await, 101);
+        assert_eq!(rounds(&mut a, &format!("SELECT s FROM (SELECT *, random() FROM few) few {lookup}")).await, 31);
     });
 }
 

@@ -103,8 +103,6 @@ fn a_dead_node_blocks_nobody_for_long() {
 #[test]
 fn a_definition_knows_the_table_that_another_node_has_just_created() {
     in_runtime(async {
-        let (one, two) = nodes().await;
-        let (mut a, mut b) = (session(&one).await, session(&two).await);
         let texts = [
             "CREATE INDEX ON t (n); DROP TABLE t",
             "DROP TABLE IF EXISTS t",
@@ -114,8 +112,13 @@ fn a_definition_knows_the_table_that_another_node_has_just_created() {
             "SHOW COLUMNS FROM t",
         ];
         for text in texts {
+            // Anew each time: clearing a dropped table takes the past of the one range away from running transactions.
+            let (one, two) = nodes().await;
+            let (mut a, mut b) = (session(&one).await, session(&two).await);
             run(&mut a, "CREATE TABLE t (n int)").await.expect("there is none yet");
             run(&mut b, text).await.expect(text);
+            // Nothing was skipped.
+            assert_eq!(run(&mut a, "DROP TABLE t").await.is_ok(), text.starts_with("SHOW"), "{text}");
         }
     });
 }
