@@ -81,7 +81,7 @@ impl<'p> Cursor<'p> {
     /// The next rows as a batch, by the shortest way; none at the end. It may be called again then.
     pub async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
         let (begun, is_new) = self.begin_call(run);
-        if is_new && gives_batches(self.rel, run) {
+        if is_new && opens_with_batches(self.rel, run) {
             self.state = State::Open(level_async(open(self.rel, run)).await?);
         }
         let batches = if let State::Open(operator) = &mut self.state { operator.batches() } else { None };
@@ -115,7 +115,7 @@ impl<'p> Cursor<'p> {
 }
 
 /// Whether an operator is opened as one that has [`Operator::batches`].
-pub(super) fn gives_batches(rel: &Rel, run: &Execution<'_>) -> bool {
+pub(super) fn opens_with_batches(rel: &Rel, run: &Execution<'_>) -> bool {
     run.vectorizes && (scan::of(rel).is_some() || vectorized::takes(rel, run.plan))
 }
 

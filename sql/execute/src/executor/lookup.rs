@@ -1,8 +1,8 @@
 //! The left side of a look-up join, read ahead so that the look-ups of many rows share their requests.
 //!
 //! ```text
-//!   left    1 2 3 … 16 │ 17 … 80 │ …          each row is kept, with a scan of what it leads to
-//!   right   one round  │ one round            or two, through a secondary index
+//!   left    1 2 3 … 32 │ 33 … 160 │ …         each row is kept, with a scan of what it leads to
+//!   right   one round  │ one round             or two, through a secondary index
 //! ```
 //!
 //! The right side then runs for one row after the other as it would have, and finds its scan begun.

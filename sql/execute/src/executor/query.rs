@@ -13,7 +13,7 @@ use sql_error::stack::DeepStream;
 use sql_plan::QueryPlan;
 use sql_types::{PgType, row_bytes};
 
-use super::cursor::{Cursor, gives_batches};
+use super::cursor::{Cursor, opens_with_batches};
 use super::{Execution, Result, aside};
 use crate::columns::{BatchBuilder, ColumnRows};
 use crate::{Batch, RowStream, Running};
@@ -116,7 +116,8 @@ struct ColumnOutput {
 
 impl ColumnOutput {
     fn of(run: &Execution<'_>) -> Option<Self> {
-        let QueryPlan { rel, outputs, columns, .. } = Some(run.plan).filter(|plan| gives_batches(&plan.rel, run))?;
+        let QueryPlan { rel, outputs, columns, .. } =
+            Some(run.plan).filter(|plan| opens_with_batches(&plan.rel, run))?;
         let place = |id: usize| Some((columns[id].ty.base, rel.columns.iter().position(|own| *own == id)?));
         let builder = BatchBuilder::new(rel.columns.iter().map(|id| (id.to_string(), columns[*id].ty.base)));
         Some(ColumnOutput {

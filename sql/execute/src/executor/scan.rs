@@ -131,8 +131,8 @@ impl<'p> Operator<'p> for TableScan<'p> {
 #[async_trait]
 impl<'p> Batches<'p> for TableScan<'p> {
     async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        let (codec, mut column_of) = (codec_of(self.scan, |id| self.rel.columns.contains(id)), Vec::new());
-        column_of.resize(codec.width(), 0);
+        let codec = codec_of(self.scan, |id| self.rel.columns.contains(id));
+        let mut column_of = vec![0; codec.width()];
         self.rel.columns.iter().enumerate().for_each(|(column, id)| column_of[id - self.scan.first] = column);
         while !builder.is_full() {
             match self.next_in_page(run)? {
