@@ -103,7 +103,8 @@ impl AggregateFunction {
             (Kind::Min | Kind::Max, [PgType::Name]) | (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => {
                 (Some(Text), Text.into())
             }
-            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'U' | 'P' | 'R') => {
+            (Kind::Min | Kind::Max, [PgType::Cidr]) => (Some(PgType::Inet), PgType::Inet.into()),
+            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'U' | 'P' | 'R' | 'V') => {
                 (None, Type { domain: None, ..args[0].clone() })
             }
             (Kind::AnyValue, [_]) => (None, args[0].clone()),

@@ -4,18 +4,34 @@ use std::sync::LazyLock;
 
 use super::registry::Registry;
 use super::{
-    arrays, digest, enums, extract, format, json, json_build, json_parts, json_path, like, make, math, moments,
-    ordered_set, ranges, regexp, series, strings, system, template,
+    arrays, bits, digest, enums, extract, format, json, json_build, json_parts, json_path, json_records, like, make,
+    math, moments, networks, ordered_set, ranges, regexp, series, strings, system, template, tsvectors,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     let mut registry = Registry::default();
-    let cheap =
-        [moments::register, extract::register, make::register, template::register, system::register, ranges::register];
+    let cheap = [
+        moments::register,
+        extract::register,
+        make::register,
+        template::register,
+        system::register,
+        ranges::register,
+        networks::register,
+    ];
     cheap.iter().for_each(|register| register(&mut registry));
     registry.mark_all_cheap();
-    let of_text = [strings::register, format::register, like::register, regexp::register, digest::register];
-    let of_json = [json::register, json_build::register, json_parts::register, json_path::register];
+    let of_text = [
+        strings::register,
+        format::register,
+        like::register,
+        regexp::register,
+        digest::register,
+        bits::register,
+        tsvectors::register,
+    ];
+    let of_json =
+        [json::register, json_build::register, json_parts::register, json_path::register, json_records::register];
     let others = [math::register, series::register, arrays::register, ordered_set::register, enums::register];
     of_text.iter().chain(&of_json).chain(&others).for_each(|register| register(&mut registry));
     registry.add_catalog_functions();

@@ -66,11 +66,11 @@ fn document(a: &[Datum]) -> &str {
     text(&a[0]).trim_ascii()
 }
 
-fn wrong_kind(message: &str) -> SqlError {
+pub(super) fn wrong_kind(message: &str) -> SqlError {
     SqlError::new(code::INVALID_PARAMETER_VALUE, message)
 }
 
-fn kind_of(value: &str) -> &'static str {
+pub(super) fn kind_of(value: &str) -> &'static str {
     match value.as_bytes().first() {
         Some(b'{') => "object",
         Some(b'[') => "array",
@@ -82,7 +82,7 @@ fn kind_of(value: &str) -> &'static str {
 }
 
 /// The elements of an array, or the keys and values of an object in turn.
-fn parts(value: &str) -> impl Iterator<Item = &str> {
+pub(super) fn parts(value: &str) -> impl Iterator<Item = &str> {
     let mut rest = value.get(1..value.len().saturating_sub(1)).unwrap_or_default().trim_ascii();
     std::iter::from_fn(move || {
         let (mut depth, mut is_quoted, mut is_escaped) = (0_isize, false, false);
@@ -120,7 +120,7 @@ fn object(a: &[Datum]) -> Result<impl Iterator<Item = (&str, &str)>, SqlError> {
 }
 
 /// The text of a string.
-fn unquoted(string: &str) -> Result<std::borrow::Cow<'_, str>, SqlError> {
+pub(super) fn unquoted(string: &str) -> Result<std::borrow::Cow<'_, str>, SqlError> {
     if !string.contains('\\') {
         return Ok(string.trim_matches('"').into());
     }
@@ -130,7 +130,7 @@ fn unquoted(string: &str) -> Result<std::borrow::Cow<'_, str>, SqlError> {
 }
 
 /// The value of the last member with this key.
-fn member<'a>(value: &'a str, key: &str) -> Result<Option<&'a str>, SqlError> {
+pub(super) fn member<'a>(value: &'a str, key: &str) -> Result<Option<&'a str>, SqlError> {
     members(value).try_fold(None, |found, (name, value)| Ok(if unquoted(name)? == key { Some(value) } else { found }))
 }
 
@@ -173,7 +173,7 @@ fn give(part: Option<&str>, ty: PgType) -> Result<Datum, SqlError> {
     })
 }
 
-fn rows(values: impl Iterator<Item = Result<Datum, SqlError>>) -> Result<Rows, SqlError> {
+pub(super) fn rows(values: impl Iterator<Item = Result<Datum, SqlError>>) -> Result<Rows, SqlError> {
     let checked = values.enumerate().map(|(count, value)| sql_context::interrupt::check_at(count).and(value));
     Ok(Box::new(checked.collect::<Result<Vec<_>, _>>()?.into_iter().map(Ok)))
 }

@@ -14,6 +14,7 @@
 
 mod aggregate;
 mod arrays;
+mod bits;
 mod builtin;
 mod digest;
 mod enums;
@@ -23,10 +24,12 @@ mod json;
 mod json_build;
 mod json_parts;
 mod json_path;
+mod json_records;
 mod like;
 mod make;
 mod math;
 mod moments;
+mod networks;
 mod ordered_set;
 mod ranges;
 mod regexp;
@@ -36,6 +39,7 @@ mod series;
 mod strings;
 mod system;
 mod template;
+mod tsvectors;
 
 pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
 pub use like::like_prefix;

@@ -207,7 +207,7 @@ impl Overload {
     }
 }
 
-/// The functions that may run on a thread that serves clients, besides those of dates, of ranges and of the session.
+/// The functions that may run on a thread that serves clients, besides those of dates, of ranges, of addresses and of the session.
 const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length char_length character_length octet_length substr left \
     right abs sign ceil ceiling floor round trunc mod random greatest least & | # << >> [] [:] cardinality array_length array_append unnest \
     generate_series";

@@ -18,7 +18,7 @@
 use kv::encoding::{self, Decimal};
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Dimension, Interval, Numeric, PgType, UserKind};
+use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, TsVector, UserKind, bits};
 
 mod jsonb;
 mod range;
@@ -110,6 +110,12 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Jsonb(value) => jsonb::put(out, value),
         Datum::Bytea(value) => encoding::put_bytes(out, value),
         Datum::Uuid(value) => encoding::put_bytes(out, value),
+        Datum::Network(value) => encoding::put_bytes(out, &value.to_key()),
+        Datum::TsVector(value) => encoding::put_bytes(out, &value.to_key()),
+        Datum::Bits(value) => {
+            encoding::put_bytes(out, &bits::to_octets(value));
+            encoding::put_i64(out, value.len() as i64);
+        }
         Datum::Enum(value) => encoding::put_bytes(out, &value.key),
         Datum::Interval(value) => {
             let all = value.comparable_micros();
@@ -176,6 +182,14 @@ fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeEr
         PgType::Numeric => Datum::Numeric(from_decimal(encoding::take_decimal(input)?)),
         PgType::Bytea | PgType::User(UserKind::Enum, _) => Datum::Bytea(encoding::take_bytes(input)?),
         PgType::Uuid => Datum::Uuid(encoding::take_bytes(input)?.try_into().map_err(|_| wrong())?),
+        PgType::Inet | PgType::Cidr => {
+            Datum::Network(Network::from_key(&encoding::take_bytes(input)?, ty).ok_or_else(wrong)?)
+        }
+        PgType::TsVector => Datum::TsVector(TsVector::from_key(&encoding::take_bytes(input)?).ok_or_else(wrong)?),
+        PgType::Bit | PgType::Varbit => {
+            let (octets, length) = (encoding::take_bytes(input)?, encoding::take_i64(input)?);
+            Datum::Bits(bits::from_octets(&octets, length).ok_or_else(wrong)?)
+        }
         PgType::Interval => {
             let (days, micros) = (encoding::take_i64(input)?, encoding::take_i64(input)?);
             Datum::Interval(Interval::new((days / 30) as i32, (days % 30) as i32, micros))

@@ -4,7 +4,7 @@ use sql_types::{Cut, Datum, Dimension, Interval, Numeric, PgType, compare, range
 
 use super::*;
 
-const TYPES: [PgType; 25] = [
+const TYPES: [PgType; 30] = [
     PgType::Bool,
     PgType::Int2,
     PgType::Int4,
@@ -30,6 +30,11 @@ const TYPES: [PgType; 25] = [
     PgType::NumRange,
     PgType::NumMultirange,
     PgType::NumRangeArray,
+    PgType::Inet,
+    PgType::Cidr,
+    PgType::Varbit,
+    PgType::VarbitArray,
+    PgType::TsVector,
 ];
 
 fn numeric() -> impl Strategy<Value = Numeric> {
@@ -39,6 +44,12 @@ fn numeric() -> impl Strategy<Value = Numeric> {
         2 => (any::<i128>(), 0..40u32).prop_map(|(digits, scale)| Numeric::new(BigInt::from(digits), scale)),
         1 => prop_oneof![Just(Numeric::NaN), Just(Numeric::Infinity), Just(Numeric::NegativeInfinity)],
     ]
+}
+
+/// The values whose text matches a pattern.
+fn written(pattern: &'static str, ty: PgType) -> BoxedStrategy<Datum> {
+    let read = move |text: String| sql_types::parse_text(&text, ty, -1, &sql_types::TypeSettings::default());
+    pattern.prop_map(move |text| read(text).expect("the pattern is of the type")).boxed()
 }
 
 /// Values of a type, NULL among them.
@@ -59,6 +70,13 @@ fn datum(ty: PgType) -> BoxedStrategy<Datum> {
         PgType::Timestamp => any::<i64>().prop_map(Datum::Timestamp).boxed(),
         PgType::TimestampTz => any::<i64>().prop_map(Datum::TimestampTz).boxed(),
         PgType::Interval => interval.prop_map(|(m, d, u)| Datum::Interval(Interval::new(m, d, u))).boxed(),
+        PgType::Inet | PgType::Cidr => written(r"([01]\.0\.(0|128)\.[01]|[01]::[01])/(0|8|9|17|32)", PgType::Inet)
+            .prop_map(
+                move |value| if let Datum::Network(network) = value { Datum::Network(network.cast(ty)) } else { value },
+            )
+            .boxed(),
+        PgType::Varbit => written("1?0{0,9}[01]{0,2}", ty),
+        PgType::TsVector => written("([ab]{1,2}(:[12][AB]?(,3)?)? ){0,3}", ty),
         PgType::Uuid => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         PgType::Json => Just(Datum::Json("{\"a\": 1}".into())).boxed(),
         PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".into())).boxed(),

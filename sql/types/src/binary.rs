@@ -10,7 +10,10 @@ use super::datetime::{
 };
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, pad};
-use super::{ArrayValue, Datum, Dimension, Interval, Numeric, PgType, TypeSettings, UserKind, json, parse_text};
+use super::{
+    ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, TsVector, TypeSettings, UserKind, bits, json,
+    parse_text,
+};
 
 fn insufficient() -> SqlError {
     SqlError::new("08P01", "insufficient data left in message")
@@ -74,6 +77,9 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
             })?)
         }
         PgType::Uuid => Datum::Uuid(fixed(bytes)?),
+        PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty)?),
+        PgType::Bit | PgType::Varbit => bits::fit(bits::from_bytes(bytes)?, ty, typmod, false)?,
+        PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes)?),
         PgType::Json => {
             let text = utf8(bytes)?;
             json::validate(text)?;
@@ -153,6 +159,9 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
             out.extend_from_slice(&value.months.to_be_bytes());
         }
         Datum::Uuid(bytes) => out.extend_from_slice(bytes),
+        Datum::Network(value) => out.extend(value.to_bytes()),
+        Datum::Bits(value) => out.extend(bits::to_bytes(value)),
+        Datum::TsVector(value) => out.extend(value.to_bytes()),
         Datum::Jsonb(value) => {
             out.push(1);
             out.extend_from_slice(value.as_bytes());

@@ -9,6 +9,9 @@
 //! | date → timestamp → timestamptz | implicit; back by assignment |
 //! | int → oid, regclass | implicit |
 //! | range → multirange | explicit |
+//! | cidr → inet | implicit; back by assignment |
+//! | bit ↔ bit varying | implicit |
+//! | bit ↔ int4, int8 | explicit |
 //!
 //! A literal of no type yet (`unknown`) becomes anything implicitly.
 //!
@@ -25,7 +28,7 @@ use super::datetime::{
 use super::interval::Qualifier;
 use super::text::float::{parse_f32, parse_f64};
 use super::text::{char_byte, char_text, fit_string, truncate_name};
-use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, format_type, json, parse_text, to_text};
+use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text};
 
 /// Where a cast is applied without being asked for; each level includes those before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +84,9 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
             Some(Implicit)
         }
         (PgType::Time, PgType::Interval) => Some(Implicit),
+        (PgType::Cidr, PgType::Inet) | (PgType::Bit, PgType::Varbit) | (PgType::Varbit, PgType::Bit) => Some(Implicit),
+        (PgType::Inet, PgType::Cidr) => Some(Assignment),
+        (PgType::Bit, PgType::Int4 | PgType::Int8) | (PgType::Int4 | PgType::Int8, PgType::Bit) => Some(Explicit),
         (PgType::Timestamp | PgType::TimestampTz, PgType::Date | PgType::Time)
         | (PgType::TimestampTz, PgType::Timestamp)
         | (PgType::Interval, PgType::Time)
@@ -150,8 +156,14 @@ fn convert(
         (Datum::Text(text), PgType::Interval) if from != PgType::Unknown => {
             Qualifier::of_typmod(typmod).apply(super::interval::parse(text, -1)?).map(Datum::Interval)
         }
+        (Datum::Text(text), PgType::Bit | PgType::Varbit) => bits::fit(bits::parse(text)?, to, typmod, cut),
         (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
         (Datum::Record(row), PgType::User(..)) => record::cast_record(row, to, cut, settings),
+        (Datum::Network(network), to) => Ok(Datum::Network(network.cast(to))),
+        (Datum::Bits(value), to) => bits::fit(value.clone(), to, typmod, cut),
+        (number, PgType::Bit) => {
+            Ok(Datum::Bits(bits::of_integer(number.as_i64().unwrap_or(0), typmod.max(1) as usize).collect()))
+        }
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
         (Datum::Jsonb(text), PgType::Bool) => match text.as_str() {
             "true" => Ok(Datum::Bool(true)),
@@ -183,6 +195,8 @@ fn to_string(
         Datum::Text(text) => text,
         // A cast writes true and false in full; the text format has t and f.
         Datum::Bool(value) if to != PgType::Name => value.to_string(),
+        // A cast writes the length of every prefix; the text format leaves out that of a single host.
+        Datum::Network(network) if to != PgType::Name => network.in_full(),
         Datum::Int4(code) if to == PgType::QChar => {
             char_text(i8::try_from(code).map_err(|_| SqlError::new("22003", "\"char\" out of range"))? as u8)
         }
@@ -217,6 +231,13 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
             &parsed
         }
         Datum::Bool(value) => return Ok(Datum::Int4(i32::from(*value))),
+        Datum::Bits(value) => {
+            return match (to, value.len()) {
+                (PgType::Int4, 0..=32) => Ok(Datum::Int4(bits::to_integer(value) as i32)),
+                (PgType::Int8, 0..=64) => Ok(Datum::Int8(bits::to_integer(value))),
+                _ => Err(out_of_range()),
+            };
+        }
         Datum::Oid(oid) if to == PgType::Int4 => return Ok(Datum::Int4(*oid as i32)),
         other => other,
     };

@@ -8,7 +8,7 @@ pub use array::{ArrayValue, Dimension};
 pub use range::{Cut, RangeValue, Span};
 pub use record::RecordValue;
 
-use super::{Field, Numeric, PgType, UserKind};
+use super::{Field, Network, Numeric, PgType, TsVector, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -63,6 +63,12 @@ pub enum Datum {
     Record(Box<RecordValue>),
     /// A value of an enum.
     Enum(std::sync::Arc<EnumValue>),
+    /// inet, cidr.
+    Network(Network),
+    /// bit, bit varying.
+    Bits(Vec<bool>),
+    /// tsvector.
+    TsVector(TsVector),
 }
 
 /// A value of an enum.
@@ -99,6 +105,8 @@ impl Datum {
         match self {
             Datum::Text(text) | Datum::Json(text) | Datum::Jsonb(text) => text.len(),
             Datum::Bytea(bytes) => bytes.len(),
+            Datum::Bits(bits) => bits.len(),
+            Datum::TsVector(vector) => vector.size_bytes() + vector.words().len() * 2 * size_of::<String>(),
             Datum::Record(record) => row_bytes(&record.values),
             Datum::Array(array) => row_bytes(&array.values),
             Datum::Range(range) => {
@@ -139,6 +147,9 @@ impl Datum {
             Datum::Range(range) => range.ty,
             Datum::Oid(_) => PgType::Oid,
             Datum::Record(_) => PgType::Record,
+            Datum::Network(network) => network.ty(),
+            Datum::Bits(_) => PgType::Varbit,
+            Datum::TsVector(_) => PgType::TsVector,
             Datum::Enum(value) => PgType::User(UserKind::Enum, value.type_oid),
         })
     }

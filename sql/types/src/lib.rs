@@ -20,6 +20,7 @@
 
 mod arithmetic;
 mod binary;
+pub mod bits;
 mod bytea;
 mod cast;
 mod compare;
@@ -30,6 +31,7 @@ mod full_type;
 mod golden;
 pub mod interval;
 pub mod json;
+mod network;
 pub mod numeric;
 mod pg_type;
 pub mod range;
@@ -37,6 +39,7 @@ mod settings;
 mod sql_name;
 mod text;
 mod time_zone;
+mod tsvector;
 mod user;
 
 pub use arithmetic::{
@@ -48,10 +51,12 @@ pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::row_bytes;
 pub use datum::{ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span};
 pub use full_type::{Domain, Field, Type};
+pub use network::Network;
 pub use numeric::Numeric;
 pub use pg_type::{PgType, UserKind};
 pub use settings::{Names, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
 pub use text::{format_text, parse_text, to_text};
 pub use time_zone::{TimeZone, parse_offset};
+pub use tsvector::TsVector;
 pub use user::{UserType, UserTypes};

@@ -137,6 +137,11 @@ pg_types! {
     TsTzMultirange, TsTzMultirangeArray: "tstzmultirange", 4534, 6153, -1, 'R';
     DateMultirange, DateMultirangeArray: "datemultirange", 4535, 6155, -1, 'R';
     Int8Multirange, Int8MultirangeArray: "int8multirange", 4536, 6157, -1, 'R';
+    Inet, InetArray: "inet", 869, 1041, -1, 'I';
+    Cidr, CidrArray: "cidr", 650, 651, -1, 'I';
+    Bit, BitArray: "bit", 1560, 1561, -1, 'V';
+    Varbit, VarbitArray: "varbit", 1562, 1563, -1, 'V';
+    TsVector, TsVectorArray: "tsvector", 3614, 3643, -1, 'U';
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
@@ -230,7 +235,14 @@ impl PgType {
     pub const fn is_preferred(self) -> bool {
         matches!(
             self,
-            PgType::Bool | PgType::Text | PgType::Oid | PgType::Float8 | PgType::TimestampTz | PgType::Interval
+            PgType::Bool
+                | PgType::Text
+                | PgType::Oid
+                | PgType::Float8
+                | PgType::TimestampTz
+                | PgType::Interval
+                | PgType::Inet
+                | PgType::Varbit
         )
     }
 

@@ -5,7 +5,7 @@ use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInf
 
 use super::interval::Qualifier;
 use super::numeric::{numeric_typmod, precision_and_scale};
-use super::{PgType, TypeSettings};
+use super::{PgType, TypeSettings, bits};
 
 /// With an OID behind it, stands for the name of a type where no catalog is at hand.
 const PLACEHOLDER: &str = "type#";
@@ -27,6 +27,7 @@ pub fn from_sql_name(name: &str) -> Option<PgType> {
         "decimal" | "dec" => PgType::Numeric,
         "character varying" | "char varying" | "string" => PgType::Varchar,
         "character" => PgType::Bpchar,
+        "bit varying" => PgType::Varbit,
         // A quoted "char" is another type; unquoted it is character.
         "char" if !name.contains('"') => PgType::Bpchar,
         "timestamp without time zone" => PgType::Timestamp,
@@ -64,6 +65,9 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
             Ok((PgType::Bpchar, character_modifier(length, 1, "char")?))
         }
         DataType::Bytea => plain(PgType::Bytea),
+        DataType::Bit(length) => Ok((PgType::Bit, bits_modifier(length.unwrap_or(1), PgType::Bit)?)),
+        DataType::BitVarying(None) => plain(PgType::Varbit),
+        DataType::BitVarying(Some(length)) => Ok((PgType::Varbit, bits_modifier(*length, PgType::Varbit)?)),
         DataType::Date => plain(PgType::Date),
         DataType::Time(precision, zone) if !has_zone(zone) => Ok((PgType::Time, seconds_modifier(precision)?)),
         DataType::Timestamp(precision, zone) => {
@@ -85,16 +89,12 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 29] = [
+const ABSENT: [&str; 23] = [
     "aclitem",
-    "bit",
-    "bit varying",
     "box",
-    "cidr",
     "cid",
     "circle",
     "cstring",
-    "inet",
     "jsonpath",
     "line",
     "lseg",
@@ -112,8 +112,6 @@ const ABSENT: [&str; 29] = [
     "timetz",
     "tid",
     "tsquery",
-    "tsvector",
-    "varbit",
     "xml",
 ];
 
@@ -152,6 +150,7 @@ fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlErr
     let typmod = match (ty, numbers.as_slice()) {
         (PgType::Varchar | PgType::Bpchar, [length]) => length_modifier(Some(*length), ty.typname())?,
         (PgType::Bpchar, []) if name.eq_ignore_ascii_case("char") => 5,
+        (PgType::Bit | PgType::Varbit, [length]) => bits_modifier(u64::try_from(*length).unwrap_or(0), ty)?,
         (PgType::Numeric, [precision]) => checked_numeric_modifier(*precision, 0)?,
         (PgType::Numeric, [precision, scale]) => checked_numeric_modifier(*precision, *scale)?,
         (PgType::Timestamp | PgType::TimestampTz | PgType::Time, [digits]) => seconds_modifier(&Some(*digits as u64))?,
@@ -199,6 +198,15 @@ fn length_modifier(length: Option<i64>, name: &str) -> Result<i32, SqlError> {
     }
 }
 
+fn bits_modifier(length: u64, ty: PgType) -> Result<i32, SqlError> {
+    let demand = match length {
+        0 => "must be at least 1".to_owned(),
+        1..=bits::LENGTH_MAX => return Ok(length as i32),
+        _ => format!("cannot exceed {}", bits::LENGTH_MAX),
+    };
+    Err(SqlError::new("22023", format!("length for type {} {demand}", ty.typname())))
+}
+
 /// The typmod of an interval type with these fields (`day to second`; empty for all) and digits of a second.
 ///
 /// # Errors
@@ -221,7 +229,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         return format!("{}[]", format_type(element, typmod));
     }
     let length = if typmod > 4 { format!("({})", typmod - 4) } else { String::new() };
-    let seconds = if typmod >= 0 { format!("({typmod})") } else { String::new() };
+    let modifier = if typmod >= 0 { format!("({typmod})") } else { String::new() };
     match ty {
         PgType::Bool => "boolean".into(),
         PgType::Int2 => "smallint".into(),
@@ -232,14 +240,16 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Varchar => format!("character varying{length}"),
         PgType::Bpchar if typmod < 4 => "bpchar".into(),
         PgType::Bpchar => format!("character{length}"),
+        PgType::Bit => format!("bit{modifier}"),
+        PgType::Varbit => format!("bit varying{modifier}"),
         PgType::QChar => "\"char\"".into(),
         PgType::Numeric => match precision_and_scale(typmod) {
             Some((precision, scale)) => format!("numeric({precision},{scale})"),
             None => "numeric".into(),
         },
-        PgType::Timestamp => format!("timestamp{seconds} without time zone"),
-        PgType::TimestampTz => format!("timestamp{seconds} with time zone"),
-        PgType::Time => format!("time{seconds} without time zone"),
+        PgType::Timestamp => format!("timestamp{modifier} without time zone"),
+        PgType::TimestampTz => format!("timestamp{modifier} with time zone"),
+        PgType::Time => format!("time{modifier} without time zone"),
         PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
         PgType::User(_, oid) => format!("{}{oid}", PLACEHOLDER),
         other => other.typname().into(),

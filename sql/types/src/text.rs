@@ -9,7 +9,9 @@ use std::fmt::Write as _;
 
 use sql_error::SqlError;
 
-use super::{Datum, Numeric, PgType, TypeSettings, UserKind, bytea, datetime, format_type, interval, json};
+use super::{
+    Datum, Network, Numeric, PgType, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval, json,
+};
 
 /// Reads a value in text format, applying the modifier (-1 for none).
 ///
@@ -35,6 +37,9 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::TimestampTz => datetime::parse_timestamptz(text, typmod, settings).map(Datum::TimestampTz),
         PgType::Interval => interval::parse(text, typmod).map(Datum::Interval),
         PgType::Uuid => parse_uuid(text).map(Datum::Uuid),
+        PgType::Inet | PgType::Cidr => Network::parse(text, ty).map(Datum::Network),
+        PgType::Bit | PgType::Varbit => bits::fit(bits::parse(text)?, ty, typmod, false),
+        PgType::TsVector => text.parse().map(Datum::TsVector),
         PgType::Json => json::validate(text).map(|()| Datum::Json(text.to_owned())),
         PgType::Jsonb => json::canonical(text).map(Datum::Jsonb),
         PgType::Int2Vector | PgType::OidVector => array::parse_vector(text, ty, settings),
@@ -82,6 +87,9 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::TimestampTz(micros) => out.write_str(&datetime::format_timestamptz(*micros, &settings.timezone)),
         Datum::Interval(value) => write!(out, "{value}"),
         Datum::Uuid(bytes) => write!(out, "{}", uuid::Uuid::from_bytes(*bytes).hyphenated()),
+        Datum::Network(value) => write!(out, "{value}"),
+        Datum::Bits(bits) => bits.iter().try_for_each(|bit| out.write_char(if *bit { '1' } else { '0' })),
+        Datum::TsVector(value) => write!(out, "{value}"),
         Datum::Json(value) | Datum::Jsonb(value) => out.write_str(value),
         Datum::Array(value) => {
             array::format(value, user::without_domain(ty, datum), typmod, settings, out);

@@ -99,6 +99,9 @@ impl Binder<'_> {
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
                 Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))
             }
+            (_, [row, _]) if row.ty.domain.is_some() && name.contains("_populate_record") => {
+                Err(SqlError::unsupported(format!("the function {name} of a domain")))
+            }
             ("greatest" | "least", [_, ..]) => {
                 let (args, ty) = self.unify(args, &name.to_uppercase())?;
                 check_comparable(&ty, "ordering")?;

@@ -1,7 +1,7 @@
 //! Literals and parameters.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType, Type, interval, interval_modifier};
+use sql_types::{Datum, PgType, Type, bits, interval, interval_modifier};
 use sqlparser::ast::{self, Value};
 
 use super::{Binder, Result, fail};
@@ -19,6 +19,8 @@ impl Binder<'_> {
             | Value::UnicodeStringLiteral(text)
             | Value::NationalStringLiteral(text) => string(text),
             Value::DollarQuotedString(text) => string(&text.value),
+            Value::SingleQuotedByteStringLiteral(digits) => bit_string('b', digits)?,
+            Value::HexStringLiteral(digits) => bit_string('x', digits)?,
             Value::Boolean(value) => Expr::boolean(*value),
             Value::Null => null(),
             Value::Placeholder(name) => match name.strip_prefix('$').and_then(|digits| digits.parse().ok()) {
@@ -46,6 +48,10 @@ pub(super) fn string(text: &str) -> Expr {
 
 pub(super) fn integer(value: i32) -> Expr {
     Expr::constant(Datum::Int4(value), PgType::Int4)
+}
+
+fn bit_string(base: char, digits: &str) -> Result<Expr> {
+    Ok(Expr::constant(Datum::Bits(bits::parse(&format!("{base}{digits}"))?), PgType::Bit))
 }
 
 /// A number as PostgreSQL types it: integer, bigint, or numeric.

@@ -1,7 +1,6 @@
 //! The names of types, and the literals that begin with one that is a keyword.
 
 use sql_context::names::Category;
-use sql_error::SqlError;
 use sqlparser::ast::{
     ArrayElemTypeDef, CharacterLength, DataType, DateTimeField, ExactNumberInfo, Expr, Ident, Interval, IntervalFields,
     ObjectName, TimezoneInfo,
@@ -81,7 +80,9 @@ impl Grammar<'_, '_> {
             "character" | "char" | "varchar" | "national" | "nchar" => self.character_type(),
             "timestamp" | "time" => self.time_type(),
             "bit" => {
-                Err(SqlError::unsupported(if self.at("bit varying") { "the type bit varying" } else { "the type bit" }))
+                self.advance();
+                let make = if self.take("varying") { DataType::BitVarying } else { DataType::Bit };
+                self.length().map(make)
             }
             "interval" => {
                 self.advance();
@@ -180,6 +181,9 @@ impl Grammar<'_, '_> {
                 // Here, unlike in a cast, no length means any length.
                 DataType::Char(None) | DataType::Character(None) => {
                     self.string_of_type(named_type(vec![Ident::new("bpchar")].into(), Vec::new()))
+                }
+                DataType::Bit(None) => {
+                    self.string_of_type(named_type(vec![Ident::with_quote('"', "bit")].into(), Vec::new()))
                 }
                 other => self.string_of_type(other),
             };

@@ -61,6 +61,9 @@ fn format_type(context: &Context, arguments: &[Datum]) -> Datum {
         (Some(oid), typmod) => match (context.catalog.user_types().by_oid(oid), typmod) {
             (Some(PgType::Bpchar), None) => "character".to_owned(),
             (Some(PgType::BpcharArray), None) => "character[]".to_owned(),
+            // Without the quotes it would be read back as bit(1).
+            (Some(PgType::Bit), Some(..0)) => "\"bit\"".to_owned(),
+            (Some(PgType::BitArray), Some(..0)) => "\"bit\"[]".to_owned(),
             (Some(ty), typmod) => context.type_name(ty, typmod.unwrap_or(-1)),
             (None, _) => "???".to_owned(),
         },

@@ -158,7 +158,7 @@ pub(super) fn physical(ty: PgType) -> (bool, char, char) {
         (PgType::Name | PgType::Uuid, _) => (false, 'c', 'p'),
         (PgType::Int2Vector | PgType::OidVector, _) => (false, 'i', 'p'),
         (ty, _) if ty.element().unwrap_or(ty).is_row() => (false, 'd', 'x'),
-        (PgType::Numeric, _) => (false, 'i', 'm'),
+        (PgType::Numeric | PgType::Inet | PgType::Cidr, _) => (false, 'i', 'm'),
         _ if ty.subtype().is_some_and(|subtype| subtype.typlen() == 8) => (false, 'd', 'x'),
         (_, -2) => (false, 'c', 'p'),
         _ => (false, 'i', 'x'),

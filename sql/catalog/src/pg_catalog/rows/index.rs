@@ -80,6 +80,7 @@ fn operator_classes() -> Vec<(u32, u32)> {
 fn comparison_type(ty: PgType) -> u32 {
     match ty {
         PgType::Varchar => PgType::Text.oid(),
+        PgType::Cidr => PgType::Inet.oid(),
         ty if ty.is_oid() && ty != PgType::Xid => PgType::Oid.oid(),
         // anyenum
         ty if ty.category() == 'E' => 3500,

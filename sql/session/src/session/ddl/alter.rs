@@ -457,6 +457,7 @@ fn holds_all(ty: PgType, old: i32, new: i32) -> bool {
         // Digits behind the point are kept as they were written.
         (PgType::Numeric, Some((old, old_scale)), Some((new, new_scale))) => new >= old && new_scale == old_scale,
         (PgType::Numeric, _, _) => false,
+        (PgType::Bit, _, _) => new == old,
         _ => new >= old,
     }
 }

@@ -190,6 +190,7 @@ impl Sizes {
                 sizes.characters = int(typmod - 4);
                 sizes.octets = int((typmod - 4).saturating_mul(4));
             }
+            PgType::Bit | PgType::Varbit if typmod > 0 => sizes.characters = int(typmod),
             PgType::Text | PgType::Varchar | PgType::Bpchar => sizes.octets = int(1 << 30),
             PgType::Int2 | PgType::Int4 | PgType::Int8 => {
                 (sizes.precision, sizes.radix, sizes.scale) = (int(i32::from(ty.typlen()) * 8), int(2), int(0));
