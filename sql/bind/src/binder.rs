@@ -11,6 +11,7 @@ mod domain;
 mod expression;
 mod from;
 mod grouping;
+mod json_record;
 mod literal;
 mod names;
 mod operator;

@@ -13,6 +13,7 @@ use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
 use super::call::{function_name, positional};
 use super::column_name::name_of;
 use super::expression::fields_of;
+use super::json_record::needs_definitions;
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
 use super::{Binder, Clause, Output, Result, fail, name_parts, normalize};
@@ -165,6 +166,11 @@ impl Binder<'_> {
                 ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, sample))?, item), alias)
             }
             TableFactor::Function { name, alias, args, with_ordinality, .. } => {
+                if let Ok(function) = function_name(name)
+                    && needs_definitions(&function)
+                {
+                    return self.defined_records(&function, args, *with_ordinality, alias.as_ref());
+                }
                 let mut calls = Vec::new();
                 if matches!(name.0[0].as_ident(), Some(word) if word.quote_style.is_none() && word.value == ROWS_FROM) {
                     for call in args {
@@ -287,7 +293,7 @@ impl Binder<'_> {
     }
 
     /// The rows of functions. A row that one returns is taken apart into columns.
-    fn functions(
+    pub(super) fn functions(
         &mut self,
         calls: Vec<(String, Expr)>,
         is_numbered: bool,
