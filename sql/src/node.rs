@@ -18,7 +18,9 @@ impl SqlNode {
     /// # Errors
     /// When the catalog cannot be read.
     pub async fn start(config: SqlNodeConfig) -> Result<SqlNode, SqlError> {
-        Ok(SqlNode { shared: Shared::start(config).await? })
+        let shared = Shared::start(config).await?;
+        Session::sweep_temporary_schemas(&shared);
+        Ok(SqlNode { shared })
     }
 
     /// What a client of the node holds beside its session: what its connection has in hand.

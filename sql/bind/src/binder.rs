@@ -10,9 +10,11 @@ mod conditional;
 mod domain;
 mod expression;
 mod from;
+mod generated;
 mod grouping;
 mod json_record;
 mod literal;
+mod lock;
 mod names;
 mod operator;
 mod order;
@@ -22,13 +24,15 @@ mod scope;
 mod select;
 mod subquery;
 mod type_name;
+mod view;
 mod window;
 mod with;
 
-pub use names::{check_collation, find_table, name_parts, normalize};
+pub use names::{check_collation, find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
 pub use scope::{Clause, ColumnInfo};
 pub use type_name::{find_type, find_type_named};
+pub use with::Steps;
 
 use std::collections::BTreeSet;
 
@@ -59,6 +63,13 @@ pub struct Binder<'a> {
     pub tables: BTreeSet<u32>,
     /// A function that was called and moves sequences.
     pub moves_sequences: Option<&'static str>,
+    /// Whether a query says FOR UPDATE.
+    pub locks_rows: bool,
+    /// Whether a WITH query changes rows.
+    pub has_steps: bool,
+    /// How many levels the views that were read may add to the statement's own.
+    pub view_levels: usize,
+    views: view::Views<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
     scopes: Vec<Scope>,
     /// The WITH queries that can be named, the innermost last.
@@ -81,6 +92,10 @@ impl<'a> Binder<'a> {
             columns: Vec::new(),
             tables: BTreeSet::new(),
             moves_sequences: None,
+            locks_rows: false,
+            has_steps: false,
+            view_levels: 0,
+            views: Default::default(),
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,

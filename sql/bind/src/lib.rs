@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   query ─▶ with ─▶ select ─▶ from ─▶ scope          expression ─▶ operator, call, conditional, subquery ─▶ coerce
-//!                       └▶ grouping, window, order
+//!                       │       └▶ view
+//!                       └▶ grouping, window, order, lock
 //! ```
 //!
 //! A string literal, a NULL and a parameter have the type `unknown` until they meet something, so parameters are typed in the one pass
@@ -16,6 +17,6 @@ mod binder;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, Output, Query, check_collation, find_table, find_type, find_type_named, is_bare,
-    name_parts, normalize,
+    Binder, Clause, ColumnInfo, Output, Query, Steps, check_collation, find_relation, find_table, find_type,
+    find_type_named, is_bare, name_parts, normalize,
 };

@@ -3,11 +3,15 @@
 use kv::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
-use sql_types::{Domain, PgType};
+use sql_types::{Domain, PgType, Type};
 
+mod constraint;
 mod user_type;
+mod view;
 
+pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
+pub use view::{Dependency, ViewDefinition};
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -17,7 +21,7 @@ pub enum Descriptor {
     Database(DatabaseDescriptor),
     /// A schema.
     Schema(SchemaDescriptor),
-    /// A table.
+    /// A table or a view.
     Table(Box<TableDescriptor>),
     /// A sequence.
     Sequence(SequenceDescriptor),
@@ -52,8 +56,8 @@ pub struct SchemaDescriptor {
     pub owner: String,
 }
 
-/// A table.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// A table, a view or a materialized view. A plain view has columns, but no rows and no key.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TableDescriptor {
     /// OID.
     pub id: u32,
@@ -65,7 +69,7 @@ pub struct TableDescriptor {
     pub name: String,
     /// The role that owns it.
     pub owner: String,
-    /// The columns in order of declaration, the hidden row ID included.
+    /// The columns in order of declaration, hidden ones included.
     pub columns: Vec<ColumnDescriptor>,
     /// The ID the next column gets.
     pub next_column_id: u32,
@@ -77,6 +81,15 @@ pub struct TableDescriptor {
     pub indexes: Vec<IndexDescriptor>,
     /// CHECK constraints.
     pub checks: Vec<CheckDescriptor>,
+    /// FOREIGN KEY constraints. Whoever adds one locks the table that it refers to as well.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub foreign_keys: Vec<ForeignKeyDescriptor>,
+    /// Its query, if it is a view.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub view: Option<ViewDefinition>,
+    /// What becomes of a temporary table when a transaction commits; nothing if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_commit: Option<OnCommit>,
     /// Storage parameters, kept and shown, without effect.
     #[serde(default)]
     pub options: Vec<(String, String)>,
@@ -90,6 +103,16 @@ pub struct TableDescriptor {
     /// Who is changing it.
     #[serde(default)]
     pub lock: Option<TableLock>,
+}
+
+/// What a commit does to a temporary table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OnCommit {
+    /// It is emptied.
+    DeleteRows,
+    /// It is dropped.
+    Drop,
 }
 
 /// Who is changing a table.
@@ -132,7 +155,10 @@ pub struct ColumnDescriptor {
     /// The sequence that belongs to the column (serial, identity) and is dropped with it.
     #[serde(default)]
     pub sequence_id: Option<u32>,
-    /// Not named by `*`, not shown: the hidden row ID.
+    /// The SQL text of the expression over the row's other columns that it always equals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generated: Option<String>,
+    /// Not named by `*`, not shown: the hidden row ID, or a virtual column.
     #[serde(default)]
     pub hidden: bool,
 }
@@ -150,8 +176,11 @@ pub enum Identity {
 /// The place of a new table's primary index; all others are OIDs that were drawn for them.
 pub const FIRST_INDEX_ID: u32 = 1;
 
+/// Virtual columns are numbered from here, so that they leave no gaps among the numbers that users see.
+const FIRST_VIRTUAL_COLUMN_ID: u32 = 1 << 30;
+
 /// An index, the primary one included.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct IndexDescriptor {
     /// OID.
     pub id: u32,
@@ -164,8 +193,20 @@ pub struct IndexDescriptor {
     pub columns: Vec<IndexColumn>,
     /// Whether no two rows may have the same (non-NULL) values.
     pub unique: bool,
-    /// Whether it belongs to a PRIMARY KEY or UNIQUE constraint of the same name.
+    /// Whether NULL is a value like any other there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub nulls_not_distinct: bool,
+    /// Whether it belongs to a PRIMARY KEY, UNIQUE or EXCLUDE constraint of the same name.
     pub constraint: bool,
+    /// When that constraint is checked.
+    #[serde(default, skip_serializing_if = "Deferrability::is_immediate")]
+    pub deferrability: Deferrability,
+    /// What an EXCLUDE constraint forbids.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclusion: Option<Exclusion>,
+    /// Of a partial index: the virtual column that is true for the rows which have an entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predicate: Option<u32>,
     /// Over how many buckets it is hash-sharded, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket_count: Option<u32>,
@@ -199,20 +240,6 @@ pub struct IndexColumn {
     pub descending: bool,
     /// NULLs before all other values.
     pub nulls_first: bool,
-}
-
-/// A CHECK constraint.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct CheckDescriptor {
-    /// OID.
-    pub id: u32,
-    /// Name, unique in the table.
-    pub name: String,
-    /// The condition's SQL text.
-    pub expression: String,
-    /// Rows that were there before it may break it.
-    #[serde(default)]
-    pub not_valid: bool,
 }
 
 /// A sequence.
@@ -260,6 +287,21 @@ impl Descriptor {
 }
 
 impl IndexDescriptor {
+    /// Whether two rows with the same values would have one key, so that there are never two, not even for a moment.
+    pub fn has_unique_keys(&self) -> bool {
+        self.unique && self.deferrability.is_immediate()
+    }
+
+    /// Whether its constraint is checked by looking for other rows, once a row is written.
+    pub fn is_checked_afterwards(&self) -> bool {
+        self.exclusion.is_some() || !self.deferrability.is_immediate()
+    }
+
+    /// The IDs of its columns, and of its predicate.
+    pub fn column_ids(&self) -> impl Iterator<Item = u32> {
+        self.columns.iter().map(|part| part.column_id).chain(self.predicate)
+    }
+
     /// What follows its columns where it is defined, with a space before it; nothing unless it is hash-sharded.
     pub fn sharding_clause(&self) -> String {
         self.bucket_count.map(|count| format!(" USING HASH WITH (bucket_count = {count})")).unwrap_or_default()
@@ -275,6 +317,36 @@ impl TableDescriptor {
     /// The column of that ID.
     pub fn column_by_id(&self, id: u32) -> Option<&ColumnDescriptor> {
         self.columns.iter().find(|column| column.id == id)
+    }
+
+    /// Adds a column that is not stored, for an expression of an index. Returns its ID.
+    pub fn add_virtual_column(&mut self, expression: String, ty: &Type) -> u32 {
+        let id = self.columns.iter().map(|column| column.id + 1).fold(FIRST_VIRTUAL_COLUMN_ID, u32::max);
+        let column = ColumnDescriptor::new(id, "", ty);
+        self.columns.push(ColumnDescriptor { generated: Some(expression), hidden: true, ..column });
+        id
+    }
+
+    /// Whether it is a view that keeps no rows.
+    pub fn is_plain_view(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| !view.is_materialized)
+    }
+
+    /// What it is, in the words of messages.
+    pub fn kind(&self) -> &'static str {
+        match &self.view {
+            None => "table",
+            Some(view) if view.is_materialized => "materialized view",
+            Some(_) => "view",
+        }
+    }
+
+    /// The OID, the name and the deferrability of each of its constraints.
+    pub fn constraints(&self) -> impl Iterator<Item = (u32, &str, Deferrability)> {
+        let keys = self.primary_key().into_iter().chain(&self.indexes).filter(|index| index.constraint);
+        let keys = keys.map(|index| (index.id, &*index.name, index.deferrability));
+        let checks = self.checks.iter().map(|check| (check.id, &*check.name, Deferrability::NotDeferrable));
+        keys.chain(checks).chain(self.foreign_keys.iter().map(|key| (key.id, &*key.name, key.deferrability)))
     }
 
     /// Whether it depends on the type of this OID, however indirectly.
@@ -301,8 +373,41 @@ impl TableDescriptor {
 }
 
 impl ColumnDescriptor {
+    /// One that may be NULL and has no default.
+    pub fn new(id: u32, name: &str, ty: &Type) -> Self {
+        ColumnDescriptor {
+            id,
+            name: name.to_owned(),
+            ty: ty.base,
+            domain: ty.domain,
+            typmod: ty.typmod,
+            nullable: true,
+            default: None,
+            missing: None,
+            identity: None,
+            sequence_id: None,
+            generated: None,
+            hidden: false,
+        }
+    }
+
+    /// Whether it is the key of a table that has declared none.
+    pub fn is_row_id(&self) -> bool {
+        self.hidden && self.generated.is_none()
+    }
+
+    /// Whether it stands for an expression of an index. It has no name, is not stored, and is NULL in a row until it is computed.
+    pub fn is_virtual(&self) -> bool {
+        self.hidden && self.generated.is_some()
+    }
+
+    /// Its name, or the expression that it stands for.
+    pub fn label(&self) -> &str {
+        self.generated.as_deref().filter(|_| self.hidden).unwrap_or(&self.name)
+    }
+
     /// Its type with its modifier.
-    pub fn full_type(&self) -> sql_types::Type {
-        sql_types::Type { domain: self.domain, ..sql_types::Type::new(self.ty, self.typmod) }
+    pub fn full_type(&self) -> Type {
+        Type { domain: self.domain, ..Type::new(self.ty, self.typmod) }
     }
 }

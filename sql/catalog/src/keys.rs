@@ -68,6 +68,11 @@ pub fn sequence_key(id: u32) -> Bytes {
     key(b'y', &id.to_be_bytes())
 }
 
+/// What is added to each value of a sequence; less than its step.
+pub fn sequence_offset_key(id: u32) -> Bytes {
+    key(b'y', &[&id.to_be_bytes()[..], b"o"].concat())
+}
+
 /// An index that was dropped: empty, or since when as big-endian nanoseconds.
 pub fn dropped_key(table_id: u32, index_id: u32) -> Bytes {
     key(b'z', &[table_id.to_be_bytes(), index_id.to_be_bytes()].concat())

@@ -7,6 +7,7 @@
 //!          w                   the counter of IDs
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
 //!          y <id>              a sequence's counter
+//!          y <id> o            by how much setval has moved it off its steps
 //!          z <table> <index>   an index that was dropped, and is not cleared yet
 //! ```
 //!
@@ -44,9 +45,10 @@ mod table;
 mod zones;
 
 pub use descriptor::{
-    CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, DomainDefinition, EnumLabel, Identity,
-    IndexColumn, IndexDescriptor, PartitionDescriptor, SchemaDescriptor, SequenceDescriptor, TableDescriptor,
-    TableLock, TypeDefinition, TypeDescriptor,
+    CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Deferrability, Dependency, Descriptor, DomainDefinition,
+    EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, OnCommit, PartitionDescriptor,
+    ReferentialAction, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock, TypeDefinition,
+    TypeDescriptor, ViewDefinition,
 };
 pub use index_keys::IndexKeys;
 pub use keys::{CatalogPart, id_counter_key};
@@ -55,7 +57,7 @@ pub use snapshot::{Catalog, RelationRef};
 pub use table::{Table, index_span};
 
 pub use descriptor::FIRST_INDEX_ID;
-pub use keys::sequence_key;
+pub use keys::{sequence_key, sequence_offset_key};
 pub use manager::{CatalogManager, CatalogSettings, Pin};
 pub use readable::key_in_words;
 pub use store::CatalogWriter;

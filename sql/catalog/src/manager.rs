@@ -74,6 +74,11 @@ pub struct Pin {
 }
 
 impl Pin {
+    /// Whether the transaction has used a table.
+    pub fn has_used(&self, table: u32) -> bool {
+        self.noted.contains(&table)
+    }
+
     /// The descriptors of the tables in use, but for those that the transaction has read itself, and how long they hold.
     pub fn leased_reads(&self, is_read: impl Fn(u32) -> bool) -> LeasedReads {
         let keys = self.noted.iter().copied().filter(|id| !is_read(*id)).map(keys::descriptor_key).collect();

@@ -51,8 +51,8 @@ pub fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
     let of_primary = index.index_id == table.primary.index_id;
     let (mut names, mut values) = (Vec::new(), Vec::new());
     for (part, (column, value)) in index.columns.iter().zip(key_columns(table, index, &mut rest)) {
-        if let Some(named) = table.columns.iter().find(|named| named.id == part.column_id && !named.hidden) {
-            names.push(named.name.as_str());
+        if let Some(named) = table.columns.iter().find(|named| named.id == part.column_id && !named.is_row_id()) {
+            names.push(named.label());
             let text = to_text(&value, column.ty, -1, &TypeSettings::default());
             values.push(if value.is_null() { "null".to_owned() } else { sql_error::shortened(&text, MAX_SHOWN) });
         }

@@ -2,16 +2,18 @@
 
 mod user_types;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use clock::Timestamp;
-use sql_context::names::is_named;
+use sql_context::names::{is_named, is_temporary_schema, unaliased_schema};
 use sql_error::{SqlError, code};
 use sql_types::UserTypes;
 
-use super::{DatabaseDescriptor, Descriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor};
+use super::{
+    DatabaseDescriptor, Descriptor, ForeignKeyDescriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
+};
 
 /// Every database, schema, table, sequence and type, as of one catalog version. Never changes; a transaction that alters the
 /// catalog works on a copy of its own.
@@ -31,12 +33,14 @@ pub struct Catalog {
     user_types: Arc<UserTypes>,
     /// By schema and name.
     relations: BTreeMap<u32, BTreeMap<String, RelationRef>>,
+    /// For each foreign key: the table that it refers to, and the one that has it.
+    references: BTreeSet<(u32, u32)>,
 }
 
 /// What a name in a schema stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelationRef {
-    /// The table of this ID.
+    /// The table or the view of this ID.
     Table(u32),
     /// The index with this OID, of the table of this ID.
     Index {
@@ -105,6 +109,24 @@ impl Catalog {
         self.tables.get(&id)
     }
 
+    /// The foreign keys that refer to a table, each with the table that has it.
+    pub fn references_to(&self, id: u32) -> impl Iterator<Item = (&Arc<Table>, &ForeignKeyDescriptor)> {
+        let tables = self.references.range((id, 0)..=(id, u32::MAX)).filter_map(|(_, table)| self.table(*table));
+        tables.flat_map(move |table| {
+            table.foreign_keys.iter().filter(move |key| key.referenced_table == id).map(move |key| (table, key))
+        })
+    }
+
+    /// The views that name a table or a view.
+    pub fn views_on(&self, id: u32) -> impl Iterator<Item = &Arc<Table>> {
+        self.tables().filter(move |table| table.view.as_ref().is_some_and(|view| view.dependency_on(id).is_some()))
+    }
+
+    /// Whether a schema is one that a session keeps its temporary objects in.
+    pub fn is_temporary(&self, schema_id: u32) -> bool {
+        self.schema_by_id(schema_id).is_some_and(|schema| is_temporary_schema(&schema.name))
+    }
+
     /// The sequences of all databases, by OID.
     pub fn sequences(&self) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
         self.sequences.values()
@@ -156,9 +178,12 @@ impl Catalog {
             }
             _ => return Err(SqlError::syntax(format!("improper qualified name: {}", parts.join(".")))),
         };
-        match self.schema(database_id, schema_name) {
+        if is_temporary_schema(schema_name) && !search_path.iter().any(|own| own == schema_name) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot access temporary tables of other sessions"));
+        }
+        match self.schema(database_id, unaliased_schema(schema_name, search_path)) {
             Some(schema) => Ok(self.relation(schema.id, name)),
-            None if matches!(*schema_name, "pg_catalog" | "information_schema") => Ok(None),
+            None if matches!(*schema_name, "pg_catalog" | "information_schema" | "pg_temp") => Ok(None),
             None => Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema_name}\" does not exist"))),
         }
     }
@@ -234,6 +259,7 @@ impl Catalog {
         for index in named {
             names.insert(index.name.clone(), RelationRef::Index { table: table.id, index: index.id });
         }
+        self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
         self.tables.insert(table.id, table);
     }
 
@@ -266,6 +292,7 @@ impl Catalog {
             && let Some(names) = self.relations.get_mut(&table.schema_id)
         {
             names.retain(|_, relation| !relation.belongs_to(id));
+            table.foreign_keys.iter().for_each(|key| _ = self.references.remove(&(key.referenced_table, id)));
         }
         if let Some(sequence) = self.sequences.remove(&id)
             && let Some(names) = self.relations.get_mut(&sequence.schema_id)

@@ -53,7 +53,8 @@ impl Table {
             ty: column.ty,
             missing: missing.clone(),
         }))
-        .with_types(settings.user_types);
+        .with_types(settings.user_types)
+        .only(|position| !descriptor.columns[position].is_virtual());
         Table { descriptor, valid_from, codec, absent, primary_positions, visible_positions }
     }
 
@@ -80,6 +81,11 @@ impl Table {
     /// Positions (in `columns`) of an index's columns, in its order.
     pub fn index_positions(&self, index: &IndexDescriptor) -> Vec<usize> {
         positions(&self.descriptor, index)
+    }
+
+    /// Positions (in `columns`) of the columns of these IDs.
+    pub fn positions_of_ids(&self, column_ids: &[u32]) -> Vec<usize> {
+        column_ids.iter().filter_map(|id| self.position_of_id(*id)).collect()
     }
 
     /// Where an index keeps its keys.

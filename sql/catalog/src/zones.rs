@@ -45,7 +45,7 @@ impl NamedZone {
 pub(super) async fn publish(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
     let inherited = catalog.database_by_id(database_id).map(|database| database.zone.clone()).unwrap_or_default();
     let mut spans = Vec::new();
-    for table in catalog.tables_of(database_id) {
+    for table in catalog.tables_of(database_id).filter(|table| !table.is_plain_view()) {
         spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
         spans.extend(table.all_indexes().flat_map(|index| of_index(table, index, ZoneOptions::new())));
     }

@@ -25,7 +25,8 @@ pub struct Activity {
     pub database_id: u32,
     /// What changes.
     pub state: Mutex<State>,
-    id: u64,
+    /// No other session of the node has had it since the node started.
+    pub id: u64,
     sessions: Arc<Sessions>,
 }
 
@@ -71,6 +72,13 @@ pub struct PreparedStatement {
     pub params: Vec<PgType>,
     /// It was prepared by PREPARE, not by the protocol.
     pub is_from_sql: bool,
+}
+
+impl Sessions {
+    /// Whether the session of this ID is still there.
+    pub fn is_open(&self, id: u64) -> bool {
+        self.0.lock().contains_key(&id)
+    }
 }
 
 impl Activity {

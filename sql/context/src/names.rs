@@ -91,3 +91,16 @@ pub fn generated_name(table: &str, columns: &str, label: &str) -> String {
         columns => format!("{table}_{columns}_{label}"),
     }
 }
+
+/// How the name of a schema begins that a session keeps its temporary objects in.
+pub const TEMPORARY_SCHEMA_PREFIX: &str = "pg_temp_";
+
+/// Whether a schema's name is such a one.
+pub fn is_temporary_schema(name: &str) -> bool {
+    name.starts_with(TEMPORARY_SCHEMA_PREFIX)
+}
+
+/// A schema's own name, where `pg_temp` stands for the temporary schema on a search path.
+pub fn unaliased_schema<'n>(name: &'n str, search_path: &'n [String]) -> &'n str {
+    search_path.iter().find(|own| name == "pg_temp" && is_temporary_schema(own)).map_or(name, String::as_str)
+}

@@ -31,7 +31,10 @@ pub struct SessionBase {
     /// The database's OID.
     pub database_id: u32,
     /// Schema names in the order they are searched, those that do not exist included; `pg_catalog` is searched before, unless named.
+    /// The session's temporary schema is among them: the first, unless the setting names it.
     pub search_path: Vec<String>,
+    /// The name of that schema, which exists once the session has put something there.
+    pub temporary_schema: String,
     /// The zone of [`TypeSettings`].
     pub timezone: sql_types::TimeZone,
     /// What is told of it, and of the node's other sessions.

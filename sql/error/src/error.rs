@@ -23,6 +23,9 @@ pub mod code {
     pub const SEQUENCE_LIMIT_EXCEEDED: &str = "2200H";
     pub const INVALID_TABLESAMPLE_ARGUMENT: &str = "2202H";
     pub const NOT_NULL_VIOLATION: &str = "23502";
+    pub const FOREIGN_KEY_VIOLATION: &str = "23503";
+    pub const EXCLUSION_VIOLATION: &str = "23P01";
+    pub const INVALID_FOREIGN_KEY: &str = "42830";
     pub const UNIQUE_VIOLATION: &str = "23505";
     pub const CHECK_VIOLATION: &str = "23514";
     pub const ACTIVE_SQL_TRANSACTION: &str = "25001";
@@ -202,6 +205,13 @@ impl SqlError {
     #[must_use]
     pub fn position(mut self, position: u32) -> Self {
         self.0.position = Some(position);
+        self
+    }
+
+    /// Without a place, for an error in another text than the statement's.
+    #[must_use]
+    pub fn without_position(mut self) -> Self {
+        self.0.position = None;
         self
     }
 

@@ -2,14 +2,16 @@
 //!
 //! ```text
 //!   each row    ─▶ readable? under its own key? NOT NULL and CHECK? ─▶ its entry in each index: there, and its own?
+//!               ─▶ what it refers to: there? a row that it excludes: not there?
 //!   each entry  ─▶ its row: there, and of these values?
 //! ```
 //!
 //! It answers a row for each thing that is wrong, and none for a table that is sound. It holds a page at a time.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use clock::TimeSlice;
-use sql_bind::tree::EvalContext;
 use sql_catalog::{IndexDescriptor, Table, readable_key};
 use sql_context::Row;
 use sql_error::SqlError;
@@ -17,7 +19,9 @@ use sql_types::Datum;
 use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest};
 
 use crate::Running;
-use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
+use crate::codec::{Entry, decode_row, index_entry, row_key, row_key_of_entry};
+use crate::dml::exclusion::ExclusionCheck;
+use crate::dml::foreign_key::ForeignKey;
 use crate::dml::rules::Rules;
 
 /// How much is read at a time.
@@ -31,11 +35,8 @@ const PROBLEMS_MAX: usize = 10_000;
 ///
 /// # Errors
 /// As any read.
-pub async fn check_table(running: &Running, table: &Table) -> Result<Vec<Row>, SqlError> {
-    // Older rows may break a constraint that is NOT VALID.
-    let mut valid = table.descriptor().clone();
-    valid.checks.retain(|check| !check.not_valid);
-    let rules = Rules::bind(&Table::new(valid, table.valid_from).into(), &running.catalog, &running.view)?;
+pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Row>, SqlError> {
+    let rules = &Rules::of_valid(table, running.functions())?;
     let mut check = Check { running, table, rules, problems: Vec::new(), slice: TimeSlice::begin() };
     for index in table.all_indexes() {
         let (start, end) = table.index_span(index);
@@ -62,24 +63,26 @@ pub async fn check_table(running: &Running, table: &Table) -> Result<Vec<Row>, S
 struct Check<'a> {
     running: &'a Running,
     table: &'a Table,
-    rules: Rules,
+    rules: &'a Rules,
     problems: Vec<Row>,
     slice: TimeSlice,
 }
 
 impl Check<'_> {
     async fn rows(&mut self, page: &[KeyValue]) -> Result<(), SqlError> {
-        let (table, mut expected) = (self.table, Vec::new());
+        let (table, mut expected, mut rows) = (self.table, Vec::new(), Vec::new());
         for found in page {
             self.slice.give_way().await;
             let Some(row) = self.row(found) else { continue };
             for index in &table.indexes {
-                expected.push((&found.key, index, index_entry(table, index, &row)?));
+                expected.extend(index_entry(table, index, &row)?.map(|entry| (&found.key, index, entry)));
             }
+            rows.push((found.key.clone(), row));
         }
-        let keys = expected.iter().map(|(_, _, (key, ..))| key.clone()).collect();
+        self.relations(rows).await?;
+        let keys = expected.iter().map(|(.., entry)| entry.key.clone()).collect();
         let entries = self.running.transaction.get_many(keys, LockStrength::None).await?;
-        for ((row, index, (key, value, _)), entry) in expected.into_iter().zip(entries) {
+        for ((row, index, Entry { key, value, .. }), entry) in expected.into_iter().zip(entries) {
             if entry.as_ref() == Some(&value) {
                 continue;
             }
@@ -97,18 +100,36 @@ impl Check<'_> {
         Ok(())
     }
 
+    /// Checks the constraints between these rows and others.
+    async fn relations(&mut self, rows: Vec<(Bytes, Row)>) -> Result<(), SqlError> {
+        let (running, table) = (self.running, self.table);
+        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+            let (exclusion, mut rest) = (ExclusionCheck::bind(self.rules, index, running.functions())?, &rows[..]);
+            while let Some((at, error)) = exclusion.first_violation(running, rest.to_vec()).await? {
+                self.report("constraint_violation", &rest[at].0, error.message.clone());
+                rest = &rest[at + 1..];
+            }
+        }
+        let (keys, rows): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
+        for key in table.foreign_keys.iter().filter(|key| !key.not_valid) {
+            for (at, error) in ForeignKey::new(&running.catalog, table, key)?.violations(running, &rows).await? {
+                let detail = format!("\"{}\": {}", key.name, error.detail.as_deref().unwrap_or_default());
+                self.report("foreign_key_violation", &keys[at], detail);
+            }
+        }
+        Ok(())
+    }
+
     /// Checks a row by itself; its values, if they are a row of this key.
     fn row(&mut self, found: &KeyValue) -> Option<Row> {
-        let decoded = decode_row(self.table, &found.value).and_then(|row| Ok((row_key(self.table, &row)?, row)));
+        let decoded = self.decode(&found.value).and_then(|row| Ok((row_key(self.table, &row)?, row)));
         match decoded {
             Err(error) => self.report("unreadable_row", &found.key, error.message.clone()),
             Ok((key, _)) if key != found.key => {
                 self.report("misplaced_row", &found.key, format!("its values belong at {}", self.named(&key)));
             }
             Ok((_, row)) => {
-                if let Err(error) =
-                    self.rules.verify(self.table, &EvalContext { row: &row, ..self.running.eval_context() })
-                {
+                if let Err(error) = self.rules.verify(&row, self.running.functions()) {
                     self.report("constraint_violation", &found.key, error.message.clone());
                 }
                 return Some(row);
@@ -137,7 +158,12 @@ impl Check<'_> {
 
     /// Where a stored row's entry belongs, if the row can be read.
     fn entry_key(&self, index: &IndexDescriptor, row: &[u8]) -> Option<Bytes> {
-        index_entry(self.table, index, &decode_row(self.table, row).ok()?).ok().map(|(key, ..)| key)
+        index_entry(self.table, index, &self.decode(row).ok()?).ok()?.map(|entry| entry.key)
+    }
+
+    fn decode(&self, value: &[u8]) -> Result<Row, SqlError> {
+        let mut row = decode_row(self.table, value)?;
+        self.rules.compute_virtual(&mut row, self.running.functions()).map(|()| row)
     }
 
     fn named(&self, key: &[u8]) -> String {

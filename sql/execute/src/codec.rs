@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A row's value holds every column, those of the key included, so that nothing has to be read back from a key. An entry of a
-//! unique index lacks the key columns unless one of its own columns is NULL. An entry's value is the tail of the row's key, so that
+//! unique index lacks the key columns unless one of its own columns is a distinct NULL, or it is deferrable. An entry's value is the tail of the row's key, so that
 //! the row is found without decoding anything. A hash-sharded index has a bucket before its columns: see [`sql_catalog::IndexKeys`].
 
 use bytes::Bytes;
@@ -28,6 +28,32 @@ pub fn row_key(table: &Table, row: &[Datum]) -> Result<Bytes, SqlError> {
     put_key_columns(&mut key, table, &table.primary, row)?;
     check_size(&key, table, &table.primary)?;
     Ok(table.keys(&table.primary).stored(key).into())
+}
+
+/// The key of the row whose primary key has these values, in its order.
+///
+/// # Errors
+/// As [`row_key`].
+pub fn row_key_of(table: &Table, values: impl IntoIterator<Item = Datum>) -> Result<Bytes, SqlError> {
+    let mut row = vec![Datum::Null; table.columns.len()];
+    table.primary_positions.iter().zip(values).for_each(|(position, value)| row[*position] = value);
+    row_key(table, &row)
+}
+
+/// What the keys of an index begin with whose first columns have these values, as if it had no buckets.
+///
+/// # Errors
+/// 0A000 for values that are no keys.
+pub fn key_prefix<'v>(
+    table: &Table,
+    index: &IndexDescriptor,
+    values: impl IntoIterator<Item = &'v Datum>,
+) -> Result<Vec<u8>, SqlError> {
+    let (mut key, positions) = (table.keys(index).prefix(), table.index_positions(index));
+    for ((part, position), value) in index.columns.iter().zip(positions).zip(values) {
+        put_key(&mut key, value, table.columns[position].ty, part)?;
+    }
+    Ok(key)
 }
 
 /// Whether there can be a row or entry of this key.
@@ -80,11 +106,30 @@ pub fn row_key_of_entry(table: &Table, entry_value: &[u8]) -> Bytes {
     table.keys(&table.primary).stored(key).into()
 }
 
-/// The key and value of a row's entry in a secondary index, and whether another entry with this key is a violation.
+/// What a row has in an index.
+#[derive(Debug)]
+pub struct Entry {
+    /// Where it is.
+    pub key: Bytes,
+    /// What is stored there.
+    pub value: Bytes,
+    /// Whether another row with this key is a violation.
+    pub is_exclusive: bool,
+}
+
+/// Whether an index has an entry for a row, as any has that is not partial. REQUIRES: the row's virtual columns are computed.
+pub fn is_indexed(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> bool {
+    index.predicate.and_then(|id| table.position_of_id(id)).is_none_or(|position| row[position] == Datum::Bool(true))
+}
+
+/// A row's entry in a secondary index, if it has one. REQUIRES: its virtual columns are computed.
 ///
 /// # Errors
 /// 54000 when the key is larger than the engine's.
-pub fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(Bytes, Bytes, bool), SqlError> {
+pub fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Entry>, SqlError> {
+    if !is_indexed(table, index, row) {
+        return Ok(None);
+    }
     let mut key = table.keys(index).prefix();
     put_key_columns(&mut key, table, index, row)?;
     let mut key = table.keys(index).stored(key);
@@ -94,12 +139,12 @@ pub fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Res
         .columns
         .iter()
         .any(|part| table.position_of_id(part.column_id).is_none_or(|position| row[position].is_null()));
-    let exclusive = index.unique && !has_null;
-    if !exclusive {
+    let is_exclusive = index.has_unique_keys() && (!has_null || index.nulls_not_distinct);
+    if !is_exclusive {
         key.extend_from_slice(&value);
     }
     check_size(&key, table, index)?;
-    Ok((Bytes::from(key), Bytes::from(value), exclusive))
+    Ok(Some(Entry { key: key.into(), value: value.into(), is_exclusive }))
 }
 
 fn put_key_columns(key: &mut Vec<u8>, table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(), SqlError> {

@@ -1,19 +1,35 @@
-//! INSERT, UPDATE, DELETE: rows found, changed, checked, and written with their index entries.
+//! INSERT, UPDATE, DELETE, MERGE: rows found, changed, checked, and written with their index entries.
 //!
 //! ```text
-//!   INSERT  values | query ─▶ defaults, casts ─▶ NOT NULL, CHECK ─▶ unique keys read ─▶ row and entries put
-//!   UPDATE  access | query ─▶ locked rows ─▶ assignments ─▶ checks ─▶ entries moved
-//!   DELETE  access | query ─▶ locked rows ─▶ row and entries deleted
+//!   INSERT  values | query ─▶ defaults, casts ────────────┐
+//!   UPDATE  access | query ─▶ locked rows ─▶ assignments ─┼▶ rules ─▶ writer ─▶ pending ─▶ deferred
+//!   DELETE  access | query ─▶ locked rows ────────────────┘
+//!
+//!   rules      of a row by itself: generated columns, NOT NULL, CHECK
+//!   writer     unique keys read, row and entries written
+//!   pending    at the end of the statement: the actions of foreign keys, then their checks and those of exclusion constraints
+//!   deferred   at the commit: the checks that were put off
 //! ```
 //!
 //! Invariants: a row and its entries are written in one transaction (`index_agrees`); a unique key is read before it is
-//! written, so that two writers of it conflict.
+//! written, so that two writers of it conflict. What a constraint between rows relies on is read too, without a lock: that is enough
+//! because every transaction is serializable.
 //!
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
 pub mod change;
 pub mod clauses;
+pub mod constraints;
+pub mod deferred;
+pub mod exclusion;
+pub mod foreign_key;
 pub mod insert;
+pub mod merge;
+pub mod modification;
+pub mod pending;
+mod referential_action;
+mod row_change;
 pub mod rules;
+mod search;
 mod upsert;
 pub mod writer;

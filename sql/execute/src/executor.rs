@@ -21,6 +21,7 @@ mod cursor;
 mod explain;
 mod expression;
 mod join;
+mod lock;
 mod lookup;
 mod pipeline;
 mod projection;

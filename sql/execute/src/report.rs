@@ -156,22 +156,24 @@ impl PlanNode {
     }
 }
 
-impl Report {
-    /// Puts the operator that writes the rows above the plan that finds them: `Insert`, `Update` or `Delete`. `done` is how long
-    /// the statement took, and how many rows it wrote.
-    pub fn modify(&mut self, operation: &str, table: &str, done: Option<(Duration, u64)>) {
-        let mut node = PlanNode::new("ModifyTable").titled(operation.to_owned()).with("Operation", operation).on(table);
-        if let Some(source) = self.nodes.first_mut() {
-            (source.relationship, node.guess) = ("Outer", Guess { rows: 0.0, width: 0, ..source.guess });
-        }
-        if let Some((took, rows)) = done {
-            node.actual = Some(Actual { startup: took, total: took, rows: 0.0, loops: 1 });
-            node.details.push(("Rows Written", Property::Number(rows.to_string())));
-        }
-        self.nodes.iter_mut().for_each(|node| node.depth += 1);
-        self.nodes.insert(0, node);
+/// Puts the operator that writes rows, named by its statement's verb, above those that find them. `done` is how long the statement
+/// took, and how many rows it wrote.
+pub fn modifying(mut nodes: Vec<PlanNode>, verb: &str, table: &str, done: Option<(Duration, u64)>) -> Vec<PlanNode> {
+    let operation = verb[..1].to_owned() + &verb[1..].to_lowercase();
+    let mut node = PlanNode::new("ModifyTable").titled(operation.clone()).with("Operation", &operation).on(table);
+    if let Some(source) = nodes.first_mut() {
+        (source.relationship, node.guess) = ("Outer", Guess { rows: 0.0, width: 0, ..source.guess });
     }
+    if let Some((took, rows)) = done {
+        node.actual = Some(Actual { startup: took, total: took, rows: 0.0, loops: 1 });
+        node.details.push(("Rows Written", Property::Number(rows.to_string())));
+    }
+    nodes.iter_mut().for_each(|node| node.depth += 1);
+    nodes.insert(0, node);
+    nodes
+}
 
+impl Report {
     /// The rows that a client is sent.
     ///
     /// # Errors

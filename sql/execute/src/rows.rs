@@ -147,6 +147,11 @@ impl KeptRows {
         Ok(())
     }
 
+    /// The rows so far.
+    pub fn rows(&self) -> &[Row] {
+        &self.rows
+    }
+
     /// The rows, and what they hold: to be dropped after them.
     pub fn into_parts(self) -> (Vec<Row>, Hold) {
         (self.rows, self.hold)

@@ -12,8 +12,9 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Transaction;
 
-use crate::SessionSequences;
+use crate::dml::deferred::DeferredChecks;
 use crate::engine::Engine;
+use crate::{KeptRows, SessionSequences};
 
 /// What the statements of a node share.
 pub struct Resources {
@@ -54,6 +55,10 @@ pub struct Running {
     pub params: Arc<[Datum]>,
     /// What the session has drawn from sequences.
     pub sequences: Arc<SessionSequences>,
+    /// What its transaction leaves to be checked at the commit.
+    pub deferred: Arc<DeferredChecks>,
+    /// The rows of its WITH queries that were executed before it.
+    pub steps: Vec<Arc<KeptRows>>,
     /// What all statements of the node share.
     pub resources: Arc<Resources>,
     /// What the session holds.

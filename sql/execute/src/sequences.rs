@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use sql_catalog::{SequenceDescriptor, sequence_key};
+use sql_catalog::{SequenceDescriptor, sequence_key, sequence_offset_key};
 use sql_error::{SqlError, code};
 
 /// The values a node has taken and not yet given.
@@ -35,8 +35,9 @@ impl NodeSequences {
             let missing = i64::try_from(count - values.len()).unwrap_or(i64::MAX);
             let step = missing.max(if sequence.cache > 0 { sequence.cache } else { self.cache });
             let after = self.database.increment(sequence_key(sequence.id), step).await?;
+            let offset = self.offset(sequence).await?;
             for ordinal in after - step..after {
-                match value_at(sequence, ordinal) {
+                match value_at(sequence, offset, ordinal) {
                     Some(value) => ready.push_back(value),
                     None => break,
                 }
@@ -53,19 +54,28 @@ impl NodeSequences {
         Ok(values)
     }
 
+    /// By how much `setval` has moved the values off the steps that lead from the start. A step of one reaches all.
+    async fn offset(&self, sequence: &SequenceDescriptor) -> Result<i64, SqlError> {
+        match sequence.increment.unsigned_abs() {
+            1 => Ok(0),
+            _ => Ok(self.database.increment(sequence_offset_key(sequence.id), 0).await?),
+        }
+    }
+
     /// Makes `value` the next one, or the one given last. Other nodes still give what they have taken before.
     ///
     /// # Errors
-    /// 22003 for a value outside the sequence's bounds; 0A000 for one that its step does not reach.
+    /// 22003 for a value outside the sequence's bounds.
     pub async fn set(&self, sequence: &SequenceDescriptor, value: i64, given: bool) -> Result<(), SqlError> {
         let mut taken = self.taken.lock().await;
         taken.remove(&sequence.id);
         let step = i128::from(sequence.increment);
         let distance = i128::from(value) - i128::from(sequence.start) + if given { step } else { 0 };
-        if distance % step != 0 {
-            return Err(SqlError::unsupported("setting a sequence to a value between its steps"));
+        let moved = distance.rem_euclid(step) as i64 - self.offset(sequence).await?;
+        if moved != 0 {
+            self.database.increment(sequence_offset_key(sequence.id), moved).await?;
         }
-        let wanted = i64::try_from(distance / step)
+        let wanted = i64::try_from(distance.div_euclid(step))
             .map_err(|_| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "setval: value is out of bounds"))?;
         let current = self.database.increment(sequence_key(sequence.id), 0).await?;
         self.database.increment(sequence_key(sequence.id), wanted - current).await?;
@@ -159,9 +169,9 @@ impl SessionSequences {
 }
 
 /// The value of that ordinal, from 0; none beyond the end of a sequence that does not cycle.
-fn value_at(sequence: &SequenceDescriptor, ordinal: i64) -> Option<i64> {
+fn value_at(sequence: &SequenceDescriptor, offset: i64, ordinal: i64) -> Option<i64> {
     let step = i128::from(sequence.increment);
-    let value = i128::from(sequence.start) + i128::from(ordinal) * step;
+    let value = i128::from(sequence.start) + i128::from(offset) + i128::from(ordinal) * step;
     let (min, max) = (i128::from(sequence.min), i128::from(sequence.max));
     if (min..=max).contains(&value) {
         return i64::try_from(value).ok();

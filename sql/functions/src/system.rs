@@ -21,7 +21,12 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("current_schema", &[], Name, |call, _| {
         let (catalog, session) = (call.context.catalog, call.context.session);
         let exists = |name: &&String| *name == "pg_catalog" || catalog.schema(session.database_id, name).is_some();
-        Ok(session.search_path.iter().find(exists).map_or(Datum::Null, |schema| Datum::from(schema.as_str())))
+        Ok(session
+            .search_path
+            .iter()
+            .filter(|name| **name != session.temporary_schema)
+            .find(exists)
+            .map_or(Datum::Null, |schema| Datum::from(schema.as_str())))
     })
     .stable();
     r.strict("pg_backend_pid", &[], Int4, |call, _| Ok(Datum::Int4(call.context.session.activity.backend_pid as i32)))

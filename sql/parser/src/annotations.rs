@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName, ObjectNamePart,
+    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName, ObjectNamePart, Spanned,
 };
 use sqlparser::tokenizer::Location;
 
@@ -36,12 +37,23 @@ pub fn subscripted_target(name: &ObjectName) -> Option<(&Ident, &[AccessExpr])> 
 pub struct Annotations {
     /// By the word INSERT.
     pub(crate) overriding: BTreeSet<Location>,
+    /// Likewise.
+    pub(crate) inferences: BTreeMap<Location, Inference>,
     /// By the first column of the key.
     pub(crate) bucket_counts: BTreeMap<Location, String>,
     /// By the name of the function, or of the window in a WINDOW clause.
     pub(crate) exclusions: BTreeMap<Location, FrameExclusion>,
     /// The names that were too long, whole.
     pub truncated_names: Vec<String>,
+}
+
+/// What `ON CONFLICT (…) WHERE …` says of an index beside the names of its columns.
+#[derive(Debug, Default)]
+pub struct Inference {
+    /// The elements that are no plain names.
+    pub expressions: Vec<Expr>,
+    /// What holds for the rows that a partial index has.
+    pub predicate: Option<Expr>,
 }
 
 /// The rows that EXCLUDE takes out of a window's frame.
@@ -62,14 +74,20 @@ impl Annotations {
     /// Those of a tree that says all by itself.
     pub const NONE: &Annotations = &Annotations {
         overriding: BTreeSet::new(),
+        inferences: BTreeMap::new(),
         bucket_counts: BTreeMap::new(),
         exclusions: BTreeMap::new(),
         truncated_names: Vec::new(),
     };
 
-    /// Whether an INSERT says OVERRIDING SYSTEM VALUE.
-    pub fn overrides_system_value(&self, insert: &Insert) -> bool {
-        self.overriding.contains(&insert.insert_token.0.span.start)
+    /// Whether OVERRIDING SYSTEM VALUE follows this word INSERT.
+    pub fn overrides_system_value(&self, insert: &AttachedToken) -> bool {
+        self.overriding.contains(&insert.0.span.start)
+    }
+
+    /// What the ON CONFLICT of an INSERT says beside its tree, if it names columns or expressions.
+    pub fn inference(&self, insert: &Insert) -> Option<&Inference> {
+        self.inferences.get(&insert.insert_token.0.span.start)
     }
 
     /// The value, as it is written, of `USING HASH WITH (bucket_count = …)` behind the columns of a key or an index.
@@ -83,7 +101,7 @@ impl Annotations {
     }
 }
 
-/// Where a key's first column is named; none if that is an expression.
+/// Where a key's first column stands.
 pub(crate) fn place_of_key(columns: &[IndexColumn]) -> Option<Location> {
-    if let Expr::Identifier(name) = &columns.first()?.column.expr { Some(name.span.start) } else { None }
+    columns.first().map(|first| first.column.expr.span().start)
 }

@@ -10,6 +10,7 @@
 
 mod call;
 mod cluster;
+mod constraint;
 mod copy;
 mod definition;
 mod dialect;
@@ -17,6 +18,7 @@ mod dml;
 mod expression;
 mod from;
 mod maintenance;
+mod merge;
 mod names;
 mod operand;
 mod query;
@@ -26,6 +28,9 @@ mod statement;
 mod table;
 mod types;
 mod user_types;
+mod view;
+
+pub use query::select_from;
 
 use std::fmt::Display;
 use std::ops::Range;

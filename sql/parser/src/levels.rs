@@ -12,6 +12,7 @@ use sql_error::stack::{KEPT_LEVELS_MAX, LEVELS_MAX, too_deep};
 use sqlparser::ast::{BinaryOperator, DataType, Expr, Query, SetExpr, TableFactor, Visit, Visitor};
 
 use crate::statement::StatementKind;
+use crate::table_statement::{ExclusionConstraint, TableChange, TableElement, TableStatement};
 
 /// Whether a table can keep an expression.
 ///
@@ -28,10 +29,40 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
         StatementKind::Type(statement) => {
             statement.expressions().into_iter().try_fold(0, |most, expr| Ok(most.max(measured(expr)?)))
         }
+        StatementKind::Table(statement) => of_table_statement(statement),
         StatementKind::SplitAt { rows, .. } => measured(rows),
         StatementKind::PartitionBy { by, .. } => measured(&by.values),
         _ => Ok(0),
     }
+}
+
+fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
+    let of_exclusion =
+        |exclusion: &ExclusionConstraint| Ok(measured(&exclusion.elements)?.max(measured(&exclusion.predicate)?));
+    let parts: Vec<Result<usize, SqlError>> = match statement {
+        TableStatement::Create { elements, .. } => elements
+            .iter()
+            .map(|element| match element {
+                TableElement::Column(column) => measured(column),
+                TableElement::Constraint(constraint) => measured(constraint),
+                TableElement::Exclusion(exclusion) => of_exclusion(exclusion),
+                TableElement::Like(..) => Ok(0),
+            })
+            .collect(),
+        TableStatement::Alter { changes, .. } => changes
+            .iter()
+            .map(|change| match change {
+                TableChange::Sql(operation) => measured(operation),
+                TableChange::AddExclusion(exclusion) => of_exclusion(exclusion),
+            })
+            .collect(),
+        TableStatement::CreateAs { query, .. } => return measured(query),
+        TableStatement::CreateView { query, .. } | TableStatement::CreateMaterialized { query, .. } => {
+            return measured(&query.tree);
+        }
+        TableStatement::Refresh { .. } => return Ok(KEPT_LEVELS_MAX),
+    };
+    parts.into_iter().try_fold(0, |most, levels| Ok(most.max(levels?)))
 }
 
 /// The levels of a part of a statement.

@@ -37,13 +37,16 @@ mod levels;
 mod lexer;
 mod parse;
 mod statement;
+mod table_statement;
 #[cfg(test)]
 mod tests;
 mod type_statement;
 
-pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, ROWS_FROM, subscripted_target};
+pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, Inference, ROWS_FROM, subscripted_target};
+pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;
-pub use parse::{parse, parse_counted, parse_expression, position_of};
+pub use parse::{parse, parse_counted, parse_expression, parse_view, position_of};
 pub use statement::{Maintained, Partitioning, Statement, StatementKind, ZoneChange, ZoneTarget};
+pub use table_statement::{ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement};
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};

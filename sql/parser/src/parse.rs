@@ -68,6 +68,14 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     }
 }
 
+/// Parses the query of a view as the catalog keeps it.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_view(text: &str) -> Result<Statement, SqlError> {
+    parse(text)?.pop().ok_or_else(|| SqlError::internal("a view has no query"))
+}
+
 /// The position, in characters from 1, of a location in a text.
 pub fn position_of(text: &str, location: Location) -> Option<u32> {
     if location.line == 0 {

@@ -51,6 +51,10 @@ pub enum StatementKind {
     ShowZoneViolations,
     /// `SHOW CRITICAL LOCALITIES`.
     ShowCriticalLocalities,
+    /// CREATE, ALTER or REFRESH of a table or a view.
+    Table(Box<crate::TableStatement>),
+    /// `SET CONSTRAINTS {ALL | name, …} {DEFERRED | IMMEDIATE}`; no names for ALL.
+    SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
     /// `SHOW CLUSTER`.

@@ -101,7 +101,7 @@ fn errors_name_the_token_and_its_position() {
         ("select $a$b", "42601 unterminated dollar-quoted string at or near \"$a$b\" @8"),
         ("select 123abc", "42601 trailing junk after numeric literal at or near \"123abc\" @8"),
         ("select case when a is document then 1 end", "0A000 IS DOCUMENT is not supported"),
-        ("create or replace view v as select 1", "0A000 CREATE VIEW is not supported"),
+        ("create or replace function f()", "0A000 CREATE FUNCTION is not supported"),
         ("create nothing", "42601 syntax error at or near \"nothing\" @8"),
     ] {
         assert_eq!(error_of(text), error, "{text}");
@@ -115,7 +115,7 @@ fn each_statement_has_its_own_text_and_annotations() {
         format!("; /* ; */ insert into t overriding system value values (';') -- ;\n;; insert into {long} values (1)");
     let statements = parse(&text).expect("it parses");
     let overrides = |statement: &Statement| match statement.ast() {
-        Some(ast::Statement::Insert(insert)) => statement.annotations.overrides_system_value(insert),
+        Some(ast::Statement::Insert(insert)) => statement.annotations.overrides_system_value(&insert.insert_token),
         other => panic!("{other:?}"),
     };
     assert_eq!(statements[0].sql(), "insert into t overriding system value values (';')");
@@ -127,8 +127,10 @@ fn each_statement_has_its_own_text_and_annotations() {
 #[test]
 fn two_keys_of_one_column_have_their_own_bucket_counts() {
     let statement = only("create table t (a int primary key using hash with (bucket_count = 4) unique using hash)");
-    let Some(ast::Statement::CreateTable(table)) = statement.ast() else { panic!("{statement:?}") };
-    let counts = table.columns[0].options.iter().map(|option| match &option.option {
+    let StatementKind::Table(table) = &**statement.kind else { panic!("{statement:?}") };
+    let crate::TableStatement::Create { elements, .. } = &**table else { panic!("{statement:?}") };
+    let crate::TableElement::Column(column) = &elements[0] else { panic!("{statement:?}") };
+    let counts = column.options.iter().map(|option| match &option.option {
         ast::ColumnOption::PrimaryKey(key) => statement.annotations.bucket_count(&key.columns),
         ast::ColumnOption::Unique(key) => statement.annotations.bucket_count(&key.columns),
         other => panic!("{other}"),

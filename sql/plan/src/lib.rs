@@ -1,12 +1,13 @@
 //! The planner: from a bound query to one that is executed as it stands, as often as wanted and with any parameters.
 //!
 //! ```text
-//!   inline WITH ─▶ prune ─▶ subqueries ─▶ pushdown ┬ joins    order of tables, hash or index     ─▶ order ─▶ prune
+//!   inline WITH ─▶ prune ─▶ subqueries ─▶ pushdown ┬ joins    order of tables, hash or index     ─▶ order ─▶ unnest ─▶ prune
 //!                                                  └ access   the one chooser of access paths
 //! ```
 //!
-//! A subquery stays an expression, so that it has PostgreSQL's meaning wherever it stands. What makes it fast is what makes a join
-//! fast: an equality with an outer column becomes a [`sql_bind::tree::Probe`], whose hash table is built once.
+//! A subquery is planned by itself. What makes it fast is what makes a join fast: an equality with an outer column becomes a
+//! [`sql_bind::tree::Probe`], whose hash table is built once. Where an index serves it, it becomes a semi, anti or left join, whose
+//! look-ups are batched; elsewhere it stays an expression, and so has PostgreSQL's meaning wherever it stands.
 //!
 //! There are no statistics yet: [`estimate`] takes all tables for equally large, and a probe chooses between its index and its hash
 //! table while it runs. A join through an index looks many rows up at once.

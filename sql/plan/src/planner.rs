@@ -6,6 +6,7 @@ mod joins;
 mod order;
 mod prune;
 mod pushdown;
+mod unnest;
 
 pub use estimate::estimate;
 
@@ -35,8 +36,12 @@ impl QueryPlan {
         let mut planner = Planner { columns: &columns, subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
         let mut needed = Columns::new();
         outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
-        let rel = planner.plan(rel, &needed, false);
+        let mut rel = planner.plan(rel, &needed, false);
         outputs.iter_mut().for_each(|output| planner.plan_subqueries(output));
+        if unnest::join_scalars(&mut rel, &mut outputs) {
+            prune::prune(&mut rel, &outputs.iter().flat_map(Expr::columns).collect());
+            joins::batch_lookups(&mut rel);
+        }
         let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
         Arc::new(QueryPlan { rel, outputs, columns, traits })
     }
@@ -57,6 +62,7 @@ impl Planner<'_> {
         self.plan_nested(&mut rel);
         let mut rel = pushdown::push(rel, Vec::new());
         order::use_indexes(&mut rel);
+        unnest::join_tests(&mut rel);
         prune::prune(&mut rel, needed);
         choose_engine(&mut rel, is_correlated);
         joins::batch_lookups(&mut rel);
@@ -79,6 +85,9 @@ impl Planner<'_> {
 
     fn plan_nested(&mut self, rel: &mut Rel) {
         rel.inputs.iter_mut().for_each(|input| level(|| self.plan_nested(input)));
+        if let Node::Filter(conditions) = &mut rel.node {
+            conditions.iter_mut().for_each(|condition| unnest::to_existence(condition, self.columns));
+        }
         rel.node.for_each_expr_mut(|expr| self.plan_subqueries(expr));
         let Node::Cte(cte, _) = &mut rel.node else { return };
         if !self.ctes.contains_key(&cte.id) {
@@ -116,7 +125,7 @@ impl Planner<'_> {
 fn choose_engine(rel: &mut Rel, is_repeated: bool) -> bool {
     let mut is_large = match &rel.node {
         Node::Scan(scan) => !scan.access.is_point(&scan.table),
-        node => matches!(node, Node::Functions(..) | Node::Cte(..) | Node::WorkTable(..)),
+        node => matches!(node, Node::Functions(..) | Node::Cte(..) | Node::Step(..) | Node::WorkTable(..)),
     };
     for (place, input) in rel.inputs.iter_mut().enumerate() {
         let is_repeated = match (&rel.node, place) {

@@ -2,6 +2,7 @@
 
 mod as_of;
 mod conflict;
+mod constraints;
 mod copy;
 mod ddl;
 mod execute;
@@ -33,6 +34,7 @@ use sql_context::activity::{Activity, Phase, PreparedStatement};
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
 use sql_execute::SessionSequences;
+use sql_execute::dml::deferred::DeferredChecks;
 use sql_types::PgType;
 
 use crate::shared::Shared;
@@ -105,6 +107,9 @@ pub struct Session {
     /// The settings'.
     settings_hold: Hold,
     sequences: Arc<SessionSequences>,
+    deferred: Arc<DeferredChecks>,
+    /// Whether it has ever made a temporary object.
+    has_temporary: bool,
     notices: Vec<Notice>,
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
@@ -148,6 +153,8 @@ impl Session {
             settings_hold: memory.nothing(),
             memory,
             sequences,
+            deferred: Arc::default(),
+            has_temporary: false,
             notices: Vec::new(),
             report: None,
             parameter_changes: Vec::new(),

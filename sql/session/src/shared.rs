@@ -4,10 +4,12 @@ mod garbage;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
 use sql_context::RowIds;
 use sql_context::activity::{Activity, Sessions};
+use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
 use sql_error::{SqlError, shortened};
 use sql_execute::{NodeSequences, Resources};
 use txn::TxnId;
@@ -42,7 +44,7 @@ pub struct SqlSettings {
     pub catalog_lease_ms: u64,
     /// How often a node looks for a newer catalog.
     pub catalog_poll_ms: u64,
-    /// How often it is looked whether the time of a dropped table or index is over.
+    /// How often it is looked whether the time of a dropped table or index is over, and for temporary tables whose session is gone.
     pub dropped_poll_ms: u64,
     /// How long a statement waits for a table that is being altered, and ALTER for the statements that use it.
     pub ddl_wait_ms: u64,
@@ -76,6 +78,8 @@ pub struct Shared {
     pub(crate) random: clock::Random,
     pub(crate) row_ids: Arc<RowIds>,
     pub(crate) sequences: Arc<NodeSequences>,
+    /// How often it is looked for what nobody needs any more.
+    pub(crate) sweep_interval: Duration,
     sessions: Arc<Sessions>,
     next_session: AtomicU64,
     next_lock: AtomicU64,
@@ -102,11 +106,12 @@ impl Shared {
             manager,
             tasks,
             random,
+            sweep_interval: Duration::from_millis(settings.dropped_poll_ms),
             sessions: Arc::default(),
             next_session: AtomicU64::new(1),
             next_lock: AtomicU64::new(1),
         });
-        garbage::start(&shared, &settings);
+        garbage::start(&shared);
         Ok(shared)
     }
 
@@ -119,6 +124,23 @@ impl Shared {
             user,
             database_id,
         )
+    }
+
+    /// The name of the schema for the temporary objects of this node's session of that ID.
+    pub(crate) fn temporary_schema(&self, session: u64) -> String {
+        let (node, incarnation) = self.manager.holder();
+        format!("{TEMPORARY_SCHEMA_PREFIX}{node}_{incarnation}_{session}")
+    }
+
+    /// Whether a schema is the temporary one of a session that is certain to be gone: one of this node, or of one that has left the
+    /// cluster for good. A node that is only silent may still have its sessions.
+    pub(crate) fn is_orphaned(&self, schema: &str) -> bool {
+        let numbers = schema.strip_prefix(TEMPORARY_SCHEMA_PREFIX).into_iter().flat_map(|rest| rest.split('_'));
+        let [node, incarnation, session] = numbers.flat_map(str::parse).collect::<Vec<u64>>()[..] else { return false };
+        match self.manager.holder() {
+            (own, life) if own == node => incarnation != life || !self.sessions.is_open(session),
+            _ => self.cluster.nodes().iter().any(|other| other.node_id == node && other.membership == "decommissioned"),
+        }
     }
 
     /// What a lock on a table is going to be known by: no other lock has the same.

@@ -6,6 +6,7 @@ use sql_functions::Volatility;
 use sql_types::{CastContext, Datum, PgType, Type, cast_context, common_type, parse_text};
 use sqlparser::ast;
 
+use super::generated::depends_on_time_zone;
 use super::{Binder, Result, fail};
 use crate::tree::{EvalContext, Expr, Op, Traits};
 
@@ -14,6 +15,8 @@ impl Binder<'_> {
     pub(super) fn make(&self, op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Result<Expr> {
         let expr = Expr::new(op, args, ty);
         let is_immutable = match &expr.op {
+            // The literals of a view are read in the time zone of its maker, and computed with in that of its reader.
+            _ if self.is_within_view() && depends_on_time_zone(&expr) => false,
             Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
             // The text may be 'now'. The time zone and the catalog do not change under a plan.
             Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),
@@ -46,6 +49,7 @@ impl Binder<'_> {
         if to.declared().user_oid().is_none() {
             return self.convert(expr, to, how);
         }
+        self.note_type(to);
         let to = self.context.catalog.user_types().resolve(to)?;
         if let (Op::Param(number), PgType::Unknown) = (&expr.op, expr.ty.base) {
             self.params.infer(*number, to.declared());

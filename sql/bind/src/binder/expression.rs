@@ -111,7 +111,9 @@ impl Binder<'_> {
 
     /// `t.*` as one value.
     pub(super) fn row_named(&self, name: &ast::ObjectName) -> Result<Expr> {
-        Ok(self.whole_row(self.item(&name_parts(name)?.pop().unwrap_or_default())?))
+        let row = self.whole_row(self.item(&name_parts(name)?.pop().unwrap_or_default())?);
+        self.note_use(&row);
+        Ok(row)
     }
 
     fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {

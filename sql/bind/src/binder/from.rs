@@ -14,6 +14,7 @@ use super::call::{function_name, positional};
 use super::column_name::name_of;
 use super::expression::fields_of;
 use super::json_record::needs_definitions;
+use super::lock::Lockable;
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
 use super::{Binder, Clause, Output, Result, fail, name_parts, normalize};
@@ -28,7 +29,12 @@ impl Binder<'_> {
         })
     }
 
-    /// The same beside the table that a statement changes, which they cannot refer to.
+    /// The same for one of them.
+    pub fn source(&mut self, factor: &TableFactor) -> Result<Rel> {
+        self.in_clause(Clause::Row("FROM"), |binder| binder.factor(factor))
+    }
+
+    /// A FROM list beside the table that a statement changes, which they cannot refer to.
     pub fn sources_beside_target(&mut self, from: &[ast::TableWithJoins]) -> Result<Rel> {
         let rel = self.without_items(1, |binder| binder.sources(from))?;
         self.scope().items.split_off(1).into_iter().try_for_each(|item| self.add_item(item, None)).map(|()| rel)
@@ -36,11 +42,11 @@ impl Binder<'_> {
 
     /// Makes a table known under a name. Its columns get the next IDs, in their order.
     pub fn add_table(&mut self, table: &Arc<Table>, name: &str) -> Result<Rel> {
-        let (rel, item) = self.scan(table);
+        let (rel, item) = self.scan(table)?;
         self.add_item(Item { name: Some(name.to_owned()), ..item }, None).map(|()| rel)
     }
 
-    fn scan(&mut self, table: &Arc<Table>) -> (Rel, Item) {
+    fn scan(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
         let (first, mut item) = (self.columns.len(), Item::default());
         self.tables.insert(table.id);
         for (position, column) in table.columns.iter().enumerate() {
@@ -49,7 +55,25 @@ impl Binder<'_> {
             item.columns.extend((!column.hidden).then(|| Output { name: column.name.clone(), expr: self.column(id) }));
         }
         item.key = table.primary_positions.iter().map(|position| first + position).collect();
-        (Rel::leaf(Node::Scan(Box::new(Scan { table: table.clone(), first, access: Access::default() }))), item)
+        item.lockable = Lockable::Table(table.clone());
+        let virtual_columns = self.virtual_columns(table, &item)?;
+        let scan = Scan { table: table.clone(), first, access: Access::default(), virtual_columns };
+        Ok((Rel::leaf(Node::Scan(Box::new(scan))), item))
+    }
+
+    /// Reads a table or a view.
+    fn read(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
+        let (rel, mut item) = match &table.view {
+            Some(view) if !view.is_materialized => self.expand_view(table, view)?,
+            Some(view) if !view.is_populated && !self.is_defining_view() => {
+                let message = format!("materialized view \"{}\" has not been populated", table.name);
+                let hint = "Use the REFRESH MATERIALIZED VIEW command.";
+                return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+            }
+            _ => self.scan(table)?,
+        };
+        self.note_read(table, &mut item);
+        Ok((rel, item))
     }
 
     fn joined(&mut self, from: &ast::TableWithJoins) -> Result<Rel> {
@@ -142,6 +166,7 @@ impl Binder<'_> {
                 ),
             };
             let (one, other) = (find(&left, "left")?, find(&right, "right")?);
+            [&one, &other].into_iter().for_each(|column| self.note_use(column));
             let (mut both, ty) = self.unify(vec![one.clone(), other.clone()], "JOIN/USING")?;
             on.push(self.compare(Comparison::Equal, one, other)?);
             let expr = if keeps == [true, true] {
@@ -185,13 +210,14 @@ impl Binder<'_> {
                 let query =
                     self.without_items(if *lateral { 0 } else { start }, |binder| binder.resolved_query(subquery))?;
                 let (names, (rel, ids)) = (query.names(), self.materialize(query));
-                ((rel, Item { columns: self.named_columns(names, &ids), ..Item::default() }), alias)
+                let (columns, lockable) = (self.named_columns(names, &ids), Lockable::Hidden("a subquery in FROM"));
+                ((rel, Item { columns, lockable, ..Item::default() }), alias)
             }
             TableFactor::NestedJoin { table_with_joins, alias: None } => return self.joined(table_with_joins),
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let rel = self.joined(table_with_joins)?;
                 let columns = visible(&self.scope().items.split_off(start)).cloned().collect();
-                ((rel, Item { columns, ..Item::default() }), alias)
+                ((rel, Item { columns, lockable: Lockable::Hidden("a join with an alias"), ..Item::default() }), alias)
             }
             other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
         };
@@ -239,7 +265,7 @@ impl Binder<'_> {
         Ok(rel.filter(vec![self.compare(Comparison::Less, drawn, share)?]))
     }
 
-    /// What a name stands for: a WITH query, a system table, or a table.
+    /// What a name stands for: a WITH query, a system table, a table or a view.
     fn relation(&mut self, parts: &[String]) -> Result<(Rel, Item)> {
         let name = parts.last().cloned();
         if let [only] = parts
@@ -248,7 +274,8 @@ impl Binder<'_> {
             return Ok((rel, Item { name, columns, ..Item::default() }));
         }
         let (catalog, session) = (self.context.catalog, self.context.session);
-        let (parts, path) = (parts.iter().map(String::as_str).collect::<Vec<_>>(), &session.search_path);
+        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let path = &self.path_for(parts[0]);
         let system = match parts[..] {
             [only] if !path.iter().any(|schema| schema == "pg_catalog") => pg_catalog::table("pg_catalog", only),
             [.., schema, last] => pg_catalog::table(schema, last),
@@ -260,7 +287,7 @@ impl Binder<'_> {
         match catalog.resolve_in_query(session.database_id, path, &parts)? {
             Some(RelationRef::Table(id)) => {
                 let (rel, item) =
-                    self.scan(catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?);
+                    self.read(catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?)?;
                 Ok((rel, Item { name, ..item }))
             }
             Some(RelationRef::Index { .. }) => {

@@ -38,13 +38,29 @@ pub fn name_parts(name: &ObjectName) -> Result<Vec<String>, SqlError> {
         .collect()
 }
 
-/// The table of a possibly qualified name.
+/// The table or the materialized view of a possibly qualified name.
+///
+/// # Errors
+/// As [`find_relation`]; 42809 for a plain view.
 pub fn find_table(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Arc<Table>, SqlError> {
+    let table = find_relation(catalog, view, parts)?;
+    if table.is_plain_view() { Err(no_table(&table.name)) } else { Ok(table) }
+}
+
+fn no_table(name: &str) -> SqlError {
+    SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table"))
+}
+
+/// The table or the view of a possibly qualified name.
+///
+/// # Errors
+/// 42P01 when there is no such relation, 42809 when it is of another kind; 3F000 for an unknown schema.
+pub fn find_relation(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Arc<Table>, SqlError> {
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     let name = || parts.join(".");
     match catalog.resolve(view.database_id, &view.search_path, &names)? {
         Some(RelationRef::Table(id)) => catalog.table(id).cloned().ok_or_else(|| undefined_table(&name())),
-        Some(_) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name()))),
+        Some(_) => Err(no_table(&name())),
         None => Err(undefined_table(&name())),
     }
 }

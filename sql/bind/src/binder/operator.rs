@@ -60,7 +60,8 @@ impl Binder<'_> {
         }
     }
 
-    pub(super) fn operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
+    /// Applies the operator of this symbol.
+    pub fn operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
         use BinaryOperator::{Add, Divide, Modulo, Multiply, Power, Subtract};
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);

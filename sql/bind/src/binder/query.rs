@@ -52,16 +52,18 @@ impl Binder<'_> {
     /// Binds a query within the scope at hand.
     pub fn query(&mut self, query: &ast::Query) -> Result<Query> {
         sql_context::interrupt::check()?;
-        if let Some(lock) = query.locks.first() {
-            return Err(SqlError::unsupported(format!("SELECT … {lock}")));
+        level(|| self.with(query.with.as_ref(), |binder| binder.query_behind_with(query)))
+    }
+
+    /// Binds a query whose WITH is bound.
+    pub fn query_behind_with(&mut self, query: &ast::Query) -> Result<Query> {
+        match &*query.body {
+            SetExpr::Select(select) => self.nested(|binder| binder.select(select, Some(query))),
+            body if is_bare(query) => self.body(body),
+            body if query.locks.is_empty() => self.nested(|binder| binder.ordered_body(body, query)),
+            SetExpr::Values(_) => fail(code::FEATURE_NOT_SUPPORTED, "FOR UPDATE cannot be applied to VALUES"),
+            _ => fail(code::FEATURE_NOT_SUPPORTED, "FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT"),
         }
-        level(|| {
-            self.with(query.with.as_ref(), |binder| match &*query.body {
-                SetExpr::Select(select) => binder.nested(|binder| binder.select(select, Some(query))),
-                body if is_bare(query) => binder.body(body),
-                body => binder.nested(|binder| binder.ordered_body(body, query)),
-            })
-        })
     }
 
     /// The same, where literals that have met nothing are text.
@@ -145,7 +147,11 @@ impl Binder<'_> {
                 };
                 binder.set_operation(kind, *set_quantifier, [left, right])
             }),
-            _ => Err(SqlError::unsupported("a statement that changes rows within a query")),
+            SetExpr::Merge(_) => fail(code::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query"),
+            _ => fail(
+                code::FEATURE_NOT_SUPPORTED,
+                "WITH clause containing a data-modifying statement must be at the top level",
+            ),
         })
     }
 

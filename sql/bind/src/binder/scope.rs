@@ -9,9 +9,10 @@ use sql_parser::FrameExclusion;
 use sql_types::{Datum, Type};
 use sqlparser::ast;
 
+use super::lock::Lockable;
 use super::window::BoundWindow;
 use super::{Binder, Output, Result, fail, normalize};
-use crate::tree::{AggregateCall, ColumnId, Expr, Op};
+use crate::tree::{AggregateCall, ColumnId, Expr, Op, Rel};
 
 /// What is known of a column of the statement.
 #[derive(Clone, Debug)]
@@ -48,6 +49,8 @@ pub(super) struct Item {
     pub is_scalar: bool,
     /// The columns of its primary key, if it is a table that has one.
     pub key: Vec<ColumnId>,
+    /// What FOR UPDATE makes of it.
+    pub lockable: Lockable,
     /// True unless an outer join has made its row up.
     pub is_present: Option<ColumnId>,
 }
@@ -121,6 +124,12 @@ impl Binder<'_> {
         self.columns.len() - 1
     }
 
+    /// Adds a column to rows, so that a value is computed once for each. Returns a reference to it.
+    pub fn add_column(&mut self, rel: Rel, value: Expr) -> (Rel, Expr) {
+        let id = self.new_column(value.ty.clone());
+        (rel.map(vec![(id, value)]), self.column(id))
+    }
+
     /// A reference to a column.
     pub fn column(&self, id: ColumnId) -> Expr {
         Expr::column(id, self.columns[id].ty.clone())
@@ -156,7 +165,7 @@ impl Binder<'_> {
             [.., table, name] if parts.len() <= 4 => self.qualified(&normalize(table), &normalize(name)),
             _ => fail(code::SYNTAX_ERROR, "improper qualified name (too many dotted names)"),
         };
-        found.map_err(|error| self.placed(error, parts[0].span.start))
+        found.inspect(|found| self.note_use(found)).map_err(|error| self.placed(error, parts[0].span.start))
     }
 
     fn unqualified(&self, name: &str) -> Result<Expr> {
@@ -200,6 +209,7 @@ impl Binder<'_> {
     /// Makes something known in the query at hand, by its alias if it has one.
     pub(super) fn add_item(&mut self, mut item: Item, alias: Option<&ast::TableAlias>) -> Result<()> {
         if let Some(alias) = alias {
+            item.columns.iter().take(alias.columns.len()).for_each(|column| self.note_use(&column.expr));
             rename(item.columns.iter_mut().map(|column| &mut column.name), alias, "table")?;
             item.name = Some(normalize(&alias.name));
         }

@@ -1,7 +1,7 @@
 //! One SELECT.
 //!
 //! ```text
-//!   FROM ─▶ WHERE ─▶ GROUP BY ─▶ HAVING ─▶ windows ─▶ set-returning functions ─▶ DISTINCT ─▶ ORDER BY ─▶ LIMIT ─▶ outputs
+//!   FROM ─▶ WHERE ─▶ GROUP BY ─▶ HAVING ─▶ windows ─▶ set-returning functions ─▶ DISTINCT ─▶ ORDER BY ─▶ LIMIT ─▶ locks ─▶ outputs
 //! ```
 
 use sql_error::{SqlError, code};
@@ -19,6 +19,9 @@ const OUTPUTS_MAX: usize = 10_000;
 impl Binder<'_> {
     /// Binds a SELECT in the scope at hand, with the ORDER BY and LIMIT of the query around it.
     pub(super) fn select(&mut self, select: &ast::Select, around: Option<&ast::Query>) -> Result<Query> {
+        if select.into.is_some() {
+            return fail(code::SYNTAX_ERROR, "SELECT ... INTO is not allowed here");
+        }
         let from = self.sources(&select.from)?;
         self.name_windows(&select.named_window)?;
         self.scope().clause = Clause::Output;
@@ -28,6 +31,7 @@ impl Binder<'_> {
         let order = around.and_then(|query| query.order_by.as_ref());
         let mut ordering = self.ordering(order, select.distinct.as_ref(), &mut outputs)?;
         let mut grouping = self.group_by(&select.group_by, &mut outputs)?;
+        let locked = self.locked_tables(around.map_or(&[], |query| &query.locks), select, grouping.is_written)?;
         let scope = self.scope();
         let (mut windows, mut sets) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.set_functions));
         if grouping.is_written || select.having.is_some() || !scope.aggregates.is_empty() || !scope.groupings.is_empty()
@@ -42,7 +46,8 @@ impl Binder<'_> {
             rel = self.aggregate(rel, grouping)?.filter(having);
         }
         let rel = expand(self.windows(rel, windows), sets);
-        self.finish(Query { rel, outputs }, ordering, around)
+        let Query { rel, outputs } = self.finish(Query { rel, outputs }, ordering, around)?;
+        Ok(Query { rel: if locked.is_empty() { rel } else { rel.then(Node::Lock(locked)) }, outputs })
     }
 
     /// The condition of a clause, if it has one.
@@ -79,6 +84,7 @@ impl Binder<'_> {
                 return fail(code::TOO_MANY_COLUMNS, format!("target lists can have at most {OUTPUTS_MAX} entries"));
             }
         }
+        outputs.iter().for_each(|output| self.note_use(&output.expr));
         Ok(outputs)
     }
 

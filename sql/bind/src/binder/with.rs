@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_types::{PgType, Type};
+use sql_types::{Field, PgType, Type};
 use sqlparser::ast::{self, SetExpr};
 
 use super::scope::rename;
 use super::{Binder, Output, Query, Result, fail, is_bare, name_parts, normalize, refuse_any};
-use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind};
+use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind, Traits};
 
 /// A query that FROM can name.
 pub(super) struct Named {
@@ -21,16 +21,62 @@ pub(super) struct Named {
 
 enum Rows {
     Bound(Arc<Cte>),
+    /// Those of the step at this place.
+    Step(usize),
+    /// It changes rows and returns none.
+    Nothing,
     /// It is being bound, and may name itself once here. The column counts its rounds.
     WorkTable(ColumnId),
     /// It is being bound, and must not name itself here: in what way, in words.
     Forbidden(&'static str),
 }
 
+/// The WITH queries that are executed before their statement, in order, each once and to its end: those that change rows, and those
+/// beside them that must give the same to all who read them.
+pub trait Steps {
+    /// Adds an INSERT, an UPDATE or a DELETE. Answers its place, and the columns that it returns if it has RETURNING.
+    fn add_change(
+        &mut self,
+        name: &str,
+        change: &ast::Statement,
+        binder: &mut Binder<'_>,
+    ) -> Result<(usize, Option<Vec<Field>>)>;
+
+    /// Adds a query. Answers its place.
+    fn add_query(&mut self, name: &str, query: Query, binder: &Binder<'_>) -> usize;
+}
+
 impl Binder<'_> {
     /// Binds something that may name the queries of a WITH.
     pub fn with<T>(&mut self, with: Option<&ast::With>, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.with_any(with, None, bind)
+    }
+
+    /// The same for the WITH that a statement begins with, which may change rows.
+    pub fn with_steps<T>(
+        &mut self,
+        with: Option<&ast::With>,
+        steps: &mut dyn Steps,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.has_steps = with.iter().flat_map(|with| &with.cte_tables).any(|cte| change_of(&cte.query).is_some());
+        self.with_any(with, self.has_steps.then_some(steps), bind)
+    }
+
+    fn with_any<T>(
+        &mut self,
+        with: Option<&ast::With>,
+        steps: Option<&mut dyn Steps>,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         let Some(with) = with else { return bind(self) };
+        let before = self.named.len();
+        let bound = self.name_queries(with, steps).and_then(|()| bind(self));
+        self.named.truncate(before);
+        bound
+    }
+
+    fn name_queries(&mut self, with: &ast::With, mut steps: Option<&mut dyn Steps>) -> Result<()> {
         let before = self.named.len();
         let mut todo: Vec<&ast::Cte> = with.cte_tables.iter().collect();
         while !todo.is_empty() {
@@ -39,16 +85,29 @@ impl Binder<'_> {
             if self.named[before..].iter().any(|known| known.name == name) {
                 return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
             }
+            if let (Some(change), Some(steps)) = (change_of(&cte.query), &mut steps) {
+                let add = |binder: &mut Self| binder.nested(|binder| steps.add_change(&name, change, binder));
+                let (place, returned) = self.with(cte.query.with.as_ref(), add)?;
+                let rows = if returned.is_some() { Rows::Step(place) } else { Rows::Nothing };
+                let columns = returned.into_iter().flatten().map(|Field { name, ty }| (name, ty)).collect();
+                self.named.push(Named { name, columns: renamed(columns, cte)?, rows });
+                continue;
+            }
             let query = if with.recursive { self.recursive(cte, &name)? } else { self.resolved_query(&cte.query)? };
+            if let Some(steps) = &mut steps
+                && (query.rel.traits().has(Traits::VOLATILE) || query.outputs.iter().any(|out| out.expr.is_volatile()))
+            {
+                let (columns, rows) = (columns_of(&query, cte)?, Rows::Step(steps.add_query(&name, query, self)));
+                self.named.push(Named { name, columns, rows });
+                continue;
+            }
             let (columns, (rel, ids)) = (columns_of(&query, cte)?, self.materialize(query));
             let (id, outer, traits) = (self.next_subplan(), rel.outer(), rel.traits());
             let is_fenced = cte.materialized == Some(ast::CteAsMaterialized::Materialized);
             let cte = Cte { id, name: name.clone(), rel, columns: ids, outer, traits, is_fenced };
             self.named.push(Named { name, columns, rows: Rows::Bound(Arc::new(cte)) });
         }
-        let bound = bind(self);
-        self.named.truncate(before);
-        bound
+        Ok(())
     }
 
     /// Reads the WITH query of this name, if there is one.
@@ -59,6 +118,11 @@ impl Binder<'_> {
         let columns = self.named_columns(names, &ids);
         let node = match &self.named[place].rows {
             Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
+            Rows::Step(place) => Node::Step(*place, name.to_owned(), ids),
+            Rows::Nothing => {
+                let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
+                return fail(code::FEATURE_NOT_SUPPORTED, message);
+            }
             Rows::Forbidden(how) => return Err(misplaced(name, how)),
             &Rows::WorkTable(round) => {
                 self.named[place].rows = Rows::Forbidden("more than once");
@@ -124,8 +188,18 @@ impl Binder<'_> {
 }
 
 fn columns_of(query: &Query, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
-    let mut columns: Vec<_> =
-        query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect();
+    renamed(query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect(), cte)
+}
+
+/// The INSERT, UPDATE or DELETE that stands in the place of a query.
+fn change_of(query: &ast::Query) -> Option<&ast::Statement> {
+    match &*query.body {
+        SetExpr::Insert(change) | SetExpr::Update(change) | SetExpr::Delete(change) => Some(change),
+        _ => None,
+    }
+}
+
+fn renamed(mut columns: Vec<(String, Type)>, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
     rename(columns.iter_mut().map(|(name, _)| name), &cte.alias, "WITH query")?;
     Ok(columns)
 }

@@ -99,7 +99,7 @@ impl Path {
     /// Whether each combination of its values is that of one row at most.
     pub fn is_unique(&self, table: &Table) -> bool {
         let index = self.index_in(table);
-        (self.index.is_none() || index.unique)
+        (self.index.is_none() || index.has_unique_keys())
             && self.equal.len() == index.columns.len()
             && !self.equal.iter().any(|equal| matches!(equal, Equal::Null))
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use sql_catalog::Table;
 use sql_catalog::pg_catalog::SystemTable;
+use sql_catalog::{IndexDescriptor, Table};
 use sql_error::stack::level;
 use sql_functions::AggregateFunction;
 use sql_parser::FrameExclusion;
@@ -41,6 +41,8 @@ pub enum Node {
     Functions(Vec<(ColumnId, Expr)>, Option<ColumnId>),
     /// The rows of a WITH query, under these columns.
     Cte(Arc<Cte>, Vec<ColumnId>),
+    /// The rows of a WITH query that is executed before the statement proper: its place among those, its name, and the columns.
+    Step(usize, String, Vec<ColumnId>),
     /// The rows of the last round of the recursion that counts its rounds in this column.
     WorkTable(ColumnId, Vec<ColumnId>),
     /// The rows for which all of these hold.
@@ -62,6 +64,8 @@ pub enum Node {
     Unique(Vec<ColumnId>),
     /// The count and the offset, either of which may be NULL; and what WITH TIES compares.
     Limit(Vec<Expr>, Vec<ColumnId>),
+    /// All rows of its input, once those of these tables that they are made of are locked.
+    Lock(Vec<LockedTable>),
     /// UNION, INTERSECT or EXCEPT of its inputs.
     SetOperation(Box<SetOperation>),
 }
@@ -75,6 +79,17 @@ pub struct Scan {
     pub first: ColumnId,
     /// How its rows are found; all of them until it is planned.
     pub access: Access,
+    /// What its virtual columns stand for, by their IDs in the table. The scan does not give them.
+    pub virtual_columns: Arc<[(u32, Expr)]>,
+}
+
+/// A table whose rows FOR UPDATE locks.
+#[derive(Clone, Debug)]
+pub struct LockedTable {
+    /// Which one.
+    pub table: Arc<Table>,
+    /// The columns of its primary key.
+    pub key: Vec<ColumnId>,
 }
 
 /// A WITH query: computed once however often it is read, and only as far as it is read.
@@ -105,6 +120,10 @@ pub enum JoinKind {
     Left,
     /// It keeps those of both.
     Full,
+    /// It gives each row of its first input once that has a partner, and nothing of the partner.
+    Semi,
+    /// It gives just those of its first input.
+    Anti,
     /// An inner join whose second input is computed anew for each row of the first, in their order.
     Expand,
 }
@@ -288,6 +307,25 @@ impl Scan {
     pub fn position(&self, id: ColumnId) -> Option<usize> {
         id.checked_sub(self.first).filter(|position| *position < self.table.columns.len())
     }
+
+    /// Whether an expression is the table's column of this ID, or what that stands for if it is virtual.
+    pub fn is_column(&self, column_id: u32, expr: &Expr) -> bool {
+        let position = expr.as_column().and_then(|id| self.position(id));
+        position.is_some_and(|position| self.table.columns[position].id == column_id)
+            || self.virtual_column(column_id) == Some(expr)
+    }
+
+    /// What the virtual column of this ID stands for.
+    pub fn virtual_column(&self, column_id: u32) -> Option<&Expr> {
+        self.virtual_columns.iter().find(|(id, _)| *id == column_id).map(|(_, expr)| expr)
+    }
+
+    /// Whether an index is certain to have all rows for which these conditions hold.
+    pub fn is_covered(&self, index: &IndexDescriptor, conditions: &[&Expr]) -> bool {
+        index
+            .predicate
+            .is_none_or(|id| self.virtual_column(id).is_some_and(|predicate| predicate.follows_from(conditions)))
+    }
 }
 
 /// Visits the expressions of a node, by shared or by mutable reference.
@@ -333,7 +371,9 @@ impl Node {
         match self {
             Node::Scan(scan) => to.extend(scan.first..scan.first + scan.table.columns.len()),
             Node::System(table, first) => to.extend(*first..first + table.columns.len()),
-            Node::Values(ids, _) | Node::Cte(_, ids) | Node::WorkTable(_, ids) => to.extend(ids.iter().copied()),
+            Node::Values(ids, _) | Node::Cte(_, ids) | Node::Step(.., ids) | Node::WorkTable(_, ids) => {
+                to.extend(ids.iter().copied())
+            }
             Node::Functions(list, number) => to.extend(list.iter().map(|(id, _)| *id).chain(*number)),
             Node::Map(list) => to.extend(list.iter().map(|(id, _)| *id)),
             Node::Aggregate(aggregate) => {
@@ -360,6 +400,7 @@ impl Node {
             Node::Window(window) => to.extend(window.order.iter().map(|key| &key.column).chain(&window.partition)),
             Node::Sort(keys, _) => to.extend(keys.iter().map(|key| key.column)),
             Node::Unique(ids) | Node::Limit(_, ids) => to.extend(ids),
+            Node::Lock(tables) => to.extend(tables.iter().flat_map(|locked| &locked.key)),
             Node::SetOperation(set) => to.extend(set.sources.iter().flatten()),
             _ => {}
         }

@@ -5,7 +5,7 @@ mod user_types;
 use std::sync::Arc;
 
 use sql_context::SessionView;
-use sql_context::names::quote_identifier;
+use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
 use sql_types::{Names, PgType};
 
 use super::rows::{function_id, function_name};
@@ -46,12 +46,12 @@ pub(super) enum Relation {
 }
 
 impl Context {
-    /// The schemas of the session's database.
+    /// The schemas of the session's database, but for the temporary ones of other sessions.
     pub(super) fn schemas(&self) -> impl Iterator<Item = &Arc<SchemaDescriptor>> {
-        self.catalog.schemas().filter(|schema| schema.database_id == self.session.database_id)
+        self.catalog.schemas().filter(|schema| self.is_own_schema(schema.id))
     }
 
-    /// The tables of the session's database.
+    /// The tables and views of the session's database.
     pub(super) fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.catalog.tables().filter(|table| self.is_own_schema(table.schema_id))
     }
@@ -62,7 +62,10 @@ impl Context {
     }
 
     fn is_own_schema(&self, schema_id: u32) -> bool {
-        self.catalog.schema_by_id(schema_id).is_some_and(|schema| schema.database_id == self.session.database_id)
+        self.catalog.schema_by_id(schema_id).is_some_and(|schema| {
+            schema.database_id == self.session.database_id
+                && (!is_temporary_schema(&schema.name) || schema.name == self.session.temporary_schema)
+        })
     }
 
     /// A schema's name, built-in ones included.
@@ -79,7 +82,10 @@ impl Context {
         match name {
             "pg_catalog" => Some(PG_CATALOG_OID),
             "information_schema" => Some(INFORMATION_SCHEMA_OID),
-            _ => self.catalog.schema(self.session.database_id, name).map(|schema| schema.id),
+            _ => {
+                let name = unaliased_schema(name, &self.session.search_path);
+                self.catalog.schema(self.session.database_id, name).map(|schema| schema.id)
+            }
         }
     }
 
@@ -160,6 +166,7 @@ impl Context {
     /// The relation's name with its schema.
     pub(super) fn qualified_name(&self, relation: &Relation) -> String {
         let schema = self.schema_name_of(relation.schema_id()).unwrap_or_default();
+        let schema = if is_temporary_schema(schema) { "pg_temp" } else { schema };
         format!("{}.{}", quote_identifier(schema), quote_identifier(relation.name()))
     }
 }
@@ -262,9 +269,14 @@ pub(super) fn shown_columns(table: &Table) -> impl Iterator<Item = &ColumnDescri
     table.columns.iter().filter(|column| !column.hidden)
 }
 
-/// The columns of an index that are columns a user sees.
+/// The columns of an index, virtual ones included.
 pub(super) fn index_columns<'a>(table: &'a Table, index: &'a IndexDescriptor) -> Vec<&'a ColumnDescriptor> {
-    index.columns.iter().filter_map(|part| table.column_by_id(part.column_id)).filter(|column| !column.hidden).collect()
+    index.columns.iter().filter_map(|part| table.column_by_id(part.column_id)).collect()
+}
+
+/// A column's number in `pg_attribute`; 0 for an expression.
+pub(super) fn attribute_number(column: &ColumnDescriptor) -> usize {
+    if column.is_virtual() { 0 } else { column.id as usize }
 }
 
 /// The collation of a type's values: none, `default`, or `C` for name.

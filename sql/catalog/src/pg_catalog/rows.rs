@@ -41,6 +41,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
     Some(match table.name {
         "pg_class" => relation::pg_class,
         "pg_tables" => relation::pg_tables,
+        "pg_views" => relation::pg_views,
+        "pg_matviews" => relation::pg_matviews,
         "pg_attribute" => attribute::pg_attribute,
         "pg_attrdef" => attribute::pg_attrdef,
         "pg_type" => user_types::pg_type,

@@ -13,19 +13,7 @@ use crate::{
 };
 
 fn column(id: u32, name: &str, ty: PgType) -> ColumnDescriptor {
-    ColumnDescriptor {
-        domain: None,
-        id,
-        name: name.into(),
-        ty,
-        typmod: -1,
-        nullable: true,
-        default: None,
-        missing: None,
-        identity: None,
-        sequence_id: None,
-        hidden: false,
-    }
+    ColumnDescriptor::new(id, name, &ty.into())
 }
 
 fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor {
@@ -34,22 +22,11 @@ fn index(id: u32, name: &str, columns: &[(u32, bool, bool)]) -> IndexDescriptor 
         descending: *descending,
         nulls_first: *nulls_first,
     });
-    IndexDescriptor {
-        id,
-        index_id: id,
-        name: name.into(),
-        columns: columns.collect(),
-        unique: false,
-        constraint: false,
-        bucket_count: None,
-        partitions: Vec::new(),
-        zone: Default::default(),
-    }
+    IndexDescriptor { id, index_id: id, name: name.into(), columns: columns.collect(), ..IndexDescriptor::default() }
 }
 
 fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) -> TableDescriptor {
     TableDescriptor {
-        types: Vec::new(),
         id,
         version: 1,
         schema_id,
@@ -59,11 +36,7 @@ fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) ->
         columns,
         primary: index(id + 1, &format!("{name}_pkey"), &[(1, false, false)]),
         has_primary_key: true,
-        indexes: Vec::new(),
-        checks: Vec::new(),
-        options: Vec::new(),
-        lock: None,
-        zone: Default::default(),
+        ..TableDescriptor::default()
     }
 }
 
@@ -137,6 +110,7 @@ fn context() -> Context {
         database: "postgres".into(),
         database_id: 5,
         search_path: vec!["root".into(), "public".into()],
+        temporary_schema: "pg_temp_1_1_1".into(),
         timezone: sql_types::TimeZone::UTC,
         activity: sql_context::activity::Activity::open(&Arc::default(), 1, 7, "root", 5),
         settings: [("server_version".to_owned(), "15.0".to_owned())].into(),

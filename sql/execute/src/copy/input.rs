@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::TimeSlice;
 use sql_bind::Binder;
-use sql_bind::tree::{Constraints, EvalContext};
+use sql_bind::tree::Constraints;
 use sql_catalog::Table;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row, timed_out};
@@ -15,7 +15,9 @@ use sql_types::parse_text;
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
 use crate::Running;
+use crate::dml::constraints::end_statement;
 use crate::dml::insert::NewRows;
+use crate::dml::pending::Pending;
 use crate::dml::writer::Writer;
 
 /// Rows written at a time.
@@ -36,6 +38,7 @@ pub struct CopyIn {
     /// What the domains of each target demand.
     constraints: Vec<Option<Arc<Constraints>>>,
     new_rows: NewRows,
+    unchecked: Pending,
     cutter: Cutter,
     /// The first line names columns.
     header: bool,
@@ -68,6 +71,7 @@ impl CopyIn {
             header: options.header,
             cutter: Cutter::new(options),
             held: running.memory.nothing(),
+            unchecked: Pending::new(&running.memory),
             pending_bytes: 0,
             running,
             table,
@@ -114,6 +118,11 @@ impl CopyIn {
         let last = self.cutter.finish().map_err(|error| self.at_next_line(error))?;
         self.pending.extend(last);
         self.flush_in_time().await?;
+        tokio::select! {
+            biased;
+            () = self.deadline.reached() => return Err(timed_out()),
+            checked = end_statement(&self.running, self.unchecked) => checked?,
+        }
         Ok(format!("COPY {}", self.lines))
     }
 
@@ -139,20 +148,17 @@ impl CopyIn {
                 rows.push(self.row(fields).map_err(|error| self.in_line(error, fields))?);
                 slice.give_way().await;
             }
-            let rows = self.new_rows.complete(&self.running, rows).await?;
+            let mut rows = self.new_rows.complete(&self.running, rows).await?;
             self.lines -= lines.len() as u64;
-            for (row, fields) in rows.iter().zip(lines) {
+            for (row, fields) in rows.iter_mut().zip(lines) {
                 self.lines += 1;
-                let verified =
-                    self.new_rows.rules.verify(&self.table, &EvalContext { row, ..self.running.eval_context() });
-                verified.map_err(|error| self.in_line(error, fields))?;
+                self.new_rows
+                    .rules
+                    .admit(row, self.running.functions())
+                    .map_err(|error| self.in_line(error, fields))?;
             }
-            let writer = Writer {
-                transaction: &self.running.transaction,
-                table: &self.table,
-                view: &self.running.view,
-                invisible: self.invisible,
-            };
+            let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
+            writer.is_invisible = self.invisible;
             let first = self.lines + 1 - lines.len() as u64;
             writer.insert(&rows).await.map_err(|error| match lines.len() {
                 1 => error.context(format!("COPY {}, line {}", self.table.name, self.line_number(first))),

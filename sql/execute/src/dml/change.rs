@@ -5,16 +5,13 @@
 //!   anything else:                  a query for keys and new values, to its end ─▶ rows locked by key ─▶ written
 //! ```
 //!
-//! A row that the query finds twice is changed once, by whichever came first.
+//! A row that the query finds twice is changed once, by whichever came first; so is one that two parts of a statement find.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use sql_bind::tree::{EvalContext, Expr, JoinKind, Node, Traits};
 use sql_bind::{Binder, Clause};
 use sql_catalog::Table;
-use sql_context::Row;
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
 use sql_types::{Datum, row_bytes};
@@ -22,14 +19,12 @@ use sqlparser::ast;
 use txn::{KeyValue, LockStrength};
 
 use super::clauses::{Assignments, Changed, Returning, Target};
+use super::pending::Pending;
+use super::row_change::{BATCH_ROWS, Found, RowChange};
 use super::rules::Rules;
-use super::writer::Writer;
 use crate::Running;
-use crate::codec::{decode_row, row_key};
+use crate::codec::{decode_row, row_key_of};
 use crate::executor::{Execution, Projection, Reader, execute};
-
-/// Rows that are locked by their keys at a time.
-const BATCH_ROWS: usize = 1024;
 
 /// A row that is changed is there as it was, as it becomes, and as it is written.
 const COPIES: usize = 3;
@@ -42,8 +37,7 @@ pub struct ChangePlan {
     pub source: Arc<QueryPlan>,
     /// Where they are read directly: makes the new values of an old row.
     direct: Option<Projection>,
-    /// None for DELETE.
-    update: Option<(Assignments, Rules)>,
+    change: RowChange,
     /// What is returned of each row.
     pub returning: Option<Returning>,
 }
@@ -55,14 +49,6 @@ struct Clauses<'a> {
     condition: Option<&'a ast::Expr>,
     assignments: Option<&'a [ast::Assignment]>,
     returning: Option<&'a [ast::SelectItem]>,
-}
-
-/// A row that is locked.
-struct Found {
-    key: Bytes,
-    old: Row,
-    /// The new values, then what else RETURNING uses.
-    values: Row,
 }
 
 impl ChangePlan {
@@ -89,7 +75,7 @@ impl ChangePlan {
     }
 
     fn bind(clauses: &Clauses<'_>, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
-        let Target { table, mut rel, columns } = Target::bind(clauses.target, binder)?;
+        let Target { table, mut rel, columns } = Target::bind(&clauses.target.relation, binder)?;
         if !clauses.others.is_empty() {
             rel = rel.join(JoinKind::Inner, binder.sources_beside_target(clauses.others)?, Vec::new());
         }
@@ -99,6 +85,7 @@ impl ChangePlan {
         let returning = Returning::bind(clauses.returning, &columns, binder)?;
         let is_direct = clauses.others.is_empty()
             && columns[0] == 0
+            && !binder.has_steps
             && !rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
             && !values.iter().any(|value| value.traits.has(Traits::SUBQUERY));
         let (outputs, direct) = match is_direct {
@@ -109,25 +96,21 @@ impl ChangePlan {
                 (key.chain(values).chain(others).collect(), None)
             }
         };
-        let rules = clauses
-            .assignments
-            .map(|_| Rules::bind(&table, binder.context.catalog, binder.context.session))
-            .transpose()?;
+        let (rules, assignments) = (Rules::bind(&table, binder.context)?, clauses.assignments.map(|_| assignments));
         let source = QueryPlan::new(rel, outputs, binder.columns.clone());
-        Ok(ChangePlan { table, source, direct, update: rules.map(|rules| (assignments, rules)), returning })
+        Ok(ChangePlan { table, source, direct, change: RowChange { rules, assignments }, returning })
     }
 
     /// `UPDATE` or `DELETE`.
     pub fn verb(&self) -> &'static str {
-        if self.update.is_some() { "UPDATE" } else { "DELETE" }
+        if self.change.assignments.is_some() { "UPDATE" } else { "DELETE" }
     }
 
-    /// Changes the rows. After an error the caller takes back what the statement has written.
-    pub async fn execute(&self, running: &Running) -> Result<Changed, SqlError> {
+    pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         let mut changed = Changed::nothing(running);
         match &self.direct {
-            Some(new_values) => self.execute_directly(running, new_values, &mut changed).await?,
-            None => Box::pin(self.execute_by_query(running, &mut changed)).await?,
+            Some(new_values) => self.execute_directly(running, new_values, &mut changed, pending).await?,
+            None => Box::pin(self.execute_by_query(running, &mut changed, pending)).await?,
         }
         Ok(changed)
     }
@@ -137,13 +120,17 @@ impl ChangePlan {
         running: &Running,
         new_values: &Projection,
         changed: &mut Changed,
+        pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let (conditions, rel) = self.source.rel.unfiltered();
         let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
         let mut reader = Reader::new(scan, LockStrength::Exclusive, &mut Execution::new(running, &self.source)).await?;
+        let key = &self.table.primary_positions;
         // Rows that may move in the index they are read along are all found before the first is moved.
         let stays_put = scan.access.paths.iter().all(|path| path.index.is_none())
-            && self.update.as_ref().is_none_or(|(set, _)| !set.touches(&self.table.primary_positions));
+            && self.change.assignments.as_ref().is_none_or(|set| {
+                !set.touches(key) && key.iter().all(|position| self.table.columns[*position].generated.is_none())
+            });
         let (mut found, mut held) = (Vec::new(), running.memory.nothing());
         while !reader.is_done() {
             for KeyValue { key, value } in reader.next().await? {
@@ -156,58 +143,44 @@ impl ChangePlan {
                 }
             }
             if stays_put || reader.is_done() {
-                if self.update.is_some() {
+                if self.change.assignments.is_some() {
                     let values =
                         new_values.apply(running, found.iter().map(|found| found.old.clone()).collect()).await?;
                     found.iter_mut().zip(values).for_each(|(found, values)| found.values = values);
                 }
-                self.change(running, std::mem::take(&mut found), changed).await?;
+                self.change(running, std::mem::take(&mut found), changed, pending).await?;
             }
         }
         Ok(())
     }
 
-    async fn execute_by_query(&self, running: &Running, changed: &mut Changed) -> Result<(), SqlError> {
+    async fn execute_by_query(
+        &self,
+        running: &Running,
+        changed: &mut Changed,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
         let (mut rows, _held) = execute(&self.source, running).await?.keep(&running.memory).await?.into_parts();
-        let (positions, mut seen) = (&self.table.primary_positions, BTreeSet::new());
         for rows in rows.chunks_mut(BATCH_ROWS) {
-            let (mut wanted, mut whole) = (Vec::new(), vec![Datum::Null; self.table.columns.len()]);
+            let mut wanted = Vec::new();
             for row in rows {
-                row.drain(..positions.len()).zip(positions).for_each(|(value, position)| whole[*position] = value);
-                let key = row_key(&self.table, &whole)?;
-                wanted.extend(seen.insert(key.clone()).then(|| (key, std::mem::take(row))));
+                let key = row_key_of(&self.table, row.drain(..self.table.primary_positions.len()))?;
+                wanted.extend(pending.touch(&key)?.then(|| (key, std::mem::take(row))));
             }
-            if wanted.is_empty() {
-                continue;
-            }
-            let stored = running
-                .transaction
-                .get_many(wanted.iter().map(|(key, _)| key.clone()).collect(), LockStrength::Exclusive)
-                .await?;
-            let found = wanted.into_iter().zip(stored).filter_map(|((key, values), stored)| {
-                Some(decode_row(&self.table, &stored?).map(|old| Found { key, old, values }))
-            });
-            self.change(running, found.collect::<Result<_, _>>()?, changed).await?;
+            self.change(running, self.change.lock(running, wanted).await?, changed, pending).await?;
         }
         Ok(())
     }
 
-    async fn change(&self, running: &Running, found: Vec<Found>, changed: &mut Changed) -> Result<(), SqlError> {
-        let (writer, mut changes, mut returned) = (Writer::new(running, &self.table), Vec::new(), Vec::new());
+    async fn change(
+        &self,
+        running: &Running,
+        found: Vec<Found>,
+        changed: &mut Changed,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
         changed.rows += found.len() as u64;
-        for Found { key, old, values } in found {
-            let mut values = values.into_iter();
-            let Some((assignments, rules)) = &self.update else {
-                writer.delete(&key, &old).await?;
-                returned.extend(self.returning.as_ref().map(|_| old.into_iter().chain(values).collect()));
-                continue;
-            };
-            let new = assignments.apply(old.clone(), &mut values);
-            rules.verify(&self.table, &EvalContext { row: &new, ..running.eval_context() })?;
-            returned.extend(self.returning.as_ref().map(|_| new.iter().cloned().chain(values).collect()));
-            changes.push((key, old, new));
-        }
-        writer.update(&changes).await?;
+        let returned = self.change.apply(running, found, self.returning.is_some(), pending).await?;
         changed.give(running, self.returning.as_ref(), returned).await
     }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
-use sql_bind::{Binder, Clause, find_table, name_parts, normalize};
+use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
 use sql_catalog::{ColumnDescriptor, Table};
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
-use sql_types::Datum;
+use sql_types::{Datum, Field};
 use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr};
 
+use super::foreign_key::related_tables;
 use super::rules::{default_of, refuse_generated_update};
 use crate::executor::Projection;
 use crate::{KeptRows, Running};
@@ -23,22 +24,40 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn bind(target: &ast::TableWithJoins, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
-        match (&target.relation, &target.joins[..]) {
-            (ast::TableFactor::Table { name, alias, args: None, sample: None, .. }, [])
-                if alias.iter().all(|alias| alias.columns.is_empty()) =>
-            {
-                let table = find_table(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
-                Target::named(&table, alias.as_ref().map(|alias| normalize(&alias.name)).as_deref(), binder)
-            }
-            _ => Err(SqlError::syntax("only a table can be changed")),
-        }
+    /// For a statement that changes or deletes rows.
+    pub fn bind(target: &ast::TableFactor, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let ast::TableFactor::Table { name, alias, .. } = target else {
+            return Err(SqlError::syntax("only a table can be changed"));
+        };
+        let table = written_table(name, true, binder)?;
+        Target::named(&table, alias.as_ref().map(|alias| normalize(&alias.name)).as_deref(), binder)
     }
 
     pub fn named(table: &Arc<Table>, alias: Option<&str>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
         let rel = binder.add_table(table, alias.unwrap_or(&table.name))?;
         Ok(Target { table: table.clone(), columns: rel.defined().into_iter().collect(), rel })
     }
+}
+
+/// The table that a statement writes; `removes_keys` unless it only adds rows. The statement uses those that its foreign keys lead to.
+///
+/// # Errors
+/// As [`find_relation`]; 0A000 for a view, 42809 for a materialized one.
+pub fn written_table(
+    name: &ast::ObjectName,
+    removes_keys: bool,
+    binder: &mut Binder<'_>,
+) -> Result<Arc<Table>, SqlError> {
+    let table = find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
+    match &table.view {
+        None => binder.tables.append(&mut related_tables(binder.context.catalog, &table, removes_keys)),
+        Some(view) if view.is_materialized => {
+            let message = format!("cannot change materialized view \"{}\"", table.name);
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+        }
+        Some(_) => return Err(SqlError::unsupported("changing rows through a view")),
+    }
+    Ok(table)
 }
 
 /// Where the values of SET go.
@@ -117,6 +136,11 @@ impl Assignments {
             )));
         }
         Ok((assignments, values))
+    }
+
+    /// A value for each of the columns in these positions.
+    pub fn of_columns(positions: &[usize]) -> Assignments {
+        Assignments(positions.iter().copied().map(Assigned::Column).collect())
     }
 
     fn positions(&self) -> impl Iterator<Item = usize> {
@@ -245,6 +269,8 @@ pub fn find_column(table: &Table, name: &str) -> Result<usize, SqlError> {
 pub struct Returning {
     /// What a client is told of them.
     pub columns: Arc<[Column]>,
+    /// What a query is told that reads them.
+    pub(super) fields: Vec<Field>,
     pub(super) others: Vec<ColumnId>,
     projection: Projection,
 }
@@ -258,12 +284,15 @@ impl Returning {
         let Some(items) = items else { return Ok(None) };
         let outputs = binder.in_clause(Clause::Row("RETURNING"), |binder| binder.outputs(items))?;
         let outputs = binder.resolve_outputs(outputs)?;
+        let fields =
+            outputs.iter().map(|output| Field { name: output.name.clone(), ty: output.expr.ty.clone() }).collect();
         let (columns, exprs) =
             (binder.describe(&outputs), outputs.into_iter().map(|output| output.expr).collect::<Vec<_>>());
         let others =
             Vec::from_iter(exprs.iter().flat_map(Expr::columns).filter(|id| !own.contains(id)).collect::<Columns>());
         Ok(Some(Returning {
             columns,
+            fields,
             projection: Projection::new([own, &others].concat(), exprs, &binder.columns),
             others,
         }))

@@ -3,24 +3,24 @@
 use std::sync::Arc;
 
 use clock::TimeSlice;
-use sql_bind::tree::{EvalContext, Expr, Rel};
-use sql_bind::{Binder, Clause, Query, find_table, is_bare, name_parts, normalize};
+use sql_bind::tree::{Expr, Rel};
+use sql_bind::{Binder, Clause, Query, is_bare, normalize};
 use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
 use sql_plan::QueryPlan;
 use sql_types::Datum;
 use sqlparser::ast::{self, SetExpr, TableObject};
 
-use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column};
+use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written_table};
+use super::pending::Pending;
+use super::row_change::BATCH_ROWS;
 use super::rules::{Rules, default_of, refuse_generated};
-use super::upsert::{OnConflict, Touched};
+use super::upsert::OnConflict;
 use super::writer::Writer;
 use crate::Running;
 use crate::executor::{Projection, execute};
-
-/// Rows handled at a time.
-const BATCH_ROWS: usize = 1024;
 
 /// A planned INSERT.
 pub struct InsertPlan {
@@ -44,12 +44,8 @@ pub struct NewRows {
 
 impl NewRows {
     /// For values of the columns at these positions.
-    pub fn bind(
-        table: &Arc<Table>,
-        given: &[usize],
-        context: sql_functions::FunctionContext<'_>,
-    ) -> Result<Self, SqlError> {
-        let rules = Rules::bind(table, context.catalog, context.session)?;
+    pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
+        let rules = Rules::bind(table, context)?;
         if given.iter().copied().eq(0..table.columns.len()) {
             return Ok(NewRows { projection: None, rules });
         }
@@ -73,14 +69,20 @@ impl NewRows {
             None => Ok(given),
         }
     }
+
+    /// The same, ready to be written.
+    pub(super) async fn admitted(&self, running: &Running, given: Vec<Row>) -> Result<Vec<Row>, SqlError> {
+        let mut rows = self.complete(running, given).await?;
+        rows.iter_mut().try_for_each(|row| self.rules.admit(row, running.functions())).map(|()| rows)
+    }
 }
 
 /// The rows that a statement gives: values for the columns at these positions.
 #[derive(Default)]
-struct Given {
+pub(super) struct Given {
     rel: Rel,
-    values: Vec<Expr>,
-    positions: Vec<usize>,
+    pub values: Vec<Expr>,
+    pub positions: Vec<usize>,
 }
 
 impl InsertPlan {
@@ -89,26 +91,27 @@ impl InsertPlan {
         let TableObject::TableName(name) = &insert.table else {
             return Err(SqlError::unsupported(format!("INSERT INTO {}", insert.table)));
         };
-        let table = find_table(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
-        let Given { rel, values, positions } = match insert.source.as_deref() {
+        let table = written_table(name, insert.on.is_some(), binder)?;
+        let given = match insert.source.as_deref() {
             None => Given::default(),
             Some(query) if let (SetExpr::Values(values), None, true) = (&*query.body, &query.with, is_bare(query)) => {
-                binder.nested(|binder| from_values(insert, &table, values, binder))?
+                let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
+                binder.nested(|binder| from_values(&insert.columns, &table, values, clause, binder))?
             }
             Some(query) => from_query(insert, &table, query, binder)?,
         };
-        if !binder.annotations.overrides_system_value(insert) {
-            positions.iter().try_for_each(|position| refuse_generated(&table.columns[*position]))?;
-        }
+        given.refuse_generated(&table, binder.annotations.overrides_system_value(&insert.insert_token))?;
+        let Given { rel, values, positions } = given;
         let alias = insert.table_alias.as_ref().map(|alias| normalize(&alias.alias));
         let (mut returning, mut conflict) = (None, None);
-        binder.tables.insert(table.id);
         if insert.returning.is_some() || insert.on.is_some() {
             let target = Target::named(&table, alias.as_deref(), binder)?;
             returning = Returning::bind(insert.returning.as_deref(), &target.columns, binder)?;
             conflict = match &insert.on {
                 None => None,
-                Some(ast::OnInsert::OnConflict(conflict)) => Some(OnConflict::bind(conflict, &target, binder)?),
+                Some(ast::OnInsert::OnConflict(conflict)) => {
+                    Some(OnConflict::bind(conflict, binder.annotations.inference(insert), &target, binder)?)
+                }
                 Some(_) => return Err(SqlError::unsupported("ON DUPLICATE KEY UPDATE")),
             };
         }
@@ -117,21 +120,23 @@ impl InsertPlan {
         Ok(InsertPlan { table, source, new_rows, conflict, returning })
     }
 
-    /// Writes the rows. After an error the caller takes back what the statement has written.
-    pub async fn execute(&self, running: &Running) -> Result<Changed, SqlError> {
-        let (mut changed, mut touched, mut slice) =
-            (Changed::nothing(running), Touched::new(running), TimeSlice::begin());
+    /// The INSERT that fills the first columns of a table with what a query gives, which is of their types.
+    pub fn of_query(table: Arc<Table>, source: Arc<QueryPlan>, context: FunctionContext<'_>) -> Result<Self, SqlError> {
+        let new_rows = NewRows::bind(&table, &table.visible_positions[..source.outputs.len()], context)?;
+        Ok(InsertPlan { table, source, new_rows, conflict: None, returning: None })
+    }
+
+    pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
+        let (mut changed, mut slice) = (Changed::nothing(running), TimeSlice::begin());
         let (mut stream, rules) = (execute(&self.source, running).await?, &self.new_rows.rules);
         while let Some(mut given) = stream.next().await? {
             for given in given.chunks_mut(BATCH_ROWS) {
-                let mut rows = self.new_rows.complete(running, given.iter_mut().map(std::mem::take).collect()).await?;
-                rows.iter()
-                    .try_for_each(|row| rules.verify(&self.table, &EvalContext { row, ..running.eval_context() }))?;
+                let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
-                    None => Writer::new(running, &self.table).insert(&rows).await?,
+                    None => Writer::new(running, rules, pending).insert(&rows).await?,
                     Some(conflict) => {
                         for row in std::mem::take(&mut rows) {
-                            rows.extend(Box::pin(conflict.upsert(running, rules, row, &mut touched)).await?);
+                            rows.extend(Box::pin(conflict.upsert(running, rules, row, pending)).await?);
                         }
                     }
                 }
@@ -145,13 +150,13 @@ impl InsertPlan {
 }
 
 /// The columns that rows of so many values are for. One may be named several times, if each time in part.
-fn targets<'s>(insert: &'s ast::Insert, table: &Table, width: usize) -> Result<Vec<TargetColumn<'s>>, SqlError> {
-    let mut targets: Vec<TargetColumn<'s>> = if insert.columns.is_empty() {
+fn targets<'s>(names: &'s [ast::ObjectName], table: &Table, width: usize) -> Result<Vec<TargetColumn<'s>>, SqlError> {
+    let mut targets: Vec<TargetColumn<'s>> = if names.is_empty() {
         table.visible_positions.iter().map(|position| (*position, Part::Whole)).take(width).collect()
     } else {
         Vec::new()
     };
-    for name in &insert.columns {
+    for name in names {
         let (position, part) = target_column(table, name)?;
         let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
         if earlier.is_some_and(|(_, earlier)| earlier.is_whole() || part.is_whole()) {
@@ -168,6 +173,10 @@ fn targets<'s>(insert: &'s ast::Insert, table: &Table, width: usize) -> Result<V
 }
 
 impl Given {
+    pub fn refuse_generated(&self, table: &Table, is_overriding: bool) -> Result<(), SqlError> {
+        self.positions.iter().try_for_each(|position| refuse_generated(&table.columns[*position], is_overriding))
+    }
+
     /// Takes the value for a target. Those for parts of one column make one array or row, which begins as NULL.
     fn push(
         &mut self,
@@ -199,17 +208,18 @@ fn from_query(
 ) -> Result<Given, SqlError> {
     let Query { rel, outputs } = binder.query(query)?;
     let mut given = Given { rel, ..Given::default() };
-    for (target, output) in targets(insert, table, outputs.len())?.into_iter().zip(outputs) {
+    for (target, output) in targets(&insert.columns, table, outputs.len())?.into_iter().zip(outputs) {
         given.push(target, output.expr, table, binder)?;
     }
     Ok(given)
 }
 
 /// Each value takes the type of its column by itself. A column that is DEFAULT in all rows is not given.
-fn from_values(
-    insert: &ast::Insert,
+pub(super) fn from_values(
+    names: &[ast::ObjectName],
     table: &Table,
     values: &ast::Values,
+    clause: Clause,
     binder: &mut Binder<'_>,
 ) -> Result<Given, SqlError> {
     let width = values.rows.first().map_or(0, |row| row.len());
@@ -219,8 +229,7 @@ fn from_values(
     let is_given = |(place, (_, part)): &(usize, TargetColumn<'_>)| {
         !part.is_whole() || !values.rows.iter().all(|row| is_default(&row[*place]))
     };
-    let targets: Vec<_> = targets(insert, table, width)?.into_iter().enumerate().filter(is_given).collect();
-    let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
+    let targets: Vec<_> = targets(names, table, width)?.into_iter().enumerate().filter(is_given).collect();
     let (mut rows, mut given) = (Vec::with_capacity(values.rows.len()), Given::default());
     for row in &values.rows {
         given.positions.clear();

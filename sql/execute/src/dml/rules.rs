@@ -1,47 +1,92 @@
-//! What a table demands of its rows: NOT NULL, CHECK, and defaults; bound once per plan.
+//! What a table demands of its rows: NOT NULL, CHECK, generated columns and defaults; bound once per plan.
 
 use std::sync::Arc;
 
-use sql_bind::tree::{Effect, EvalContext, Expr, Op, Traits};
+use sql_bind::tree::{Effect, EvalContext, Expr, Node, Op, Traits};
 use sql_bind::{Binder, Clause};
-use sql_catalog::{Catalog, ColumnDescriptor, Identity, Table};
+use sql_catalog::{Catalog, CheckDescriptor, ColumnDescriptor, Identity, Table};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sql_types::{Datum, PgType, to_text};
 
-/// A table's checks.
+/// What a table computes of each row, and what it demands of it.
 #[derive(Debug)]
 pub struct Rules {
+    /// Whose they are.
+    pub table: Arc<Table>,
+    /// By position.
+    generated: Vec<(usize, Expr)>,
+    virtual_columns: Vec<(usize, Expr)>,
     checks: Vec<(String, Expr)>,
 }
 
 impl Rules {
-    /// Binds the table's CHECK constraints.
-    pub fn bind(table: &Arc<Table>, catalog: &Arc<Catalog>, session: &Arc<SessionView>) -> Result<Rules, SqlError> {
-        let mut checks = Vec::with_capacity(table.checks.len());
-        for check in &table.checks {
-            let (expr, mut binder) = (
-                parse_expression(&check.expression)?,
-                Binder::new(FunctionContext { catalog, session }, &check.expression, &[]),
-            );
-            binder.add_table(table, &table.name)?;
+    /// Binds the expressions of a table's generated columns, indexes and CHECK constraints.
+    pub fn bind(table: &Arc<Table>, context: FunctionContext<'_>) -> Result<Rules, SqlError> {
+        Self::with_checks(table, context, |_| true)
+    }
+
+    /// The same without the checks that older rows may break.
+    pub fn of_valid(table: &Arc<Table>, context: FunctionContext<'_>) -> Result<Rules, SqlError> {
+        Self::with_checks(table, context, |check| !check.not_valid)
+    }
+
+    fn with_checks(
+        table: &Arc<Table>,
+        context: FunctionContext<'_>,
+        is_wanted: impl Fn(&CheckDescriptor) -> bool,
+    ) -> Result<Rules, SqlError> {
+        let mut rules =
+            Rules { table: table.clone(), generated: Vec::new(), virtual_columns: Vec::new(), checks: Vec::new() };
+        if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
+            return Ok(rules);
+        }
+        let mut binder = Binder::new(context, "", &[]);
+        let Node::Scan(scan) = binder.add_table(table, &table.name)?.node else { unreachable!("a table is scanned") };
+        for (position, column) in table.columns.iter().enumerate() {
+            match (scan.virtual_column(column.id), &column.generated) {
+                (Some(value), _) => rules.virtual_columns.push((position, value.clone())),
+                (_, Some(text)) => {
+                    rules.generated.push((position, binder.bind_assigned(&parse_expression(text)?, column)?))
+                }
+                _ => {}
+            }
+        }
+        for check in table.checks.iter().filter(|check| is_wanted(check)) {
+            let expr = parse_expression(&check.expression)?;
             let condition =
                 binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
             if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
                 return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
             }
-            checks.push((check.name.clone(), condition));
+            rules.checks.push((check.name.clone(), condition));
         }
-        Ok(Rules { checks })
+        Ok(rules)
+    }
+
+    /// Makes a new row ready to be written: computes what is generated, and verifies it.
+    ///
+    /// # Errors
+    /// As [`Rules::verify`]; what computing meets.
+    pub fn admit(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+        compute(&self.generated, row, context)?;
+        self.verify(row, context)?;
+        self.compute_virtual(row, context)
+    }
+
+    /// Gives a stored row the values that its entries in indexes were made of.
+    pub fn compute_virtual(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+        compute(&self.virtual_columns, row, context)
     }
 
     /// Verifies a row.
     ///
     /// # Errors
     /// 23502, 23514.
-    pub fn verify(&self, table: &Table, context: &EvalContext<'_>) -> Result<(), SqlError> {
+    pub fn verify(&self, row: &[Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+        let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(context) });
         for (column, value) in table.columns.iter().zip(context.row) {
             if value.is_null() && !column.nullable {
                 return Err(SqlError::new(
@@ -70,6 +115,13 @@ impl Rules {
         }
         Ok(())
     }
+}
+
+fn compute(columns: &[(usize, Expr)], row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+    for (position, value) in columns {
+        row[*position] = value.eval(&EvalContext { row, ..EvalContext::new(context) })?;
+    }
+    Ok(())
 }
 
 fn failing_row(table: &Table, context: &EvalContext<'_>) -> String {
@@ -105,7 +157,8 @@ pub fn default_of(
 ) -> Result<Expr, SqlError> {
     let binder = |text| Binder::new(FunctionContext { catalog, session }, text, &[]);
     match (column.identity.and(column.sequence_id), &column.default) {
-        _ if column.hidden => binder("").call("unique_rowid", Vec::new()),
+        _ if column.generated.is_some() => Ok(Expr::constant(Datum::Null, column.full_type())),
+        _ if column.is_row_id() => binder("").call("unique_rowid", Vec::new()),
         (Some(sequence), _) => {
             let sequence = Expr::constant(Datum::Oid(sequence), PgType::Regclass);
             binder("").assign(Expr::new(Op::Effect(Effect::NextVal), vec![sequence], PgType::Int8), column)
@@ -115,27 +168,28 @@ pub fn default_of(
     }
 }
 
-/// Refuses a value given to a column that only the system fills.
-pub fn refuse_generated(column: &ColumnDescriptor) -> Result<(), SqlError> {
-    if column.identity == Some(Identity::Always) {
-        return Err(SqlError::new(
-            code::GENERATED_ALWAYS,
-            format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name),
-        )
-        .detail(format!("Column \"{}\" is an identity column defined as GENERATED ALWAYS.", column.name))
-        .hint("Use OVERRIDING SYSTEM VALUE to override."));
-    }
-    Ok(())
+/// Refuses a value that an INSERT gives to a column which only the system fills, unless it says OVERRIDING SYSTEM VALUE and may.
+pub fn refuse_generated(column: &ColumnDescriptor, is_overriding: bool) -> Result<(), SqlError> {
+    let Some(why) = why_generated(column).filter(|_| !is_overriding || column.generated.is_some()) else {
+        return Ok(());
+    };
+    let message = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+    let error = SqlError::new(code::GENERATED_ALWAYS, message).detail(why);
+    Err(if column.generated.is_some() { error } else { error.hint("Use OVERRIDING SYSTEM VALUE to override.") })
 }
 
 /// Likewise of an UPDATE, which nothing can override.
 pub fn refuse_generated_update(column: &ColumnDescriptor) -> Result<(), SqlError> {
-    match column.identity {
-        Some(Identity::Always) => Err(SqlError::new(
-            code::GENERATED_ALWAYS,
-            format!("column \"{}\" can only be updated to DEFAULT", column.name),
-        )
-        .detail(format!("Column \"{}\" is an identity column defined as GENERATED ALWAYS.", column.name))),
-        _ => Ok(()),
-    }
+    let Some(why) = why_generated(column) else { return Ok(()) };
+    let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
+    Err(SqlError::new(code::GENERATED_ALWAYS, message).detail(why))
+}
+
+fn why_generated(column: &ColumnDescriptor) -> Option<String> {
+    let what = match (&column.generated, column.identity) {
+        (Some(_), _) => "a generated column",
+        (_, Some(Identity::Always)) => "an identity column defined as GENERATED ALWAYS",
+        _ => return None,
+    };
+    Some(format!("Column \"{}\" is {what}.", column.name))
 }

@@ -1,30 +1,30 @@
 //! INSERT … ON CONFLICT.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::tree::EvalContext;
+use sql_bind::tree::{Expr, Node};
 use sql_bind::{Binder, Clause, name_parts, normalize};
-use sql_catalog::Table;
+use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
-use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
+use sql_parser::Inference;
 use sql_types::Datum;
 use sqlparser::ast;
 use txn::LockStrength;
 
 use super::clauses::{Assignments, Target, find_column};
+use super::pending::Pending;
 use super::rules::Rules;
-use super::writer::Writer;
+use super::writer::{Replacement, Writer};
 use crate::Running;
 use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
 use crate::executor::Projection;
 
 pub(super) struct OnConflict {
     table: Arc<Table>,
-    /// The unique index that decides; all of them when none is named.
-    arbiter: Option<Arbiter>,
+    /// The OIDs of the unique indexes that decide.
+    arbiters: Vec<u32>,
     /// None for DO NOTHING.
     update: Option<Update>,
 }
@@ -36,43 +36,25 @@ struct Update {
     assignments: Assignments,
 }
 
-/// The keys of the rows that a statement with ON CONFLICT has written.
-pub(super) struct Touched {
-    keys: BTreeSet<Bytes>,
-    held: Hold,
-}
-
-/// What a key takes besides its bytes.
-const KEY_OVERHEAD_BYTES: usize = 64;
-
-impl Touched {
-    pub fn new(running: &Running) -> Self {
-        Touched { keys: BTreeSet::new(), held: running.memory.nothing() }
-    }
-
-    fn note(&mut self, key: Bytes) -> Result<(), SqlError> {
-        self.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
-        self.keys.insert(key);
-        Ok(())
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Arbiter {
-    Primary,
-    Secondary(usize),
-}
-
 impl OnConflict {
     pub fn bind(
         conflict: &ast::OnConflict,
-        Target { table, columns, .. }: &Target,
+        inference: Option<&Inference>,
+        target @ Target { table, columns, .. }: &Target,
         binder: &mut Binder<'_>,
     ) -> Result<Self, SqlError> {
-        let arbiter = conflict.conflict_target.as_ref().map(|target| find_arbiter(target, table)).transpose()?;
+        let arbiters = find_arbiters(conflict.conflict_target.as_ref(), inference, target, binder)?;
+        if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
+            let message =
+                "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+            return Err(match index.deferrability.is_immediate() {
+                true => SqlError::unsupported("ON CONFLICT with an exclusion constraint"),
+                false => SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message),
+            });
+        }
         let update = match &conflict.action {
             ast::OnConflictAction::DoNothing => None,
-            ast::OnConflictAction::DoUpdate(_) if arbiter.is_none() => {
+            ast::OnConflictAction::DoUpdate(_) if conflict.conflict_target.is_none() => {
                 return Err(SqlError::syntax(
                     "ON CONFLICT DO UPDATE requires inference specification or constraint name",
                 ));
@@ -86,7 +68,7 @@ impl OnConflict {
                 Some(Update { conditions, values, assignments })
             }
         };
-        Ok(OnConflict { table: table.clone(), arbiter, update })
+        Ok(OnConflict { table: table.clone(), arbiters: arbiters.iter().map(|index| index.id).collect(), update })
     }
 
     /// Inserts a row, or does what the clause says. Returns the row as written; none when nothing was.
@@ -95,16 +77,15 @@ impl OnConflict {
         running: &Running,
         rules: &Rules,
         row: Row,
-        touched: &mut Touched,
+        pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
-        let writer = Writer::new(running, &self.table);
         let Some((old_key, old)) = self.find_conflict(running, &row).await? else {
-            touched.note(row_key(&self.table, &row)?)?;
-            writer.insert(std::slice::from_ref(&row)).await?;
+            pending.touch(&row_key(&self.table, &row)?)?;
+            Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(row));
         };
         let Some(Update { conditions, values, assignments }) = &self.update else { return Ok(None) };
-        if touched.keys.contains(&old_key) {
+        if pending.is_touched(&old_key) {
             return Err(SqlError::new(
                 code::CARDINALITY_VIOLATION,
                 "ON CONFLICT DO UPDATE command cannot affect row a second time",
@@ -123,12 +104,13 @@ impl OnConflict {
         {
             return Ok(None);
         }
-        let new = assignments.apply(old.clone(), &mut values.apply(running, vec![both]).await?.into_iter().flatten());
-        rules.verify(&self.table, &EvalContext { row: &new, ..running.eval_context() })?;
-        touched.note(row_key(&self.table, &new)?)?;
-        let change = [(old_key, old, new)];
-        writer.update(&change).await?;
-        let [(_, _, new)] = change;
+        let mut new =
+            assignments.apply(old.clone(), &mut values.apply(running, vec![both]).await?.into_iter().flatten());
+        rules.admit(&mut new, running.functions())?;
+        pending.touch(&row_key(&self.table, &new)?)?;
+        let mut change = [Replacement { key: old_key, old, new }];
+        Writer::new(running, rules, pending).update(&mut change).await?;
+        let [Replacement { new, .. }] = change;
         Ok(Some(new))
     }
 
@@ -136,22 +118,15 @@ impl OnConflict {
     async fn find_conflict(&self, running: &Running, row: &[Datum]) -> Result<Option<(Bytes, Row)>, SqlError> {
         let lock = if self.update.is_some() { LockStrength::Exclusive } else { LockStrength::None };
         let transaction = &running.transaction;
-        let looks_at = |arbiter| self.arbiter.is_none_or(|wanted| wanted == arbiter);
-        if looks_at(Arbiter::Primary) {
+        if self.arbiters.contains(&self.table.primary.id) {
             let key = row_key(&self.table, row)?;
             if let Some(value) = transaction.get(key.clone(), lock).await? {
                 return Ok(Some((key, decode_row(&self.table, &value)?)));
             }
         }
-        for (at, index) in self.table.indexes.iter().enumerate().filter(|(_, index)| index.unique) {
-            if !looks_at(Arbiter::Secondary(at)) {
-                continue;
-            }
-            let (key, _, exclusive) = index_entry(&self.table, index, row)?;
-            if !exclusive {
-                continue;
-            }
-            if let Some(entry) = transaction.get(key, lock).await? {
+        for index in self.table.indexes.iter().filter(|index| self.arbiters.contains(&index.id)) {
+            let Some(own) = index_entry(&self.table, index, row)?.filter(|entry| entry.is_exclusive) else { continue };
+            if let Some(entry) = transaction.get(own.key, lock).await? {
                 let key = row_key_of_entry(&self.table, &entry);
                 let value = transaction.get(key.clone(), lock).await?.ok_or_else(|| {
                     SqlError::internal(format!("index \"{}\" has an entry without a row", index.name))
@@ -163,44 +138,41 @@ impl OnConflict {
     }
 }
 
-fn find_arbiter(target: &ast::ConflictTarget, table: &Table) -> Result<Arbiter, SqlError> {
-    let candidates = table
-        .primary_key()
-        .map(|index| (Arbiter::Primary, index))
-        .into_iter()
-        .chain(table.indexes.iter().enumerate().map(|(at, index)| (Arbiter::Secondary(at), index)));
-    match target {
-        ast::ConflictTarget::Columns(columns) => {
-            let mut wanted =
-                columns.iter().map(|column| find_column(table, &normalize(column))).collect::<Result<Vec<_>, _>>()?;
-            wanted.sort_unstable();
-            candidates
-                .filter(|(_, index)| index.unique)
-                .find(|(_, index)| {
-                    let mut positions = table.index_positions(index);
-                    positions.sort_unstable();
-                    positions == wanted
-                })
-                .map(|(arbiter, _)| arbiter)
-                .ok_or_else(|| {
-                    SqlError::new(
-                        code::INVALID_COLUMN_REFERENCE,
-                        "there is no unique or exclusion constraint matching the ON CONFLICT specification",
-                    )
-                })
-        }
-        ast::ConflictTarget::OnConstraint(name) => {
+/// The indexes that a clause names or describes; all that can be violated if it does neither.
+fn find_arbiters<'t>(
+    written: Option<&ast::ConflictTarget>,
+    inference: Option<&Inference>,
+    Target { table, rel, columns }: &'t Target,
+    binder: &mut Binder<'_>,
+) -> Result<Vec<&'t IndexDescriptor>, SqlError> {
+    let candidates = table.primary_key().into_iter().chain(&table.indexes);
+    let mut candidates = candidates.filter(|index| index.unique || index.exclusion.is_some());
+    let names = match written {
+        None => return Ok(candidates.collect()),
+        Some(ast::ConflictTarget::Columns(names)) => names,
+        Some(ast::ConflictTarget::OnConstraint(name)) => {
             let name = name_parts(name)?.pop().unwrap_or_default();
-            candidates
-                .filter(|(_, index)| index.unique)
-                .find(|(_, index)| index.name == name)
-                .map(|(arbiter, _)| arbiter)
-                .ok_or_else(|| {
-                    SqlError::new(
-                        code::UNDEFINED_OBJECT,
-                        format!("constraint \"{name}\" for table \"{}\" does not exist", table.name),
-                    )
-                })
+            let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
+            let found = candidates.find(|index| index.name == name);
+            return found.map(|index| vec![index]).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message));
         }
+    };
+    let named = names.iter().map(|name| Ok(binder.column(columns[find_column(table, &normalize(name))?])));
+    let mut elements = named.collect::<Result<Vec<Expr>, SqlError>>()?;
+    for expr in inference.iter().flat_map(|inference| &inference.expressions) {
+        elements.push(binder.in_clause(Clause::Plain("index expression"), |binder| binder.bind_resolved(expr))?);
     }
+    let predicate = inference.and_then(|inference| inference.predicate.as_ref());
+    let predicate = binder.conditions(predicate, Clause::Plain("index predicate"))?;
+    let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
+    let fits = |index: &&IndexDescriptor| {
+        let is_among = |expr: &Expr| index.columns.iter().any(|part| scan.is_column(part.column_id, expr));
+        index.unique
+            && elements.iter().all(is_among)
+            && index.columns.iter().all(|part| elements.iter().any(|expr| scan.is_column(part.column_id, expr)))
+            && scan.is_covered(index, &predicate.iter().collect::<Vec<_>>())
+    };
+    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+    let found = Some(candidates.filter(fits).collect::<Vec<_>>()).filter(|found| !found.is_empty());
+    found.ok_or_else(|| SqlError::new(code::INVALID_COLUMN_REFERENCE, message))
 }

@@ -1,193 +1,182 @@
 //! Rows and their index entries, written.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
 use sql_catalog::{IndexDescriptor, Table};
-use sql_context::SessionView;
-use sql_error::{SqlError, code};
-use sql_types::{Datum, to_text};
-use txn::{LockStrength, Transaction};
+use sql_context::Row;
+use sql_error::SqlError;
+use sql_types::Datum;
+use txn::LockStrength;
 
-use crate::codec::{index_entry, row_key, row_value};
+use super::exclusion::unique_violation;
+use super::foreign_key::{check_references, note_removal};
+use super::pending::{Check, Pending, Subject};
+use super::rules::Rules;
+use crate::Running;
+use crate::codec::{Entry, index_entry, row_key, row_value};
 
-/// Writes rows of one table for one statement.
+/// Writes rows of one table for one statement. New rows are those that its rules have admitted.
 pub struct Writer<'a> {
-    /// Where it writes.
-    pub transaction: &'a Transaction,
-    /// Whose rows.
-    pub table: &'a Arc<Table>,
-    /// How values are written in errors.
-    pub view: &'a SessionView,
+    running: &'a Running,
+    table: &'a Table,
+    rules: &'a Rules,
+    pending: &'a mut Pending,
     /// Nobody else can see the table yet, and nothing of it is unique: rows go straight to the ranges.
-    pub invisible: bool,
+    pub is_invisible: bool,
+}
+
+/// A row that is replaced.
+pub struct Replacement {
+    /// Where the old one is.
+    pub key: Bytes,
+    /// What it was.
+    pub old: Row,
+    /// What it becomes.
+    pub new: Row,
 }
 
 /// A unique key that a new row takes.
 struct Claim<'r> {
     key: Bytes,
-    index: IndexOf,
+    index: &'r IndexDescriptor,
     row: &'r [Datum],
-}
-
-#[derive(Clone, Copy)]
-enum IndexOf {
-    Primary,
-    Secondary(usize),
-}
-
-/// A row to be written: what goes where.
-struct Entries {
-    row_key: Bytes,
-    row_value: Bytes,
-    secondary: Vec<(Bytes, Bytes)>,
 }
 
 impl<'a> Writer<'a> {
     /// For a statement that writes rows of a table which others may see.
-    pub fn new(running: &'a crate::Running, table: &'a Arc<Table>) -> Self {
-        Writer { transaction: &running.transaction, table, view: &running.view, invisible: false }
+    pub fn new(running: &'a Running, rules: &'a Rules, pending: &'a mut Pending) -> Self {
+        Writer { running, table: &rules.table, rules, pending, is_invisible: false }
     }
 
     /// Writes new rows. Of each row's unique keys none may exist.
-    pub async fn insert(&self, rows: &[Vec<Datum>]) -> Result<(), SqlError> {
-        let mut claims = Vec::new();
-        let mut writes = Vec::with_capacity(rows.len());
-        let mut slice = TimeSlice::begin();
+    pub async fn insert(&mut self, rows: &[Row]) -> Result<(), SqlError> {
+        let (mut claims, mut puts, mut slice) = (Vec::new(), Vec::with_capacity(rows.len()), TimeSlice::begin());
         for row in rows {
             slice.give_way().await;
-            writes.push(self.entries(row, &mut claims)?);
+            self.add_row(row, None, &mut claims, &mut puts)?;
+            for index in &self.table.indexes {
+                add_entry(index_entry(self.table, index, row)?, index, row, &mut claims, &mut puts);
+            }
         }
-        self.verify_unique(&claims).await?;
-        for write in writes {
-            self.put(write).await?;
-        }
-        Ok(())
+        self.put(&claims, puts).await?;
+        self.relate(rows.iter().map(|row| (None, row))).await
     }
 
-    /// Replaces rows: old and new of each, and the old one's key.
-    pub async fn update(&self, changes: &[(Bytes, Vec<Datum>, Vec<Datum>)]) -> Result<(), SqlError> {
-        let mut claims = Vec::new();
-        let mut writes = Vec::with_capacity(changes.len());
-        for (old_key, old, new) in changes {
-            let mut own = Vec::new();
-            let mut write = self.entries(new, &mut own)?;
-            let mut stale = Vec::new();
-            for (at, index) in self.table.indexes.iter().enumerate() {
-                let (key, value, _) = index_entry(self.table, index, old)?;
-                let entry = &write.secondary[at];
-                if entry.0 == key {
-                    own.retain(|claim: &Claim<'_>| claim.key != key);
-                    if entry.1 == value {
-                        // An empty key marks an entry that stays as it is.
-                        write.secondary[at].0 = Bytes::new();
+    /// Replaces rows.
+    pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
+        let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
+        changes
+            .iter_mut()
+            .try_for_each(|change| self.rules.compute_virtual(&mut change.old, self.running.functions()))?;
+        for Replacement { key, old, new } in &*changes {
+            let has_moved = self.add_row(new, Some(key), &mut claims, &mut puts)?;
+            stale.extend(has_moved.then(|| key.clone()));
+            for index in &self.table.indexes {
+                match (index_entry(self.table, index, old)?, index_entry(self.table, index, new)?) {
+                    (Some(before), Some(after)) if before.key == after.key => {
+                        puts.extend((before.value != after.value).then_some((after.key, after.value)));
                     }
-                } else {
-                    stale.push(key);
+                    (before, after) => {
+                        stale.extend(before.map(|entry| entry.key));
+                        add_entry(after, index, new, &mut claims, &mut puts);
+                    }
                 }
             }
-            if write.row_key == *old_key {
-                own.retain(|claim| claim.key != *old_key);
-            } else {
-                stale.push(old_key.clone());
-            }
-            for key in stale {
-                self.transaction.delete(key).await?;
-            }
-            claims.extend(own);
-            writes.push(write);
+            note_removal(self.running, self.table, old, Some(new), self.pending)?;
         }
-        self.verify_unique(&claims).await?;
-        for write in writes {
-            self.put(write).await?;
+        for key in stale {
+            self.running.transaction.delete(key).await?;
         }
-        Ok(())
+        self.put(&claims, puts).await?;
+        self.relate(changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
 
     /// Deletes a row.
-    pub async fn delete(&self, key: &Bytes, row: &[Datum]) -> Result<(), SqlError> {
+    pub async fn delete(&mut self, key: &Bytes, row: &mut [Datum]) -> Result<(), SqlError> {
+        self.rules.compute_virtual(row, self.running.functions())?;
         for index in &self.table.indexes {
-            let (key, _, _) = index_entry(self.table, index, row)?;
-            self.transaction.delete(key).await?;
-        }
-        Ok(self.transaction.delete(key.clone()).await?)
-    }
-
-    fn entries<'r>(&self, row: &'r [Datum], claims: &mut Vec<Claim<'r>>) -> Result<Entries, SqlError> {
-        let row_key = row_key(self.table, row)?;
-        if self.table.has_primary_key {
-            claims.push(Claim { key: row_key.clone(), index: IndexOf::Primary, row });
-        }
-        let mut secondary = Vec::with_capacity(self.table.indexes.len());
-        for (at, index) in self.table.indexes.iter().enumerate() {
-            let (key, value, exclusive) = index_entry(self.table, index, row)?;
-            if exclusive {
-                claims.push(Claim { key: key.clone(), index: IndexOf::Secondary(at), row });
+            if let Some(entry) = index_entry(self.table, index, row)? {
+                self.running.transaction.delete(entry.key).await?;
             }
-            secondary.push((key, value));
         }
-        Ok(Entries { row_key, row_value: row_value(self.table, row), secondary })
+        note_removal(self.running, self.table, row, None, self.pending)?;
+        Ok(self.running.transaction.delete(key.clone()).await?)
     }
 
-    async fn put(&self, write: Entries) -> Result<(), SqlError> {
-        let rows = std::iter::once((write.row_key, write.row_value)).chain(write.secondary);
-        for (key, value) in rows.filter(|(key, _)| !key.is_empty()) {
-            if self.invisible {
-                self.transaction.put_invisible(key, value).await?;
+    /// Answers whether the row's key is another than it was.
+    fn add_row<'r>(
+        &mut self,
+        row: &'r [Datum],
+        former: Option<&Bytes>,
+        claims: &mut Vec<Claim<'r>>,
+        puts: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<bool, SqlError>
+    where
+        'a: 'r,
+    {
+        let (table, key) = (self.table, row_key(self.table, row)?);
+        for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
+            let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
+            self.pending.check_later(subject, vec![Datum::Bytea(key.to_vec())])?;
+        }
+        let is_new = former != Some(&key);
+        let entry = Entry { key, value: row_value(table, row), is_exclusive: is_new && table.has_primary_key };
+        add_entry(Some(entry), &table.primary, row, claims, puts);
+        Ok(is_new)
+    }
+
+    async fn put(&self, claims: &[Claim<'_>], puts: Vec<(Bytes, Bytes)>) -> Result<(), SqlError> {
+        self.verify_unique(claims).await?;
+        for (key, value) in puts {
+            if self.is_invisible {
+                self.running.transaction.put_invisible(key, value).await?;
             } else {
-                self.transaction.put(key, value).await?;
+                self.running.transaction.put(key, value).await?;
             }
         }
         Ok(())
+    }
+
+    /// Looks for the rows that new ones refer to.
+    async fn relate<'r>(&mut self, rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>) -> Result<(), SqlError> {
+        if self.table.foreign_keys.is_empty() {
+            return Ok(());
+        }
+        Box::pin(check_references(self.running, self.table, rows.collect(), self.pending)).await
     }
 
     /// Reads the keys that new rows take; none may exist, and none may be taken twice.
     async fn verify_unique(&self, claims: &[Claim<'_>]) -> Result<(), SqlError> {
-        match claims {
-            [] => return Ok(()),
-            [claim] => {
-                return match self.transaction.get(claim.key.clone(), LockStrength::None).await? {
-                    Some(_) => Err(self.violation(claim)),
-                    None => Ok(()),
-                };
+        let transaction = &self.running.transaction;
+        let taken = match claims {
+            [] => None,
+            [claim] => transaction.get(claim.key.clone(), LockStrength::None).await?.map(|_| claim),
+            _ if let Some(twice) = first_repeated(claims) => Some(twice),
+            _ => {
+                let keys = claims.iter().map(|claim| claim.key.clone()).collect();
+                let found = transaction.get_many(keys, LockStrength::None).await?;
+                claims.iter().zip(found).find_map(|(claim, found)| found.map(|_| claim))
             }
-            _ => {}
-        }
-        let mut taken = BTreeSet::new();
-        for claim in claims {
-            if !taken.insert(&claim.key) {
-                return Err(self.violation(claim));
-            }
-        }
-        let keys = claims.iter().map(|claim| claim.key.clone()).collect();
-        let found = self.transaction.get_many(keys, LockStrength::None).await?;
-        match claims.iter().zip(found).find(|(_, found)| found.is_some()) {
-            Some((claim, _)) => Err(self.violation(claim)),
-            None => Ok(()),
-        }
-    }
-
-    fn violation(&self, claim: &Claim<'_>) -> SqlError {
-        let index = match claim.index {
-            IndexOf::Primary => &self.table.primary,
-            IndexOf::Secondary(at) => &self.table.indexes[at],
         };
-        unique_violation(self.table, index, claim.row, self.view)
+        taken.map_or(Ok(()), |claim| Err(unique_violation(self.table, claim.index, claim.row, &self.running.view)))
     }
 }
 
-/// The error for a row whose key in an index exists already.
-pub fn unique_violation(table: &Table, index: &IndexDescriptor, row: &[Datum], view: &SessionView) -> SqlError {
-    let positions = table.index_positions(index);
-    let names: Vec<&str> = positions.iter().map(|at| table.columns[*at].name.as_str()).collect();
-    let values: Vec<String> = positions
-        .iter()
-        .map(|at| to_text(&row[*at], table.columns[*at].ty, table.columns[*at].typmod, &view.types))
-        .collect();
-    SqlError::new(code::UNIQUE_VIOLATION, format!("duplicate key value violates unique constraint \"{}\"", index.name))
-        .detail(format!("Key ({})=({}) already exists.", names.join(", "), values.join(", ")))
-        .table_in(table.schema_id, &table.name)
-        .constraint(&index.name)
+fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {
+    let mut seen = BTreeSet::new();
+    claims.iter().find(|claim| !seen.insert(&claim.key))
+}
+
+fn add_entry<'r>(
+    entry: Option<Entry>,
+    index: &'r IndexDescriptor,
+    row: &'r [Datum],
+    claims: &mut Vec<Claim<'r>>,
+    puts: &mut Vec<(Bytes, Bytes)>,
+) {
+    let Some(Entry { key, value, is_exclusive }) = entry else { return };
+    claims.extend(is_exclusive.then(|| Claim { key: key.clone(), index, row }));
+    puts.push((key, value));
 }

@@ -8,8 +8,8 @@ use sql_error::stack::level_async;
 use tokio::time::Instant;
 
 use super::{
-    Execution, Result, aggregate, buffer, identity, join, pipeline, scan, set_operation, sort, source, vectorized,
-    window,
+    Execution, Result, aggregate, buffer, identity, join, lock, pipeline, scan, set_operation, sort, source,
+    vectorized, window,
 };
 use crate::columns::BatchBuilder;
 
@@ -139,10 +139,12 @@ fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Resul
         Node::Limit(counts, ties) => return Box::pin(pipeline::limit(rel, counts, ties, run)),
         Node::Window(calls) => return Box::pin(window::open(rel, calls, run)),
         Node::SetOperation(set) => return Box::pin(set_operation::open(rel, set, run)),
+        Node::Lock(tables) => return Box::pin(lock::open(rel, tables, run)),
         Node::Unit => source::unit(),
         Node::System(table, first) => source::system(rel, table, *first, run),
         Node::Values(ids, rows) => source::values(ids, rows),
         Node::Cte(cte, ids) => source::cte(cte, ids, run),
+        Node::Step(place, _, ids) => source::step(run.running.steps[*place].rows(), ids),
         Node::WorkTable(round, ids) => buffer::replay(run.work_tables[round].clone(), ids),
         Node::Filter(conditions) => pipeline::filter(rel, conditions),
         Node::Map(columns) => pipeline::map(rel, columns),

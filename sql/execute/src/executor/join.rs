@@ -63,13 +63,17 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
             let has_row = right.next(run).await?;
             // A scan that was begun for this row is of no use for another.
             run.looked_up = None;
-            if has_row {
-                return Ok(true);
+            match (self.kind, has_row) {
+                (JoinKind::Semi, true) | (JoinKind::Anti, false) => self.right = None,
+                (JoinKind::Left, false) => run.set_null(&right.rel.columns),
+                (JoinKind::Anti, true) => {
+                    self.right = None;
+                    continue;
+                }
+                (_, false) => continue,
+                (_, true) => {}
             }
-            if self.kind == JoinKind::Left {
-                run.set_null(&right.rel.columns);
-                return Ok(true);
-            }
+            return Ok(true);
         }
         Ok(false)
     }

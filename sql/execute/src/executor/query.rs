@@ -50,7 +50,7 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
     let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
     (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
         budget,
-        is_before_writes: true,
+        is_before_writes: running.steps.is_empty(),
         ..Execution::new(running, plan)
     })
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
 use sql_catalog::pg_catalog::SystemTable;
+use sql_context::Row;
 use sql_functions::Rows;
-use sql_types::Datum;
+use sql_types::{Datum, row_bytes};
 
 use super::buffer::{RowBuffer, packed, replay};
 use super::cursor::{Cursor, Opened, Operator};
@@ -80,6 +81,21 @@ impl<'p> Operator<'p> for Functions {
             run.row[number] = Datum::Int8(self.count);
         }
         Ok(has_row)
+    }
+}
+
+pub(super) fn step<'p>(rows: &'p [Row], ids: &'p [ColumnId]) -> Opened<'p> {
+    Box::new(Step(ids, rows.iter()))
+}
+
+struct Step<'p>(&'p [ColumnId], std::slice::Iter<'p, Row>);
+
+#[async_trait]
+impl<'p> Operator<'p> for Step<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        let Some(row) = self.1.next() else { return Ok(false) };
+        self.0.iter().zip(row).for_each(|(id, value)| run.row[*id].clone_from(value));
+        run.spend(row_bytes(row)).map(|()| true)
     }
 }
 

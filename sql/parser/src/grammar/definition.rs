@@ -138,11 +138,11 @@ impl Grammar<'_, '_> {
     }
 
     /// `SEQUENCE [IF NOT EXISTS] name [clause …]`.
-    pub(super) fn create_sequence(&mut self) -> Result<Statement> {
+    pub(super) fn create_sequence(&mut self, temporary: bool) -> Result<Statement> {
         self.advance();
         let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
         let SequenceClauses { data_type, options: sequence_options, owned_by } = self.sequence_clauses()?;
-        Ok(Statement::CreateSequence { temporary: false, if_not_exists, name, data_type, sequence_options, owned_by })
+        Ok(Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by })
     }
 
     /// As many clauses as come next.
@@ -242,7 +242,7 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// The kind of object behind DROP, if it is one that can be dropped, or of which it is known that there is none.
+    /// The kind of object behind DROP, if it is one that can be dropped.
     pub(super) fn dropped_kind(&mut self) -> Option<ObjectType> {
         self.choose([
             ("table", ObjectType::Table),

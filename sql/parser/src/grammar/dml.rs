@@ -4,7 +4,7 @@ use sql_error::SqlError;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     Assignment, AssignmentTarget, ConflictTarget, Delete, DoUpdate, Expr, FromTable, FunctionArg, FunctionArgExpr,
-    Ident, Insert, ObjectName, ObjectNamePart, ObjectNamePartFunction, OnConflict, OnConflictAction, OnInsert, Query,
+    Insert, ObjectName, ObjectNamePart, ObjectNamePartFunction, OnConflict, OnConflictAction, OnInsert, Query,
     SelectItem, SetExpr, Statement, TableAliasWithoutColumns, TableObject, TableWithJoins, Update, UpdateTableFromKind,
     With,
 };
@@ -12,14 +12,17 @@ use sqlparser::ast::{
 use super::from::{alias, table};
 use super::query::query_of;
 use super::{Grammar, Result};
+use crate::annotations::Inference;
+use crate::levels::check_kept;
 
 impl Grammar<'_, '_> {
-    /// A query, INSERT, UPDATE or DELETE: what PREPARE prepares.
+    /// A query, INSERT, UPDATE, DELETE or MERGE: what PREPARE prepares.
     pub(super) fn preparable(&mut self) -> Result<Statement> {
         match self.peek() {
             "insert" => self.insert(),
             "update" => self.update(),
             "delete" => self.delete(),
+            "merge" => self.merge(),
             _ => self.query_or_change().map(Statement::Query),
         }
     }
@@ -28,8 +31,7 @@ impl Grammar<'_, '_> {
     pub(super) fn query_or_change(&mut self) -> Result<Box<Query>> {
         self.nested(|grammar| {
             let with = grammar.with()?;
-            grammar.refuse("merge", "MERGE")?;
-            if matches!(grammar.peek(), "insert" | "update" | "delete") {
+            if matches!(grammar.peek(), "insert" | "update" | "delete" | "merge") {
                 grammar.change(with)
             } else {
                 grammar.query_behind(with)
@@ -43,6 +45,7 @@ impl Grammar<'_, '_> {
         let body = match self.peek() {
             "insert" => SetExpr::Insert,
             "update" => SetExpr::Update,
+            "merge" => SetExpr::Merge,
             _ => SetExpr::Delete,
         };
         Ok(query_of(with, Box::new(body(self.preparable()?))))
@@ -56,17 +59,13 @@ impl Grammar<'_, '_> {
             self.behind("as", Self::name)?.map(|alias| TableAliasWithoutColumns { explicit: true, alias });
         let has_columns = !matches!(self.peek_nth(1), "select" | "with" | "table" | "(") && !self.at("( values (");
         let columns = if has_columns { self.optional_tuple(Self::assigned_column)? } else { Vec::new() };
-        self.refuse("overriding user value", "OVERRIDING USER VALUE")?;
-        let is_overriding = self.behind("overriding", |grammar| grammar.expect("system value"))?.is_some();
-        if is_overriding {
-            self.dialect.annotations.borrow_mut().overriding.insert(insert_token.0.span.start);
-        }
+        let is_overriding = self.overriding(&insert_token)?;
         let source = match columns.is_empty() && !is_overriding && self.take("default") {
             true => self.expect("values").map(|()| None)?,
             false => Some(self.query()?),
         };
         Ok(Statement::Insert(Insert {
-            on: self.behind("on", Self::on_conflict)?.map(OnInsert::OnConflict),
+            on: self.behind("on", |grammar| grammar.on_conflict(&insert_token))?.map(OnInsert::OnConflict),
             returning: self.returning()?,
             insert_token,
             table,
@@ -95,15 +94,31 @@ impl Grammar<'_, '_> {
         }))
     }
 
-    /// `CONFLICT [(column, …) | ON CONSTRAINT name] DO {NOTHING | UPDATE SET … [WHERE …]}`.
-    fn on_conflict(&mut self) -> Result<OnConflict> {
+    /// `[OVERRIDING SYSTEM VALUE]`, which belongs to this word INSERT; whether it was there.
+    pub(super) fn overriding(&mut self, insert: &AttachedToken) -> Result<bool> {
+        self.refuse("overriding user value", "OVERRIDING USER VALUE")?;
+        let is_there = self.behind("overriding", |grammar| grammar.expect("system value"))?.is_some();
+        self.dialect.annotations.borrow_mut().overriding.extend(is_there.then_some(insert.0.span.start));
+        Ok(is_there)
+    }
+
+    /// `CONFLICT [(element, …) [WHERE …] | ON CONSTRAINT name] DO {NOTHING | UPDATE SET … [WHERE …]}`.
+    fn on_conflict(&mut self, insert: &AttachedToken) -> Result<OnConflict> {
         self.expect("conflict")?;
         let conflict_target = if self.take("on") {
             self.expect("constraint")?;
             Some(ConflictTarget::OnConstraint(vec![self.name()?].into()))
         } else if self.at("(") {
-            let columns = self.tuple(Self::conflict_column)?;
-            self.refuse("where", "ON CONFLICT … WHERE beside its columns")?;
+            let (mut columns, mut inference) = (Vec::new(), Inference::default());
+            for element in self.tuple(Self::conflict_element)? {
+                match element {
+                    Expr::Identifier(name) => columns.push(name),
+                    other => inference.expressions.push(other),
+                }
+            }
+            inference.predicate = self.behind("where", Self::expression)?;
+            inference.expressions.iter().chain(&inference.predicate).try_for_each(check_kept)?;
+            self.dialect.annotations.borrow_mut().inferences.insert(insert.0.span.start, inference);
             Some(ConflictTarget::Columns(columns))
         } else {
             None
@@ -117,12 +132,11 @@ impl Grammar<'_, '_> {
         Ok(OnConflict { conflict_target, action: OnConflictAction::DoUpdate(DoUpdate { assignments, selection }) })
     }
 
-    fn conflict_column(&mut self) -> Result<Ident> {
+    fn conflict_element(&mut self) -> Result<Expr> {
         let element = self.index_column()?;
-        let is_plain = element.operator_class.is_none() && element.column.options == Default::default();
-        match element.column.expr {
-            Expr::Identifier(name) if is_plain => Ok(name),
-            _ => Err(SqlError::unsupported("ON CONFLICT with more than the names of columns")),
+        match element.operator_class.is_none() && element.column.options == Default::default() {
+            true => Ok(element.column.expr),
+            false => Err(SqlError::unsupported("ON CONFLICT with an operator class or an order")),
         }
     }
 
@@ -162,7 +176,7 @@ impl Grammar<'_, '_> {
     }
 
     /// `table [[AS] name]`. SET is no name here, though it is not reserved.
-    fn changed_table(&mut self) -> Result<TableWithJoins> {
+    pub(super) fn changed_table(&mut self) -> Result<TableWithJoins> {
         let name = self.table_name()?;
         self.as_of()?;
         let other_name = if self.at("set") { None } else { self.alias_name()? };
@@ -179,7 +193,7 @@ impl Grammar<'_, '_> {
     }
 
     /// `column = value`, or `(column, …) = row`.
-    fn assignment(&mut self) -> Result<Assignment> {
+    pub(super) fn assignment(&mut self) -> Result<Assignment> {
         let target = match self.at("(") {
             true => AssignmentTarget::Tuple(self.tuple(Self::assigned_column)?),
             false => AssignmentTarget::ColumnName(self.assigned_column()?),
@@ -189,7 +203,7 @@ impl Grammar<'_, '_> {
     }
 
     /// A column that gets a value, or a field or an element of one: see [`crate::subscripted_target`].
-    fn assigned_column(&mut self) -> Result<ObjectName> {
+    pub(super) fn assigned_column(&mut self) -> Result<ObjectName> {
         let mut name = self.qualified_name()?;
         if self.at("[") {
             let subscripted = self.accesses(Expr::Identifier("element".into()), Vec::new())?;

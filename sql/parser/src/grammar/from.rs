@@ -30,7 +30,7 @@ impl Grammar<'_, '_> {
         Ok(true)
     }
 
-    fn joined(&mut self) -> Result<TableWithJoins> {
+    pub(super) fn joined(&mut self) -> Result<TableWithJoins> {
         self.nested(|grammar| {
             let (relation, mut joins) = (grammar.source()?, Vec::new());
             while matches!(grammar.peek(), "join" | "cross" | "natural" | "inner" | "left" | "right" | "full") {

@@ -9,10 +9,10 @@ use sql_context::names::is_bare_label;
 use sql_error::SqlError;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    AccessExpr, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, LimitClause, LockClause, LockType,
-    NamedWindowDefinition, NamedWindowExpr, NonBlock, Offset, OffsetRows, OrderBy, OrderByExpr, OrderByKind,
-    OrderByOptions, Parens, Query, Select, SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind, SetExpr,
-    SetOperator, SetQuantifier, TableWithJoins, Value, Values, With,
+    AccessExpr, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause, LockClause, LockType,
+    NamedWindowDefinition, NamedWindowExpr, NonBlock, ObjectName, Offset, OffsetRows, OrderBy, OrderByExpr,
+    OrderByKind, OrderByOptions, Parens, Query, Select, SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind,
+    SetExpr, SetOperator, SetQuantifier, TableWithJoins, Value, Values, With,
 };
 
 use super::from::{alias, table};
@@ -99,8 +99,7 @@ impl Grammar<'_, '_> {
             }
             "table" => {
                 self.advance();
-                let from = TableWithJoins { relation: table(self.table_name()?, None), joins: Vec::new() };
-                SetExpr::Select(select_of(vec![SelectItem::Wildcard(Default::default())], vec![from]))
+                *select_from(self.table_name()?, &[]).body
             }
             _ => SetExpr::Select(self.select()?),
         }))
@@ -134,10 +133,10 @@ impl Grammar<'_, '_> {
         let is_empty = self.at_rest_of_query()
             || matches!(self.peek(), "from" | "into" | "where" | "group" | "having" | "window" | ")" | ";" | END);
         let projection = if is_empty && distinct.is_none() { Vec::new() } else { self.list(Self::select_item)? };
-        self.refuse("into", "SELECT INTO")?;
+        let into = self.behind("into", Self::selected_into)?;
         let from = self.behind("from", Self::sources)?.unwrap_or_default();
         let mut select = select_of(projection, from);
-        select.distinct = distinct;
+        (select.distinct, select.into) = (distinct, into);
         select.selection = self.behind("where", Self::expression)?;
         if self.take("group") {
             self.expect("by")?;
@@ -269,15 +268,17 @@ impl Grammar<'_, '_> {
         Ok(Fetch { with_ties, percent: false, quantity })
     }
 
-    /// `FOR {UPDATE | SHARE} [OF t, …] [NOWAIT | SKIP LOCKED]`, any number of times; whether there was one.
+    /// `FOR {[NO KEY] UPDATE | SHARE} [OF t, …] [NOWAIT | SKIP LOCKED]`, any number of times; whether there was one.
     fn locks(&mut self, locks: &mut Vec<LockClause>) -> Result<bool> {
         let is_there = self.at("for");
         while self.take("for") {
-            self.refuse_any("FOR ", &["no key update", "key share"])?;
+            self.refuse_any("FOR ", &["key share"])?;
             if self.take("read only") {
                 break;
             }
-            let Some(lock_type) = self.choose([("update", LockType::Update), ("share", LockType::Share)]) else {
+            // The two for an update differ only in whether they let FOR KEY SHARE pass.
+            let kinds = [("update", LockType::Update), ("no key update", LockType::Update), ("share", LockType::Share)];
+            let Some(lock_type) = self.choose(kinds) else {
                 return self.unexpected();
             };
             let tables = self.behind("of", |grammar| grammar.list(Self::qualified_name))?;
@@ -318,6 +319,16 @@ fn merged(mut outer: Box<Query>) -> Box<Query> {
         (own, other) => *own = own.take().or(other),
     }
     if let SetExpr::Query(inner) = *outer.body { inner } else { outer }
+}
+
+/// The query that gives these columns of a table, or all of them: what `TABLE name` and `COPY name (columns) TO` stand for.
+pub fn select_from(name: ObjectName, columns: &[Ident]) -> Box<Query> {
+    let mut items: Vec<_> = columns.iter().cloned().map(Expr::Identifier).map(SelectItem::UnnamedExpr).collect();
+    if items.is_empty() {
+        items.push(SelectItem::Wildcard(Default::default()));
+    }
+    let from = TableWithJoins { relation: table(name, None), joins: Vec::new() };
+    query_of(None, Box::new(SetExpr::Select(select_of(items, vec![from]))))
 }
 
 /// A query with nothing behind its body.

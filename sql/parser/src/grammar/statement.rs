@@ -4,11 +4,12 @@
 use sql_error::SqlError;
 use sqlparser::parser::Parser;
 
+use super::view::select_into;
 use super::{Grammar, Result};
 use crate::statement::StatementKind;
 
 /// PostgreSQL's commands that Meridian does not have.
-const ABSENT_COMMANDS: [&str; 21] = [
+const ABSENT_COMMANDS: [&str; 19] = [
     "call",
     "close",
     "comment on",
@@ -24,11 +25,9 @@ const ABSENT_COMMANDS: [&str; 21] = [
     "notify",
     "prepare transaction '",
     "reassign owned",
-    "refresh materialized view",
     "revoke",
     "rollback prepared",
     "security label",
-    "set constraints",
     "unlisten",
 ];
 
@@ -78,7 +77,7 @@ impl Grammar<'_, '_> {
     pub(super) fn statement(&mut self) -> Result<StatementKind> {
         let tree = match (self.peek(), self.peek_nth(1)) {
             ("select" | "with" | "values" | "table" | "(" | "insert" | "update" | "delete" | "merge", _) => {
-                self.preparable()
+                return self.preparable().map(select_into);
             }
             _ if let Some(command) = ABSENT_COMMANDS.iter().find(|command| self.at(command)) => {
                 Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
@@ -87,6 +86,7 @@ impl Grammar<'_, '_> {
             ("create", _) => return self.create(),
             ("alter", _) => return self.alter(),
             ("drop", _) => return self.drop(),
+            ("refresh", _) => return self.refresh(),
             ("truncate", _) => self.truncate(),
             ("copy", _) => self.copy(),
             ("begin" | "start", _) => self.begin(),
@@ -98,6 +98,7 @@ impl Grammar<'_, '_> {
             ("explain", _) => self.explain(),
             ("discard", _) => self.expect("discard").and_then(|()| self.by_sqlparser(Parser::parse_discard)),
             ("set" | "reset", "cluster") if self.peek_nth(2) == "setting" => return self.set_cluster_setting(),
+            ("set", "constraints") if !matches!(self.peek_nth(2), "=" | "to" | ".") => return self.set_constraints(),
             ("set", _) => return self.set(),
             ("reset", _) => self.reset(),
             ("show", _) => return self.show(),
@@ -110,21 +111,20 @@ impl Grammar<'_, '_> {
 
     fn create(&mut self) -> Result<StatementKind> {
         self.advance();
-        if self.behind("or", |grammar| grammar.expect("replace"))?.is_some() {
-            return self.absent_object("CREATE ");
-        }
+        let or_replace = self.behind("or", |grammar| grammar.expect("replace"))?.is_some();
         let has_scope = self.take("global") || self.take("local");
-        if self.take("temporary") || self.take("temp") {
-            self.refuse_any("CREATE TEMPORARY ", &["table", "sequence", "view", "recursive view"])?;
-            return self.unexpected();
-        }
+        let is_temporary = self.take("temporary") || self.take("temp");
         // What is unlogged may be lost in a crash, which is not promised to happen.
-        let is_unlogged = !has_scope && self.take("unlogged");
+        let is_unlogged = !has_scope && !is_temporary && self.take("unlogged");
         let tree = match self.peek() {
-            _ if has_scope => self.unexpected(),
-            "table" => self.create_table(),
-            "sequence" => self.create_sequence(),
+            _ if has_scope && !is_temporary => self.unexpected(),
+            "view" if !is_unlogged => return self.create_view(or_replace, is_temporary),
+            _ if or_replace => return self.absent_object("CREATE "),
+            "table" => return self.create_table(is_temporary),
+            "sequence" => self.create_sequence(is_temporary),
+            _ if is_temporary => return self.absent_object("CREATE TEMPORARY "),
             _ if is_unlogged => return self.absent_object("CREATE UNLOGGED "),
+            "materialized" => return self.create_materialized_view(),
             "index" | "unique" => self.create_index(),
             "schema" => self.create_schema(),
             "database" => self.create_database(),
@@ -138,6 +138,7 @@ impl Grammar<'_, '_> {
         self.advance();
         match self.peek() {
             "table" => self.alter_table(),
+            "view" | "materialized" => self.alter_view(),
             "index" => self.alter_index(),
             "type" | "domain" => self.alter_type(),
             "partition" | "range" => self.configure_zone(),
@@ -157,10 +158,8 @@ impl Grammar<'_, '_> {
 
     /// 0A000 if PostgreSQL has the kind of object that comes next, else 42601.
     fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
-        while self
-            .choose(["constraint", "trusted", "procedural", "recursive", "temp", "temporary"].map(|word| (word, ())))
-            .is_some()
-        {}
+        self.refuse_any(verb, &["recursive view"])?;
+        while self.choose(["constraint", "trusted", "procedural"].map(|word| (word, ()))).is_some() {}
         self.refuse_any(verb, &OBJECTS)?;
         self.unexpected()
     }

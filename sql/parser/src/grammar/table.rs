@@ -1,19 +1,19 @@
-//! CREATE TABLE and ALTER TABLE: columns, constraints, and what can be changed of them. Both rules begin at the word TABLE.
+//! CREATE TABLE and ALTER TABLE: columns, and what can be changed of a table. Both rules begin at the word TABLE.
 
-use sql_error::{SqlError, code};
-use sqlparser::ast::helpers::attached_token::AttachedToken;
-use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
+use sql_error::SqlError;
 use sqlparser::ast::{
-    AlterColumnOperation, AlterTable, AlterTableOperation as Operation, CheckConstraint, ColumnDef, ColumnOption,
-    ColumnOptionDef, CreateTableOptions, DeferrableInitial, GeneratedAs, Ident, IndexColumn, KeyOrIndexDisplay,
-    NullsDistinctOption, Owner, PrimaryKeyConstraint, RenameTableNameKind, ReplicaIdentity, SqlOption, Statement,
-    TableConstraint, TablespaceOption, UniqueConstraint,
+    AlterColumnOperation, AlterTableOperation as Operation, ColumnDef, ColumnOption, ColumnOptionDef, GeneratedAs,
+    GeneratedExpressionMode, Ident, IndexColumn, ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind,
+    ReplicaIdentity, SqlOption, TablespaceOption,
 };
-use sqlparser::parser::Parser;
 
 use super::{Grammar, Result};
-use crate::lexer::END;
 use crate::statement::StatementKind;
+use crate::table_statement::{NewRelation, TableChange, TableElement, TableStatement};
+
+/// What LIKE can include.
+const LIKE_OPTIONS: [&str; 9] =
+    ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
 const ABSENT_CHANGES: [&str; 21] = [
@@ -54,42 +54,64 @@ const ABSENT_COLUMN_CHANGES: [&str; 9] = [
 ];
 
 impl Grammar<'_, '_> {
-    /// `TABLE [IF NOT EXISTS] name ([column | constraint], …) [WITH (…)] [TABLESPACE name]`.
-    pub(super) fn create_table(&mut self) -> Result<Statement> {
+    /// `TABLE [IF NOT EXISTS] name {(element, …) option … | [(column, …)] option … AS query}`.
+    pub(super) fn create_table(&mut self, is_temporary: bool) -> Result<StatementKind> {
         self.advance();
-        let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
-        self.refuse_any("CREATE TABLE ", &["as", "of", "partition of"])?;
-        if self.at("with (") || (self.at("(") && matches!(self.peek_nth(2), "," | ")") && self.is_behind_list("as")) {
-            return Err(SqlError::unsupported("CREATE TABLE AS"));
+        let mut new = self.new_relation(is_temporary)?;
+        self.refuse_any("CREATE TABLE ", &["of", "partition of"])?;
+        if !self.at("(") || (self.peek_nth(1) != ")" && matches!(self.peek_nth(2), "," | ")")) {
+            new.columns = self.optional_tuple(Self::name)?;
+            self.table_options(&mut new)?;
+            return self.create_table_as(new);
         }
-        let (mut columns, mut constraints) = (Vec::new(), Vec::new());
-        if !self.take("( )") {
-            self.tuple(|grammar| {
-                grammar.refuse("like", "CREATE TABLE LIKE")?;
-                match grammar.at_constraint() {
-                    true => constraints.push(grammar.table_constraint()?),
-                    false => columns.push(grammar.column_definition()?),
-                }
-                Ok(())
-            })?;
-        }
-        self.refuse_any("CREATE TABLE … ", &["inherits", "partition by", "using"])?;
-        let mut options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
-        self.take("without oids");
-        self.refuse("on commit", "ON COMMIT")?;
-        let tablespace = self.behind("tablespace", Self::name)?;
-        options
-            .extend(tablespace.map(|name| SqlOption::TableSpace(TablespaceOption { name: name.value, storage: None })));
-        let options = if options.is_empty() { CreateTableOptions::None } else { CreateTableOptions::With(options) };
-        let table =
-            CreateTableBuilder::new(name).if_not_exists(if_not_exists).columns(columns).constraints(constraints);
-        Ok(Statement::CreateTable(table.table_options(options).build()))
+        let elements = if self.take("( )") { Vec::new() } else { self.tuple(Self::table_element)? };
+        self.table_options(&mut new)?;
+        Ok(StatementKind::Table(Box::new(TableStatement::Create { new, elements })))
     }
 
-    /// Whether a word stands behind the next closing parenthesis.
-    fn is_behind_list(&self, word: &str) -> bool {
-        let closing = (0..).find(|ahead| matches!(self.peek_nth(*ahead), ")" | END));
-        closing.is_some_and(|closing| self.peek_nth(closing + 1) == word)
+    /// `[IF NOT EXISTS] name`.
+    pub(super) fn new_relation(&mut self, is_temporary: bool) -> Result<NewRelation> {
+        let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
+        Ok(NewRelation { name, columns: Vec::new(), if_not_exists, is_temporary, on_commit: None, options: Vec::new() })
+    }
+
+    /// `[WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name]`.
+    pub(super) fn table_options(&mut self, new: &mut NewRelation) -> Result<()> {
+        self.refuse_any("CREATE TABLE … ", &["inherits", "partition by", "using"])?;
+        new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
+        self.take("without oids");
+        new.on_commit = self.behind("on commit", |grammar| {
+            let actions = [
+                ("drop", OnCommit::Drop),
+                ("delete rows", OnCommit::DeleteRows),
+                ("preserve rows", OnCommit::PreserveRows),
+            ];
+            grammar.choose(actions).map_or_else(|| grammar.unexpected(), Ok)
+        })?;
+        let tablespace = self.behind("tablespace", Self::name)?.map(|name| name.value);
+        new.options.extend(tablespace.map(|name| SqlOption::TableSpace(TablespaceOption { name, storage: None })));
+        Ok(())
+    }
+
+    fn table_element(&mut self) -> Result<TableElement> {
+        if self.at_constraint() {
+            return self.table_constraint();
+        }
+        let Some(table) = self.behind("like", Self::qualified_name)? else {
+            return self.column_definition().map(TableElement::Column);
+        };
+        let mut included = Vec::new();
+        while let Some(is_included) = self.choose([("including", true), ("excluding", false)]) {
+            let named: Vec<&str> =
+                LIKE_OPTIONS.into_iter().filter(|option| self.at(option) || self.at("all")).collect();
+            if named.is_empty() {
+                return self.unexpected();
+            }
+            self.advance();
+            included.retain(|option| !named.contains(option));
+            included.extend(named.into_iter().filter(|_| is_included));
+        }
+        Ok(TableElement::Like(table, included))
     }
 
     fn column_definition(&mut self) -> Result<ColumnDef> {
@@ -106,7 +128,6 @@ impl Grammar<'_, '_> {
     }
 
     pub(super) fn column_option(&mut self, column: &Ident) -> Result<Option<ColumnOption>> {
-        self.refuse("references", "FOREIGN KEY")?;
         // A key has its one column as if that were named where the key is.
         let span = self.parser.peek_token_ref().span;
         let own_column = |_: &mut Self| Ok(vec![IndexColumn::from(Ident { span, ..column.clone() })]);
@@ -114,7 +135,8 @@ impl Grammar<'_, '_> {
             "primary" => ColumnOption::PrimaryKey(self.primary_key(None, own_column)?),
             "unique" => ColumnOption::Unique(self.unique(None, own_column)?),
             "check" => ColumnOption::Check(self.check_constraint(None)?),
-            "generated" => self.identity()?,
+            "references" => ColumnOption::ForeignKey(self.references(None, vec![column.clone()])?),
+            "generated" => self.generated()?,
             "not" => self.expect("not null").map(|()| ColumnOption::NotNull)?,
             _ if self.take("null") => ColumnOption::Null,
             _ if self.take("default") => ColumnOption::Default(self.restricted_expression()?),
@@ -123,15 +145,29 @@ impl Grammar<'_, '_> {
         }))
     }
 
-    /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`.
-    fn identity(&mut self) -> Result<ColumnOption> {
+    /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`, or `GENERATED ALWAYS AS (expression) STORED`.
+    fn generated(&mut self) -> Result<ColumnOption> {
         self.advance();
         let generated_as = if self.take("always") {
             GeneratedAs::Always
         } else {
             self.expect("by default").map(|()| GeneratedAs::ByDefault)?
         };
-        self.refuse("as (", "a generated column")?;
+        if self.at("as (") {
+            if generated_as != GeneratedAs::Always {
+                return Err(SqlError::syntax("for a generated column, GENERATED ALWAYS must be specified"));
+            }
+            self.advance();
+            let generation_expr = Some(self.parenthesized(Self::expression)?);
+            self.expect("stored")?;
+            return Ok(ColumnOption::Generated {
+                generated_as: GeneratedAs::ExpStored,
+                sequence_options: None,
+                generation_expr,
+                generation_expr_mode: Some(GeneratedExpressionMode::Stored),
+                generated_keyword: true,
+            });
+        }
         self.expect("as identity")?;
         let clauses = self.at("(").then(|| self.parenthesized(Self::sequence_clauses)).transpose()?.unwrap_or_default();
         if clauses.data_type.is_some() {
@@ -149,87 +185,6 @@ impl Grammar<'_, '_> {
         })
     }
 
-    fn at_constraint(&self) -> bool {
-        matches!(self.peek(), "constraint" | "check" | "unique" | "primary" | "foreign")
-            || self.at("exclude using")
-            || self.at("exclude (")
-    }
-
-    fn table_constraint(&mut self) -> Result<TableConstraint> {
-        let name = self.behind("constraint", Self::name)?;
-        self.refuse_any("", &["foreign key", "exclude"])?;
-        let columns = |grammar: &mut Self| {
-            grammar.refuse("using index", "USING INDEX")?;
-            grammar.tuple(Self::index_column)
-        };
-        match self.peek() {
-            "primary" => self.primary_key(name, columns).map(TableConstraint::PrimaryKey),
-            "unique" => self.unique(name, columns).map(TableConstraint::Unique),
-            _ => self.check_constraint(name).map(TableConstraint::Check),
-        }
-    }
-
-    fn primary_key(
-        &mut self,
-        name: Option<Ident>,
-        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
-    ) -> Result<PrimaryKeyConstraint> {
-        self.expect("primary key")?;
-        self.key(name, columns)
-    }
-
-    fn unique(
-        &mut self,
-        name: Option<Ident>,
-        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
-    ) -> Result<UniqueConstraint> {
-        self.advance();
-        let nulls_distinct = match self.nulls_distinct()? {
-            None => NullsDistinctOption::None,
-            Some(true) => NullsDistinctOption::Distinct,
-            Some(false) => NullsDistinctOption::NotDistinct,
-        };
-        let PrimaryKeyConstraint { name, index_name, index_type, columns, index_options, characteristics } =
-            self.key(name, columns)?;
-        let index_type_display = KeyOrIndexDisplay::None;
-        Ok(UniqueConstraint {
-            name,
-            index_name,
-            index_type_display,
-            index_type,
-            columns,
-            index_options,
-            characteristics,
-            nulls_distinct,
-        })
-    }
-
-    /// What both kinds of keys have: their columns, their sharding, and when they are checked.
-    fn key(
-        &mut self,
-        name: Option<Ident>,
-        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
-    ) -> Result<PrimaryKeyConstraint> {
-        let columns = columns(self)?;
-        let index_options = self.sharding(&columns)?;
-        self.refuse("include", "INCLUDE in an index")?;
-        self.refuse("with (", "WITH (…) for the index of a constraint")?;
-        let characteristics = self.by_sqlparser(Parser::parse_constraint_characteristics)?;
-        Ok(PrimaryKeyConstraint { name, index_name: None, index_type: None, columns, index_options, characteristics })
-    }
-
-    /// `CHECK (condition)`.
-    pub(super) fn check_constraint(&mut self, name: Option<Ident>) -> Result<CheckConstraint> {
-        self.expect("check")?;
-        let expr = Box::new(self.parenthesized(Self::expression)?);
-        self.refuse("no inherit", "NO INHERIT")?;
-        let when = self.by_sqlparser(Parser::parse_constraint_characteristics)?.unwrap_or_default();
-        if when.deferrable == Some(true) || when.initially == Some(DeferrableInitial::Deferred) {
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "CHECK constraints cannot be marked DEFERRABLE"));
-        }
-        Ok(CheckConstraint { name, expr, enforced: when.enforced })
-    }
-
     /// `TABLE [IF EXISTS] table {change, … | RENAME …}`, or what Meridian can do with a table's ranges.
     pub(super) fn alter_table(&mut self) -> Result<StatementKind> {
         self.advance();
@@ -238,23 +193,22 @@ impl Grammar<'_, '_> {
         if !if_exists && self.at_change_of_ranges() {
             return self.change_of_ranges(name);
         }
+        self.changes(ObjectType::Table, if_exists, name)
+    }
+
+    /// What follows the name of a table or a view behind ALTER.
+    pub(super) fn changes(&mut self, kind: ObjectType, if_exists: bool, name: ObjectName) -> Result<StatementKind> {
         self.refuse("set schema", "SET SCHEMA")?;
-        Ok(StatementKind::Sql(Statement::AlterTable(AlterTable {
-            operations: self.list(Self::table_change)?,
-            name,
-            if_exists,
-            only: false,
-            location: None,
-            on_cluster: None,
-            table_type: None,
-            end_token: AttachedToken::empty(),
-        })))
+        let changes = self.list(|grammar| match grammar.take("add") {
+            true => grammar.addition(),
+            false => grammar.table_change().map(TableChange::Sql),
+        })?;
+        Ok(StatementKind::Table(Box::new(TableStatement::Alter { kind, if_exists, name, changes })))
     }
 
     fn table_change(&mut self) -> Result<Operation> {
         self.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
         Ok(match self.peek() {
-            _ if self.take("add") => self.addition()?,
             _ if self.take("rename") => self.renaming()?,
             _ if self.take("drop constraint") => Operation::DropConstraint {
                 if_exists: self.if_exists(),
@@ -294,26 +248,32 @@ impl Grammar<'_, '_> {
         self.choose(own).map_or_else(|| self.unreserved_word().map(Owner::Ident), Ok)
     }
 
-    fn addition(&mut self) -> Result<Operation> {
+    fn addition(&mut self) -> Result<TableChange> {
         if self.at_constraint() {
-            return Ok(Operation::AddConstraint {
-                constraint: self.table_constraint()?,
-                not_valid: self.take("not valid"),
+            return Ok(match self.table_constraint()? {
+                TableElement::Exclusion(exclusion) => TableChange::AddExclusion(exclusion),
+                TableElement::Constraint(constraint) => {
+                    TableChange::Sql(Operation::AddConstraint { constraint, not_valid: self.take("not valid") })
+                }
+                _ => unreachable!("it is a constraint"),
             });
         }
-        Ok(Operation::AddColumn {
+        Ok(TableChange::Sql(Operation::AddColumn {
             column_keyword: self.take("column"),
             if_not_exists: self.if_not_exists()?,
             column_def: self.column_definition()?,
             column_position: None,
-        })
+        }))
     }
 
     fn renaming(&mut self) -> Result<Operation> {
         if let Some(name) = self.behind("to", Self::name)? {
             return Ok(Operation::RenameTable { table_name: RenameTableNameKind::To(vec![name].into()) });
         }
-        self.refuse("constraint", "ALTER TABLE RENAME CONSTRAINT")?;
+        if let Some(old_name) = self.behind("constraint", Self::name)? {
+            self.expect("to")?;
+            return Ok(Operation::RenameConstraint { old_name, new_name: self.name()? });
+        }
         self.take("column");
         let old_column_name = self.name()?;
         self.expect("to")?;

@@ -8,6 +8,8 @@
 //!
 //! A value is any expression that is not volatile and does not use the table. An integer column that is compared as a numeric, and
 //! a date that is compared as a timestamp, still use their index: the value is rounded when the scan starts.
+//!
+//! An expression that an index has counts as a column. A partial index is read only where its predicate follows from the conditions.
 
 use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SubqueryKind};
 use sql_catalog::IndexColumn;
@@ -39,16 +41,18 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
 
 /// The narrowest path, and the places of the conditions that it says exactly.
 fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
-    let secondary = (0..scan.table.indexes.len()).map(|index| path_along(scan, Some(index), conditions));
+    let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
+    let secondary = usable.map(|index| path_along(scan, Some(index), conditions));
     secondary.fold(path_along(scan, None, conditions), |best, next| {
         if score(scan, &next.0) > score(scan, &best.0) { next } else { best }
     })
 }
 
-fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize) {
+fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool) {
     let single = path.equal.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
     let nulls = path.equal.iter().filter(|equal| matches!(equal, Equal::Null)).count();
-    (path.is_unique(&scan.table), path.equal.len() - nulls, single, path.bounds.len().min(2) + nulls)
+    let is_partial = path.index_in(&scan.table).predicate.is_some();
+    (path.is_unique(&scan.table), path.equal.len() - nulls, single, path.bounds.len().min(2) + nulls, is_partial)
 }
 
 fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
@@ -86,18 +90,20 @@ fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path,
 /// Whether an expression is a column of an index: as it is (`true`), or under a cast that keeps its order.
 fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
     use PgType::{Date, Float8, Int2, Int4, Int8, Numeric, Text, Timestamp, TimestampTz, Varchar};
-    let column = match (&expr.op, expr.args.first().map(|arg| arg.ty.base), expr.ty.base) {
+    if scan.is_column(part.column_id, expr) {
+        return Some(true);
+    }
+    match (&expr.op, expr.args.first().map(|arg| arg.ty.base), expr.ty.base) {
         (Op::Cast(_), Some(Int2 | Int4), Int4 | Int8 | Numeric | Float8)
         | (Op::Cast(_), Some(Int8), Numeric)
         | (Op::Cast(_), Some(Date), Timestamp | TimestampTz)
         | (Op::Cast(_), Some(Varchar), Text)
             if expr.ty.typmod < 0 =>
         {
-            &expr.args[0]
+            scan.is_column(part.column_id, &expr.args[0]).then_some(false)
         }
-        _ => expr,
-    };
-    (scan.table.columns[scan.position(column.as_column()?)?].id == part.column_id).then_some(expr.args.is_empty())
+        _ => None,
+    }
 }
 
 /// Whether a condition compares a column, under no cast, with one value of its own type.

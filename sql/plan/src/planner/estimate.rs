@@ -1,6 +1,6 @@
 //! How many rows an operator gives, guessed from its shape alone.
 
-use sql_bind::tree::{Comparison, Expr, Node, Op, Path, Rel};
+use sql_bind::tree::{Comparison, Expr, JoinKind, Node, Op, Path, Rel};
 use sql_error::stack::level;
 
 /// The rows of any table; of those, how many have one value in an indexed column, and in another column.
@@ -27,10 +27,11 @@ pub fn estimate(rel: &Rel) -> f64 {
             scan.access.paths.iter().map(|path| of_path(path) * SELECTIVITY.powi(bounds(path))).sum()
         }
         Node::Values(_, rows) => rows.len() as f64,
-        Node::System(..) | Node::Functions(..) | Node::Cte(..) => TABLE_ROWS * SELECTIVITY,
+        Node::System(..) | Node::Functions(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * SELECTIVITY,
         Node::Filter(conditions) => input(0) * conditions.iter().map(selectivity).product::<f64>(),
         Node::Probe(probe) if probe.is_indexed => input(1),
         Node::Probe(probe) if !probe.keys.is_empty() => input(0) * EQUAL_ROWS / TABLE_ROWS,
+        Node::Join(JoinKind::Semi | JoinKind::Anti, _) => input(0) * SELECTIVITY,
         Node::Join(..) => input(0) * input(1),
         Node::Aggregate(aggregate) if aggregate.keys.is_empty() => 1.0,
         Node::Aggregate(_) | Node::Unique(_) => input(0) * SELECTIVITY,
@@ -38,7 +39,7 @@ pub fn estimate(rel: &Rel) -> f64 {
             input(0).min(counts[0].as_const().map_or(EQUAL_ROWS, |count| count.as_i64().unwrap_or(i64::MAX) as f64))
         }
         Node::SetOperation(_) => (0..rel.inputs.len()).map(input).sum(),
-        Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) => input(0),
+        Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) | Node::Lock(_) => input(0),
     };
     rows.clamp(1.0, TABLE_ROWS)
 }

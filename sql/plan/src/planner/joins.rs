@@ -5,6 +5,7 @@
 //! waits until the joins are done that give no more rows than they get.
 
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Rel, SubqueryKind, Traits};
+use sql_catalog::IndexColumn;
 use sql_error::stack::level;
 
 use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, SELECTIVITY, estimate};
@@ -144,13 +145,9 @@ fn rows_for_each<'e>(item: &Item, conditions: impl Iterator<Item = &'e Expr> + C
     let (mut rows, mut used) =
         if equal.clone().next().is_some() { (item.rows.min(EQUAL_ROWS), 1) } else { (item.rows, 0) };
     if let Some(scan) = scan_below(&item.rel) {
-        for index in scan.table.all_indexes() {
-            let ids = index
-                .columns
-                .iter()
-                .filter_map(|part| scan.table.position_of_id(part.column_id))
-                .map(|at| scan.first + at);
-            let fixed = ids.take_while(|id| equal.clone().any(|expr| expr.as_column() == Some(*id))).count();
+        for index in scan.table.all_indexes().filter(|index| index.predicate.is_none()) {
+            let is_fixed = |part: &&IndexColumn| equal.clone().any(|expr| scan.is_column(part.column_id, expr));
+            let fixed = index.columns.iter().take_while(is_fixed).count();
             let by_index = if fixed == index.columns.len() && index.unique { 1.0 } else { INDEXED_ROWS };
             if fixed > 0 && by_index < rows {
                 (rows, used) = (by_index, fixed);
@@ -183,9 +180,10 @@ pub(super) fn batch_lookups(rel: &mut Rel) -> (Traits, bool) {
         (Node::Scan(scan), _) => return (traits, !scan.access.wanted.is_empty()),
         (Node::Cte(cte, _), _) => traits = traits | cte.traits,
         // What has effects is not computed before it is asked for.
-        (Node::Join(JoinKind::Inner | JoinKind::Left, _), [(left, are_few_wanted), _])
-            if !left.has(Traits::VOLATILE | Traits::EFFECTS) && is_lookup(&rel.inputs[1]) =>
-        {
+        (
+            Node::Join(JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti, _),
+            [(left, are_few_wanted), _],
+        ) if !left.has(Traits::VOLATILE | Traits::EFFECTS) && is_lookup(&rel.inputs[1]) => {
             rel.lookahead_rows = if *are_few_wanted { 1 } else { LOOKAHEAD_ROWS };
         }
         _ => {}
@@ -194,7 +192,7 @@ pub(super) fn batch_lookups(rel: &mut Rel) -> (Traits, bool) {
 }
 
 /// Whether rows come from a part of an index that outer columns lead to, and nothing else.
-fn is_lookup(right: &Rel) -> bool {
+pub(super) fn is_lookup(right: &Rel) -> bool {
     let Some(Node::Scan(scan)) = right.lookup_path().last().map(|rel| &rel.node) else { return false };
     let (mut is_correlated, mut waits) = (false, false);
     scan.access.for_each_expr(&mut |value| {
@@ -207,20 +205,13 @@ fn is_lookup(right: &Rel) -> bool {
 /// Whether a condition cannot hold where these columns are NULL.
 fn rejects_nulls(condition: &Expr, columns: &Columns) -> bool {
     let rejects = |part| level(|| rejects_nulls(part, columns));
+    let is_null_with =
+        |expr: &Expr| expr.is_null_with(&|part| part.as_column().is_some_and(|id| columns.contains(&id)));
     match (&condition.op, &condition.args[..]) {
         (Op::And, parts) => parts.iter().any(rejects),
         (Op::Or, parts) => parts.iter().all(rejects),
-        (Op::In { .. }, [value, _]) => is_null_with(value, columns),
-        (Op::Not, [test]) if test.op == Op::IsNull => is_null_with(&test.args[0], columns),
-        _ => is_null_with(condition, columns),
+        (Op::In { .. }, [value, _]) => is_null_with(value),
+        (Op::Not, [test]) if test.op == Op::IsNull => is_null_with(&test.args[0]),
+        _ => is_null_with(condition),
     }
-}
-
-fn is_null_with(expr: &Expr, columns: &Columns) -> bool {
-    let is_strict = match &expr.op {
-        Op::Column(id) => return columns.contains(id),
-        Op::Call(function) => function.is_strict(),
-        op => matches!(op, Op::Compare(_) | Op::Arithmetic(_) | Op::Negate | Op::Cast(_) | Op::Not),
-    };
-    is_strict && expr.args.iter().any(|arg| level(|| is_null_with(arg, columns)))
 }

@@ -5,6 +5,8 @@ use sql_catalog::{IndexColumn, Table};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
+use super::pushdown::scan_below;
+
 /// Why rows are wanted in an order.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
@@ -87,8 +89,15 @@ fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
         Node::Scan(scan) => provide_by_index(scan, keys, need),
         Node::Filter(_) => below(&mut rel.inputs[0], keys),
         Node::Map(list) => {
-            let source =
-                |key: &SortKey| list.iter().find(|(id, _)| *id == key.column).and_then(|(_, expr)| expr.as_column());
+            let as_virtual = |expr: &Expr| {
+                let scan = scan_below(&rel.inputs[0])?;
+                let (id, _) = scan.virtual_columns.iter().find(|(_, indexed)| indexed == expr)?;
+                Some(scan.first + scan.table.position_of_id(*id)?)
+            };
+            let source = |key: &SortKey| {
+                let (_, expr) = list.iter().find(|(id, _)| *id == key.column)?;
+                expr.as_column().or_else(|| as_virtual(expr))
+            };
             let keys: Vec<SortKey> =
                 keys.iter().map(|key| SortKey { column: source(key).unwrap_or(key.column), ..*key }).collect();
             below(&mut rel.inputs[0], &keys)
@@ -116,8 +125,12 @@ fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
         path.index_in(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
     };
     let others = (0..table.indexes.len()).filter(|_| need != Need::All && path.bounds.is_empty());
-    let others =
-        others.map(|index| Path { index: Some(index), ..path.clone() }).filter(|other| fixed(other) == fixed(path));
+    // Only the predicate of the chosen index is known to hold.
+    let has_all = |index: &usize| table.indexes[*index].predicate.is_none();
+    let others = others
+        .filter(has_all)
+        .map(|index| Path { index: Some(index), ..path.clone() })
+        .filter(|other| fixed(other) == fixed(path));
     let direction =
         |path: Path| Some(([false, true].into_iter().find(|reverse| gives(scan, &path, *reverse, keys, need))?, path));
     let Some((reverse, mut path)) = std::iter::once(path.clone()).chain(others).find_map(direction) else {

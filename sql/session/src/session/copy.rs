@@ -1,10 +1,10 @@
 //! COPY: which table or query it is about.
 
-use sql_bind::{find_table, name_parts, normalize};
+use sql_bind::{Binder, find_table, name_parts, normalize};
 use sql_error::{SqlError, code};
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
-use sql_execute::dml::clauses::find_column;
-use sql_parser::Statement;
+use sql_execute::dml::clauses::{find_column, written_table};
+use sql_parser::{Statement, select_from};
 use sqlparser::ast::{self, CopySource, CopyTarget};
 
 use super::{Outcome, Session};
@@ -26,8 +26,11 @@ impl Session {
             return Err(SqlError::syntax("COPY FROM needs a table"));
         };
         let running = self.running(std::sync::Arc::from([]));
-        let table = find_table(&running.catalog, &running.view, &name_parts(table_name)?)?;
-        self.use_tables(&[table.id]).await?;
+        let (table, used) = {
+            let mut binder = Binder::new(running.functions(), "", &[]);
+            (written_table(table_name, false, &mut binder)?, Vec::from_iter(binder.tables))
+        };
+        self.use_tables(&used).await?;
         let mut targets = Vec::new();
         for column in columns {
             let position = find_column(&table, &normalize(column))?;
@@ -37,16 +40,30 @@ impl Session {
                     format!("column \"{}\" specified more than once", normalize(column)),
                 ));
             }
+            if table.columns[position].generated.is_some() {
+                let message = format!("column \"{}\" is a generated column", normalize(column));
+                return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message)
+                    .detail("Generated columns cannot be used in COPY."));
+            }
             targets.push(position);
         }
         if targets.is_empty() {
-            targets.clone_from(&table.visible_positions);
+            targets.extend(table.visible_positions.iter().filter(|at| table.columns[**at].generated.is_none()));
         }
         let indexes: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
         let fresh = indexes.into_iter().all(|index| self.is_fresh(table.id, index));
-        let unique = table.has_primary_key || table.indexes.iter().any(|index| index.unique);
+        let unique =
+            table.has_primary_key || table.indexes.iter().any(|index| index.unique || index.exclusion.is_some());
         CopyIn::new(self.running(std::sync::Arc::from([])), table, targets, options, fresh && !unique)
             .map(|copy| Outcome::CopyIn(Box::new(copy)))
+    }
+
+    /// The columns of a table that COPY FROM would take back; none, for all, of anything else.
+    fn copied_columns(&self, name: &ast::ObjectName) -> Result<Vec<ast::Ident>, SqlError> {
+        let running = self.running(std::sync::Arc::from([]));
+        let Ok(table) = find_table(&running.catalog, &running.view, &name_parts(name)?) else { return Ok(Vec::new()) };
+        let stored = table.columns.iter().filter(|column| !column.hidden && column.generated.is_none());
+        Ok(stored.map(|column| ast::Ident::with_quote('"', &column.name)).collect())
     }
 
     async fn copy_out(
@@ -56,19 +73,13 @@ impl Session {
         options: CopyOptions,
     ) -> Result<Outcome, SqlError> {
         let query = match source {
-            CopySource::Query(query) => ast::Statement::Query(query.clone()),
-            CopySource::Table { table_name, columns } => {
-                let quote = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
-                let names: Vec<String> = name_parts(table_name)?.iter().map(|part| quote(part)).collect();
-                let items: Vec<String> = columns.iter().map(|column| quote(&normalize(column))).collect();
-                let items = if items.is_empty() { "*".to_owned() } else { items.join(", ") };
-                let text = format!("SELECT {items} FROM {}", names.join("."));
-                let parsed = self.parse(&text)?;
-                let query = parsed.first().and_then(|statement| statement.ast()).cloned();
-                query.ok_or_else(|| SqlError::internal("COPY made no query"))?
+            CopySource::Query(query) => query.clone(),
+            CopySource::Table { table_name, columns } if columns.is_empty() => {
+                select_from(table_name.clone(), &self.copied_columns(table_name)?)
             }
+            CopySource::Table { table_name, columns } => select_from(table_name.clone(), columns),
         };
-        let (columns, rows) = Box::pin(self.query_rows(&statement.inner(query))).await?;
+        let (columns, rows) = Box::pin(self.query_rows(&statement.inner(ast::Statement::Query(query)))).await?;
         Ok(Outcome::CopyOut { columns: columns.len(), data: CopyStream::new(rows, columns, self.view(), options) })
     }
 }

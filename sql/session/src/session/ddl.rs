@@ -14,16 +14,21 @@ mod alter;
 mod backfill;
 mod build;
 mod create;
-mod describe;
+mod dependents;
 mod drop;
+mod foreign_key;
 mod index;
 mod index_definition;
+mod kept;
 mod partition;
 mod schema;
 mod sequence;
 mod split;
+mod temporary;
 mod truncate;
 mod user_type;
+mod verify;
+mod view;
 mod zone;
 
 use std::sync::Arc;
@@ -34,37 +39,52 @@ use sql_catalog::{
     pg_catalog,
 };
 use sql_context::SessionView;
-use sql_context::names::generated_name;
+use sql_context::names::{generated_name, is_temporary_schema};
 use sql_error::{SqlError, code};
-use sql_parser::Statement;
+use sql_parser::{Statement, TableStatement};
 use sql_types::Datum;
 use sqlparser::ast;
-
-pub(crate) use describe::create_statement;
 
 use crate::session::{DdlState, Handle, Outcome, Session};
 
 impl Session {
     /// Executes a statement that changes the catalog, or whatever else has no plan.
-    pub(crate) async fn run_ddl(
-        &mut self,
-        statement: &Statement,
-        sql: &ast::Statement,
-        params: &Arc<[Datum]>,
-    ) -> Result<Outcome, SqlError> {
-        let _ = params;
+    pub(crate) async fn run_ddl(&mut self, statement: &Statement, sql: &ast::Statement) -> Result<Outcome, SqlError> {
         match sql {
-            ast::Statement::CreateTable(create) => self.create_table(statement, create).await,
             ast::Statement::CreateIndex(create) => self.create_index(statement, create).await,
             ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
             ast::Statement::CreateSchema { .. } => self.create_schema(sql).await,
             ast::Statement::CreateDatabase { .. } => self.create_database(sql).await,
             ast::Statement::Drop { .. } => self.drop_objects(sql).await,
             ast::Statement::Truncate(truncate) => self.truncate(truncate).await,
-            ast::Statement::AlterTable(alter) => self.alter_table(statement, alter).await,
             ast::Statement::AlterIndex { .. } => self.alter_index(sql).await,
             ast::Statement::Copy { .. } => self.copy(statement, sql).await,
             _ => Err(SqlError::unsupported(statement.verbs())),
+        }
+    }
+
+    /// Executes a statement that makes or changes a table or a view.
+    pub(crate) async fn run_table_statement(
+        &mut self,
+        statement: &Statement,
+        about_table: &TableStatement,
+        params: &Arc<[Datum]>,
+    ) -> Result<Outcome, SqlError> {
+        match about_table {
+            TableStatement::Create { new, elements } => self.create_table(statement, new, elements).await,
+            TableStatement::CreateAs { new, query, with_data } => {
+                self.create_table_as(statement, new, query, with_data.then_some(params)).await
+            }
+            TableStatement::CreateView { new, query, or_replace } => {
+                self.create_view(statement, new, query, *or_replace).await
+            }
+            TableStatement::CreateMaterialized { new, query, with_data } => {
+                self.create_materialized_view(statement, new, query, *with_data).await
+            }
+            TableStatement::Refresh { name, with_data } => self.refresh(name, *with_data).await,
+            TableStatement::Alter { kind, if_exists, name, changes } => {
+                self.alter_table(statement, (*kind, name), *if_exists, changes).await
+            }
         }
     }
 
@@ -116,33 +136,55 @@ impl Session {
         ddl.writer.delete(&handle.transaction, id).await
     }
 
-    /// The table of that name, locked against everybody else, for a transaction that changes the catalog.
-    async fn table_to_change(&mut self, parts: &[String]) -> Result<Arc<Table>, SqlError> {
+    /// What a name stands for, for a statement that is about to change it.
+    async fn find_to_change<T>(
+        &mut self,
+        find: impl Fn(&Catalog, &SessionView) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
         self.handle().await?;
         let (_, catalog, view) = self.ddl();
-        let table = match sql_bind::find_table(&catalog, &view, parts) {
-            Ok(table) => table,
-            // Another node may have created it since this one last looked. Whoever changes the catalog sees it as it is.
-            Err(_) => {
-                self.begin_ddl().await?;
-                let (_, catalog, view) = self.ddl();
-                sql_bind::find_table(&catalog, &view, parts)?
-            }
-        };
-        self.lock_for_ddl(&table).await?;
-        let (_, catalog, _) = self.ddl();
-        catalog
-            .table(table.id)
-            .cloned()
-            .ok_or_else(|| SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", table.name)))
+        if let Ok(found) = find(&catalog, &view) {
+            return Ok(found);
+        }
+        // Another node may have created it since this one last looked. Whoever changes the catalog sees it as it is.
+        self.begin_ddl().await?;
+        let (_, catalog, view) = self.ddl();
+        find(&catalog, &view)
     }
 
-    /// Gives every index of a table a new, empty place.
-    async fn move_indexes(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
+    /// The table or the materialized view of that name, locked against everybody else, for a transaction that changes the catalog.
+    async fn table_to_change(&mut self, parts: &[String]) -> Result<Arc<Table>, SqlError> {
+        let table = self.find_to_change(|catalog, view| sql_bind::find_table(catalog, view, parts)).await?;
+        self.table_to_change_by_id(table.id).await
+    }
+
+    /// The same by its ID, be it a plain view.
+    async fn table_to_change_by_id(&mut self, id: u32) -> Result<Arc<Table>, SqlError> {
+        let gone = |name: &str| SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
+        let table = self.table_by_id(id).ok_or_else(|| gone(&id.to_string()))?;
+        self.lock_for_ddl(&table).await?;
+        self.table_by_id(id).ok_or_else(|| gone(&table.name))
+    }
+
+    /// A table as the transaction sees it now.
+    fn table_by_id(&mut self, id: u32) -> Option<Arc<Table>> {
+        self.open_handle().catalog().table(id).cloned()
+    }
+
+    /// What expressions are bound in: the transaction's catalog, and the session.
+    fn context(&mut self) -> pg_catalog::Context {
+        let (_, catalog, session) = self.ddl();
+        pg_catalog::Context { catalog, session }
+    }
+
+    /// Writes a locked table with a new, empty place for each index. The old ones are cleared after the commit.
+    async fn put_emptied(&mut self, mut table: TableDescriptor) -> Result<Arc<Table>, SqlError> {
         for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
-            index.index_id = self.shared.manager.allocate_id().await?;
+            let old = std::mem::replace(&mut index.index_id, self.shared.manager.allocate_id().await?);
+            self.mark_stale(table.id, old);
         }
-        Ok(())
+        let table = self.put_table(table).await?;
+        self.begin_indexes(&table).await.map(|()| table)
     }
 
     /// Marks a table as one that nobody else can use before the commit.
@@ -192,7 +234,7 @@ impl Session {
     }
 }
 
-/// The schema a new object goes to, and its name.
+/// The schema that a new object goes to which is not temporary, and its name.
 fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Result<(u32, String), SqlError> {
     let mut parts = name_parts(name)?;
     let own = parts.pop().unwrap_or_default();
@@ -203,11 +245,15 @@ fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Resul
             if matches!(schema.as_str(), "pg_catalog" | "information_schema") {
                 return Err(SqlError::new("42501", format!("permission denied to create \"{schema}.{own}\"")));
             }
+            if schema == "pg_temp" || is_temporary_schema(&schema) {
+                return Err(SqlError::unsupported("creating this in a temporary schema"));
+            }
             catalog.schema(view.database_id, &schema).ok_or_else(|| missing(&schema))?
         }
         None => view
             .search_path
             .iter()
+            .filter(|schema| **schema != view.temporary_schema)
             .find_map(|schema| catalog.schema(view.database_id, schema))
             .ok_or_else(|| SqlError::new(code::INVALID_SCHEMA_NAME, "no schema has been selected to create in"))?,
     };

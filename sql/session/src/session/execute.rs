@@ -106,9 +106,14 @@ impl Session {
         self.rest();
     }
 
-    /// The client is gone: rolls back whatever is open.
+    /// The client is gone: rolls back whatever is open. Its temporary tables go in the background.
     pub async fn close(mut self) {
         self.roll_back().await;
+        if self.has_temporary {
+            let tasks = self.shared.tasks.clone();
+            let schema = self.view().temporary_schema.clone();
+            tasks.spawn("drop temporary tables", async move { self.drop_temporary_schema_alone(&schema).await });
+        }
     }
 
     /// BEGIN, COMMIT, ROLLBACK.
@@ -327,7 +332,7 @@ impl Session {
 
     /// Begins the transaction that a statement runs in, with the plan it runs by.
     async fn begin(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
-        if self.open.handle.is_none() && prepared.planned.load().plan.resolves_names_late(&prepared.statement) {
+        if self.open.handle.is_none() && prepared.planned.load().resolves_names_late(&prepared.statement) {
             // Another node may have created a moment ago what it names, and IF EXISTS would not even fail.
             self.shared.manager.ensure_lease().await?;
             Box::pin(self.shared.manager.refresh()).await?;
@@ -351,39 +356,38 @@ impl Session {
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
-            Plan::Rows(source, _) => {
-                let running = self.running_plan(planned, params);
+            Plan::Rows(source) => {
+                let mut running = self.running_plan(planned, params);
+                if !planned.with.is_empty() {
+                    Box::pin(planned.with.before_query(&mut running)).await?;
+                }
                 let mut rows = sql_execute::executor::execute(source, &running).await?;
                 // Until the first rows are there, the statement can still be executed again.
                 rows.prime().await?;
+                if planned.is_eager {
+                    Box::pin(rows.materialize(&running.memory)).await?;
+                }
                 // A client may have other statements executed before it has taken them all.
                 let rows = rows.holding(running.transaction.read_on());
                 Ok(Outcome::Rows { columns: columns(), rows, tag: RowsTag::Counted("SELECT") })
             }
-            Plan::Insert(_) => Ok(written(self.change_rows(planned, params).await?, planned, "INSERT 0")),
-            Plan::Change(plan) => Ok(written(self.change_rows(planned, params).await?, planned, plan.verb())),
+            Plan::Modify(modification) => {
+                let changed = planned.with.modify(self.running_plan(planned, params), modification).await?;
+                let verb = modification.verb();
+                Ok(written(changed, planned, if verb == "INSERT" { "INSERT 0" } else { verb }))
+            }
         }
     }
 
     /// Refuses a plan that writes in a transaction that only reads.
     pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
         if self.is_read_only()
-            && let Some(what) = planned.plan.writes(statement)
+            && let Some(what) = planned.writes(statement)
         {
             let message = format!("cannot execute {what} in a read-only transaction");
             return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
         }
         Ok(())
-    }
-
-    /// Runs the plan of an INSERT, an UPDATE or a DELETE.
-    pub(super) async fn change_rows(&mut self, planned: &Planned, params: &Arc<[Datum]>) -> Result<Changed, SqlError> {
-        let running = self.running_plan(planned, params);
-        match &planned.plan {
-            Plan::Insert(plan) => Box::pin(plan.execute(&running)).await,
-            Plan::Change(plan) => plan.execute(&running).await,
-            _ => Err(SqlError::internal("the plan changes no rows")),
-        }
     }
 
     pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> sql_execute::Running {
@@ -474,12 +478,12 @@ impl Session {
 }
 
 fn is_missing(error: &SqlError) -> bool {
+    // It may be that of an enum.
+    let is_label = error.code == code::INVALID_TEXT_REPRESENTATION;
     matches!(
         error.code,
         code::UNDEFINED_TABLE | code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME | code::UNDEFINED_COLUMN
-// The label of an enum.
-| code::INVALID_TEXT_REPRESENTATION
-    )
+    ) || is_label
 }
 
 fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {
@@ -493,11 +497,11 @@ fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {
     }
 }
 
-impl Plan {
+impl Planned {
     /// Whether the statement looks for tables and their like only as it is executed.
     fn resolves_names_late(&self, statement: &Statement) -> bool {
         use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
-        matches!(self, Plan::Utility)
+        matches!(self.plan, Plan::Utility)
             && match &**statement.kind {
                 ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
                 SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
@@ -507,16 +511,16 @@ impl Plan {
 
     /// What in it writes, in words; none when nothing does.
     pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
-        let writes = match self {
+        let writes = match &self.plan {
             Plan::Empty => false,
-            Plan::Rows(_, moves_sequences) => return moves_sequences.map(|function| format!("{function}()")),
-            Plan::Insert(_) => return Some("INSERT".to_owned()),
-            Plan::Change(plan) => return Some(plan.verb().to_owned()),
+            Plan::Rows(_) => return self.query_writes.clone(),
+            Plan::Modify(modification) => return Some(modification.verb().to_owned()),
             Plan::Utility
                 if matches!(
                     &**statement.kind,
                     StatementKind::SetClusterSetting { .. }
                         | StatementKind::ConfigureZone { .. }
+                        | StatementKind::Table(_)
                         | StatementKind::Type(_)
                         | StatementKind::PartitionBy { .. }
                 ) =>

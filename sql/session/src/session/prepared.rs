@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use sql_context::{Column, SessionView};
 use sql_error::SqlError;
-use sql_parser::Statement;
+use sql_parser::{Statement, StatementKind};
 use sql_types::{Datum, PgType, decode_binary, encode_binary};
 use sqlparser::ast;
 
@@ -62,9 +62,11 @@ impl Prepared {
 
     /// Whether executing it may change rows that other statements of its transaction are still reading.
     pub fn may_change_rows(&self) -> bool {
-        match &self.planned.load().plan {
-            Plan::Empty | Plan::Rows(..) => false,
-            Plan::Insert(_) | Plan::Change(_) => true,
+        let planned = self.planned.load();
+        match &planned.plan {
+            Plan::Empty | Plan::Rows(_) => !planned.with.is_empty(),
+            Plan::Modify(_) => true,
+            Plan::Utility if matches!(**self.statement.kind, StatementKind::Table(_)) => true,
             Plan::Utility => self.statement.ast().is_some_and(|statement| {
                 !matches!(
                     statement,

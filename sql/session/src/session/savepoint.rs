@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   BEGIN ── s1 ──────── s2 ── s1' ──▶        names may repeat: the newest one is meant
-//!             │ settings, READ ONLY, what was changed in the catalog: kept by each savepoint as they were
+//!             │ settings, READ ONLY, SET CONSTRAINTS, what was changed in the catalog: kept by each savepoint as they were
 //!             ▼
 //!   ROLLBACK TO s2: s1' is gone, s2 stays; a failed transaction goes on
 //! ```
@@ -13,6 +13,7 @@
 use sql_bind::normalize;
 use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
+use sql_execute::dml::deferred::ConstraintModes;
 use sqlparser::ast;
 
 use super::settings::SettingsMark;
@@ -28,6 +29,7 @@ pub(super) struct Savepoint {
     mark: txn::Savepoint,
     settings: SettingsMark,
     read_only: Option<bool>,
+    constraint_modes: ConstraintModes,
     ddl: Option<DdlState>,
     /// How many tables were locked.
     locked: usize,
@@ -54,6 +56,7 @@ impl Session {
             mark,
             settings: self.settings.mark(),
             read_only: self.open.read_only,
+            constraint_modes: self.deferred.modes(),
             ddl,
             locked: self.open.locked.len(),
             _hold: hold,
@@ -103,6 +106,7 @@ impl Session {
         }
         self.settings.go_back(&savepoint.settings, &mut self.parameter_changes);
         self.open.read_only = savepoint.read_only;
+        self.deferred.restore(savepoint.constraint_modes.clone());
         // Tables locked since stay so: what is known of them must say it.
         let since: Vec<u32> = self.open.locked.tables().skip(locked).collect();
         for table in since {

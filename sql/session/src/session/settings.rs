@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::activity::Activity;
+use sql_context::names::is_temporary_schema;
 use sql_context::timeouts::{Timeouts, parse_ms, show_ms};
 use sql_context::{AskedSettings, SERVER_VERSION, SessionBase, SessionView};
 use sql_error::{SqlError, code};
@@ -132,11 +133,13 @@ impl Settings {
             KNOWN.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         values.insert("session_authorization".into(), params.user.clone());
         values.insert("application_name".into(), params.application_name.clone());
+        let temporary_schema = shared.temporary_schema(activity.id);
         let base = SessionBase {
             user: params.user.clone(),
             database: params.database.clone(),
             database_id: activity.database_id,
-            search_path: search_path("\"$user\", public", &params.user),
+            search_path: search_path("\"$user\", public", &params.user, &temporary_schema),
+            temporary_schema,
             timezone: TimeZone::UTC,
             activity: activity.clone(),
             settings: values,
@@ -362,7 +365,7 @@ impl Settings {
             "TimeZone" => {
                 (base.timezone, value) = TimeZone::parse_setting(&value)?;
             }
-            "search_path" => base.search_path = search_path(&value, &base.user),
+            "search_path" => base.search_path = search_path(&value, &base.user, &base.temporary_schema),
             // Letters and digits alone make an encoding's name: drivers quote it, or write `utf-8`.
             "client_encoding" => {
                 match value.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "").as_str() {
@@ -481,9 +484,9 @@ fn unrecognized(name: &str) -> SqlError {
     SqlError::new(code::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
 
-/// Schema names from the setting's text.
-fn search_path(value: &str, user: &str) -> Vec<String> {
-    value
+/// Schema names from the setting's text. The session's temporary one comes first, unless the text names it.
+fn search_path(value: &str, user: &str, temporary: &str) -> Vec<String> {
+    let mut path: Vec<String> = value
         .split(',')
         .map(str::trim)
         .filter(|part| !part.is_empty())
@@ -497,5 +500,11 @@ fn search_path(value: &str, user: &str) -> Vec<String> {
                 None => part.to_lowercase(),
             }
         })
-        .collect()
+        .filter(|name| !is_temporary_schema(name))
+        .collect();
+    match path.iter_mut().find(|name| *name == "pg_temp") {
+        Some(name) => temporary.clone_into(name),
+        None => path.insert(0, temporary.to_owned()),
+    }
+    path
 }

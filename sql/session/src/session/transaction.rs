@@ -14,7 +14,7 @@ use std::time::Duration;
 use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, dropped};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
-use sql_error::stack::contained_as;
+use sql_error::stack::{contained_as, contained_async};
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_types::Datum;
@@ -203,6 +203,8 @@ impl Session {
             view: self.view(),
             params,
             sequences: self.sequences.clone(),
+            deferred: self.deferred.clone(),
+            steps: Vec::new(),
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
             levels: 0,
@@ -212,6 +214,14 @@ impl Session {
     /// Commits what is open, explicit or not. Whatever becomes of it, nothing is open afterwards. Tells how a transaction proper
     /// was committed that did not change the catalog.
     pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
+        if self.open.handle.is_some()
+            && (self.has_temporary || !self.deferred.is_empty())
+            && let Err(error) = Box::pin(contained_async(0, self.before_commit())).await
+        {
+            self.roll_back().await;
+            return Err(error);
+        }
+        self.deferred.clear();
         let Open { failed, handle, locked, abandoned, .. } = std::mem::take(&mut self.open);
         self.settings.end_transaction(!failed, &mut self.parameter_changes);
         let Some(mut handle) = handle else { return Ok(None) };
@@ -293,6 +303,7 @@ impl Session {
 
     /// Rolls back a transaction proper; its locks on tables stay.
     pub(super) async fn discard(&mut self, handle: Option<Handle>) {
+        self.deferred.clear();
         let Some(mut handle) = handle else { return };
         handle.transaction.rollback().await;
         if let Some(ddl) = handle.ddl.take() {
@@ -370,6 +381,14 @@ impl Session {
         let handle = self.open.handle.as_mut().expect("the statement in hand has begun the transaction");
         if handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(&table.id)) {
             return Ok(());
+        }
+        if handle
+            .catalog()
+            .schema_by_id(table.schema_id)
+            .is_some_and(|schema| schema.name == handle.view.temporary_schema)
+        {
+            // Nobody else can use it.
+            return self.begin_ddl().await;
         }
         if self.open.locked.contains(table.id) {
             return self.take_in_locked(table.id).await;

@@ -15,6 +15,7 @@ use sql_parser::{Statement, StatementKind};
 use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
+use super::constraints::of_whole_transaction;
 use super::settings::boolean;
 use super::{Outcome, Prepared, Session};
 
@@ -45,6 +46,10 @@ impl Session {
                 self.notice(format!("{tag} does nothing: {why}"));
                 done(*tag)
             }
+            StatementKind::Table(about_table) => {
+                Box::pin(self.run_table_statement(statement, about_table, params)).await
+            }
+            StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
@@ -55,7 +60,7 @@ impl Session {
         }
     }
 
-    fn run_discard(&mut self, what: &ast::DiscardObject) -> Result<Outcome, SqlError> {
+    async fn run_discard(&mut self, what: &ast::DiscardObject) -> Result<Outcome, SqlError> {
         if matches!(what, ast::DiscardObject::ALL) {
             if self.open.explicit {
                 let message = "DISCARD ALL cannot run inside a transaction block";
@@ -64,6 +69,12 @@ impl Session {
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.close_all_prepared();
             self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
+        }
+        if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
+            let schema = self.view().temporary_schema.clone();
+            Box::pin(self.drop_temporary_schema(&schema)).await.map_err(of_whole_transaction)?;
+            // From here on the transaction cannot be begun anew behind the client's back.
+            self.open.statements += 1;
         }
         done(format!("DISCARD {what}"))
     }
@@ -89,7 +100,7 @@ impl Session {
                 }
                 done("RESET")
             }
-            ast::Statement::Discard { object_type } => self.run_discard(object_type),
+            ast::Statement::Discard { object_type } => self.run_discard(object_type).await,
             ast::Statement::Prepare { name, data_types, statement: inner } => {
                 let sql_execute::Running { catalog, view, .. } = self.running(Arc::from([]));
                 let given = data_types
@@ -120,7 +131,7 @@ impl Session {
             ast::Statement::Explain { statement: inner, .. } => {
                 Box::pin(self.explain(statement.inner((**inner).clone()), explain::options(sql)?, params)).await
             }
-            _ => self.run_ddl(statement, sql, params).await,
+            _ => self.run_ddl(statement, sql).await,
         }
     }
 

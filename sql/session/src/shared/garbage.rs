@@ -8,20 +8,20 @@ use sql_catalog::{dropped, index_span};
 use sql_error::SqlError;
 use txn::{Span, Timestamp};
 
-use super::{Shared, SqlSettings};
+use super::Shared;
 
 /// How often the node says what its transactions read.
 const PROTECT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts both loops. They end with the node.
-pub(super) fn start(shared: &Arc<Shared>, settings: &SqlSettings) {
+pub(super) fn start(shared: &Arc<Shared>) {
     let node = Arc::downgrade(shared);
     shared.tasks.spawn("protect snapshots", async move {
         while node.upgrade().map(|shared| shared.protect_snapshots()).is_some() {
             tokio::time::sleep(PROTECT_INTERVAL).await;
         }
     });
-    let (node, pause) = (Arc::downgrade(shared), Duration::from_millis(settings.dropped_poll_ms));
+    let (node, pause) = (Arc::downgrade(shared), shared.sweep_interval);
     shared.tasks.spawn("clear dropped indexes", async move {
         loop {
             tokio::time::sleep(pause).await;

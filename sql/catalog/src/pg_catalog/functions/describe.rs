@@ -2,10 +2,10 @@
 
 use sql_types::{Datum, PgType};
 
-use super::{Definition, oid_argument, optional, strict};
+use super::{Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::Relation;
-use crate::pg_catalog::define::{constraint_definition, index_column, index_definition};
+use crate::pg_catalog::define::view_definition;
 use crate::pg_catalog::rows::{Signature, function_signature};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -17,7 +17,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_indexdef", PgType::Text, (1, 3), get_index_definition),
     strict("pg_get_constraintdef", PgType::Text, (1, 2), |context, arguments| {
         let pretty = arguments.get(1) == Some(&Datum::Bool(true));
-        optional(oid_argument(arguments, 0).and_then(|oid| constraint_definition(context, oid, pretty)))
+        optional(oid_argument(arguments, 0).and_then(|oid| context.constraint_definition(oid, pretty)))
     }),
     strict("pg_get_function_result", PgType::Text, (1, 1), |_, arguments| {
         optional(signature(arguments).map(|signature| signature.result))
@@ -28,8 +28,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_function_identity_arguments", PgType::Text, (1, 1), |_, arguments| {
         optional(signature(arguments).map(|signature| signature.arguments))
     }),
-    // There are no views, triggers, rules, partitions, extended statistics or functions of users'.
-    strict("pg_get_viewdef", PgType::Text, (1, 2), super::null),
+    strict("pg_get_viewdef", PgType::Text, (1, 2), |context, arguments| {
+        optional(relation_argument(context, arguments, 0).and_then(|oid| view_definition(context.catalog.table(oid)?)))
+    }),
+    // There are no triggers, rules, partitions, extended statistics or functions of users'.
     strict("pg_get_triggerdef", PgType::Text, (1, 2), super::null),
     strict("pg_get_ruledef", PgType::Text, (1, 2), super::null),
     strict("pg_get_functiondef", PgType::Text, (1, 1), super::null),
@@ -75,7 +77,9 @@ fn get_index_definition(context: &Context, arguments: &[Datum]) -> Datum {
     let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
     let Some(Relation::Index(table, index)) = relation else { return Datum::Null };
     match arguments.get(1).and_then(Datum::as_i64).and_then(|number| usize::try_from(number).ok()) {
-        None | Some(0) => Datum::Text(index_definition(context, &table, &index)),
-        Some(number) => Datum::Text(index_column(&table, &index, number).unwrap_or_default()),
+        None | Some(0) => Datum::Text(context.index_definition(&table, &index)),
+        Some(number) => Datum::Text(
+            index.columns.get(number - 1).map(|part| context.index_column(&table, part)).unwrap_or_default(),
+        ),
     }
 }

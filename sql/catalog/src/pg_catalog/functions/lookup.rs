@@ -59,7 +59,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let implicit = arguments[0] == Datum::Bool(true);
         let named = |name: &str| context.session.search_path.iter().any(|path| path == name);
         let schemas = context.searched_schemas().into_iter().filter_map(|id| context.schema_name_of(id));
-        let shown = schemas.filter(|name| implicit || *name != "pg_catalog" || named(name));
+        let is_implicit =
+            |name: &str| name == context.session.temporary_schema || (name == "pg_catalog" && !named(name));
+        let shown = schemas.filter(|name| implicit || !is_implicit(name));
         Datum::array(PgType::Name, shown.map(Datum::from).collect())
     }),
     strict("quote_ident", PgType::Text, (1, 1), |_, arguments| optional(arguments[0].as_str().map(quote_identifier))),
@@ -76,8 +78,13 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     strict("pg_is_in_recovery", PgType::Bool, (0, 0), |_, _| Datum::Bool(false)),
     strict("pg_is_wal_replay_paused", PgType::Bool, (0, 0), |_, _| Datum::Bool(false)),
-    strict("pg_my_temp_schema", PgType::Oid, (0, 0), |_, _| Datum::Oid(0)),
-    strict("pg_is_other_temp_schema", PgType::Bool, (1, 1), |_, _| Datum::Bool(false)),
+    strict("pg_my_temp_schema", PgType::Oid, (0, 0), |context, _| {
+        Datum::Oid(context.schema_id_of("pg_temp").unwrap_or(0))
+    }),
+    strict("pg_is_other_temp_schema", PgType::Bool, (1, 1), |context, arguments| {
+        let other = oid_argument(arguments, 0).filter(|id| Some(*id) != context.schema_id_of("pg_temp"));
+        Datum::Bool(other.is_some_and(|id| context.catalog.is_temporary(id)))
+    }),
     strict("pg_tablespace_location", PgType::Text, (1, 1), |_, _| Datum::from("")),
     strict("inet_server_addr", PgType::Text, (0, 0), super::null),
     strict("inet_server_port", PgType::Int4, (0, 0), super::null),

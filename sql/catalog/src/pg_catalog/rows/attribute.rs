@@ -22,6 +22,7 @@ struct Attribute<'a> {
     has_default: bool,
     has_missing: bool,
     identity: &'static str,
+    is_generated: bool,
 }
 
 impl<'a> Attribute<'a> {
@@ -35,13 +36,15 @@ impl<'a> Attribute<'a> {
             has_default: false,
             has_missing: false,
             identity: "",
+            is_generated: false,
         }
     }
 
     fn of(relation: u32, column: &'a ColumnDescriptor) -> Self {
         Attribute {
             not_null: !column.nullable,
-            has_default: has_default(column),
+            has_default: has_default(column) || column.generated.is_some(),
+            is_generated: column.generated.is_some(),
             has_missing: column.missing.is_some(),
             identity: match column.identity {
                 Some(Identity::Always) => "a",
@@ -78,6 +81,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             "atthasdef",
             "atthasmissing",
             "attidentity",
+            "attgenerated",
             "attislocal",
             "attcollation",
         ],
@@ -102,6 +106,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             Datum::Bool(attribute.has_default),
             Datum::Bool(attribute.has_missing),
             text(attribute.identity),
+            text(if attribute.is_generated { "s" } else { "" }),
             TRUE,
             oid(collation_id(attribute.ty.base)),
         ]);
@@ -119,9 +124,10 @@ fn attributes(context: &Context) -> Vec<Attribute<'_>> {
         all.extend(shown_columns(table).map(|column| Attribute::of(table.id, column)));
         for index in shown_indexes(table) {
             let columns = index_columns(table, index).into_iter().enumerate();
-            all.extend(
-                columns.map(|(at, column)| Attribute::plain(index.id, at + 1, &column.name, column.full_type())),
-            );
+            all.extend(columns.map(|(at, column)| {
+                let name = if column.is_virtual() { "expr" } else { &column.name };
+                Attribute::plain(index.id, at + 1, name, column.full_type())
+            }));
         }
     }
     for ty in context.composites() {
@@ -168,8 +174,9 @@ pub(super) fn physical(ty: PgType) -> (bool, char, char) {
 pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["oid", "adrelid", "adnum", "adbin"]);
     for user in context.tables() {
-        for column in shown_columns(user).filter(|column| has_default(column)) {
-            let Some(default) = &column.default else { continue };
+        for column in shown_columns(user) {
+            let default = column.default.as_ref().filter(|_| has_default(column));
+            let Some(default) = default.or(column.generated.as_ref()) else { continue };
             rows.push([
                 oid(default_id(user.id, column.id)),
                 oid(user.id),

@@ -3,64 +3,80 @@
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-use super::super::context::{index_columns, shown_columns, shown_indexes};
+use super::super::context::{attribute_number, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable};
-use super::{Rows, TRUE, char, int2, int4, oid, text};
+use super::{Rows, TRUE, char, int2, int4, oid, optional, text};
+use crate::Deferrability;
 
 /// `pg_class`'s own OID.
 const PG_CLASS: u32 = 1259;
 /// `pg_constraint`'s own OID.
 const PG_CONSTRAINT: u32 = 2606;
 
+/// The columns of `pg_constraint` that there is something to say in.
+const TOLD: [&str; 18] = [
+    "oid",
+    "conname",
+    "connamespace",
+    "contype",
+    "condeferrable",
+    "condeferred",
+    "convalidated",
+    "conrelid",
+    "conindid",
+    "confrelid",
+    "confupdtype",
+    "confdeltype",
+    "confmatchtype",
+    "conislocal",
+    "connoinherit",
+    "conkey",
+    "confkey",
+    "conbin",
+];
+
 pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(
-        table,
-        [
-            "oid",
-            "conname",
-            "connamespace",
-            "contype",
-            "convalidated",
-            "conrelid",
-            "conindid",
-            "confupdtype",
-            "confdeltype",
-            "confmatchtype",
-            "conislocal",
-            "connoinherit",
-            "conkey",
-            "conbin",
-        ],
-    );
+    let numbers = |ids: Vec<usize>| Datum::array(PgType::Int2, ids.into_iter().map(int2).collect());
+    let of_ids = |ids: &[u32]| numbers(ids.iter().map(|id| *id as usize).collect());
+    let mut rows = Rows::new(table, TOLD);
     for user in context.tables() {
-        let mut push = |id: u32, name: &str, kind: char, index: u32, key: Datum, expression: Datum, valid: bool| {
+        for (id, name, when) in user.constraints() {
+            let index = shown_indexes(user).find(|index| index.id == id);
+            let check = user.checks.iter().find(|check| check.id == id);
+            let foreign = user.foreign_keys.iter().find(|key| key.id == id);
+            let (kind, key, not_valid) = match (index, check, foreign) {
+                (Some(index), ..) => {
+                    let kind = if index.exclusion.is_some() { 'x' } else { 'u' };
+                    let key = numbers(index_columns(user, index).into_iter().map(attribute_number).collect());
+                    (if id == user.primary.id { 'p' } else { kind }, key, false)
+                }
+                (_, Some(check), _) => {
+                    let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
+                    ('c', numbers(columns.map(attribute_number).collect()), check.not_valid)
+                }
+                (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),
+                _ => continue,
+            };
             rows.push([
                 oid(id),
                 text(name),
                 oid(user.schema_id),
                 char(kind),
-                Datum::Bool(valid),
+                Datum::Bool(!when.is_immediate()),
+                Datum::Bool(when == Deferrability::InitiallyDeferred),
+                Datum::Bool(!not_valid),
                 oid(user.id),
-                oid(index),
-                char(' '),
-                char(' '),
-                char(' '),
+                oid(index.map(|index| index.id).or(foreign.map(|key| key.referenced_index)).unwrap_or(0)),
+                oid(foreign.map_or(0, |key| key.referenced_table)),
+                char(foreign.map_or(' ', |key| key.on_update.spelling().1)),
+                char(foreign.map_or(' ', |key| key.on_delete.spelling().1)),
+                char(foreign.map_or(' ', |key| if key.is_match_full { 'f' } else { 's' })),
                 TRUE,
                 Datum::Bool(kind != 'c'),
                 key,
-                expression,
+                foreign.map_or(Datum::Null, |key| of_ids(&key.referenced_columns)),
+                optional(check.map(|check| &*check.expression)),
             ]);
-        };
-        for index in shown_indexes(user).filter(|index| index.constraint || index.id == user.primary.id) {
-            let kind = if index.id == user.primary.id { 'p' } else { 'u' };
-            let key = index_columns(user, index).iter().map(|column| int2(column.id as usize)).collect();
-            push(index.id, &index.name, kind, index.id, Datum::array(PgType::Int2, key), Datum::Null, true);
-        }
-        for check in &user.checks {
-            let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
-            let key = columns.map(|column| int2(column.id as usize)).collect();
-            let key = Datum::array(PgType::Int2, key);
-            push(check.id, &check.name, 'c', 0, key, text(check.expression.as_str()), !check.not_valid);
         }
     }
     [rows.finish(), super::user_types::domain_constraints(table, context)].concat()
@@ -98,11 +114,18 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
                 push((PG_CLASS, index.id), (PG_CONSTRAINT, index.id, 0), 'i');
             }
             for column in index_columns(user, index) {
-                push((dependent, index.id), (PG_CLASS, user.id, column.id as usize), 'a');
+                push((dependent, index.id), (PG_CLASS, user.id, attribute_number(column)), 'a');
             }
         }
         for check in &user.checks {
             push((PG_CONSTRAINT, check.id), (PG_CLASS, user.id, 0), 'a');
+        }
+        for key in &user.foreign_keys {
+            push((PG_CONSTRAINT, key.id), (PG_CLASS, key.referenced_index, 0), 'n');
+            for (own, referenced) in key.columns.iter().zip(&key.referenced_columns) {
+                push((PG_CONSTRAINT, key.id), (PG_CLASS, user.id, *own as usize), 'a');
+                push((PG_CONSTRAINT, key.id), (PG_CLASS, key.referenced_table, *referenced as usize), 'n');
+            }
         }
     }
     rows.finish()

@@ -3,8 +3,7 @@
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-use super::super::context::{collation_id, index_columns, shown_indexes};
-use super::super::define::index_definition;
+use super::super::context::{attribute_number, collation_id, index_columns, shown_indexes};
 use super::super::{Context, SystemTable};
 use super::{Rows, TRUE, builtin, int2, oid, optional, text};
 
@@ -30,12 +29,18 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
             "indcollation",
             "indclass",
             "indoption",
+            "indnullsnotdistinct",
+            "indisexclusion",
+            "indexprs",
+            "indpred",
         ],
     );
     let classes = operator_classes();
     for user in context.tables() {
         for index in shown_indexes(user) {
             let columns = index_columns(user, index);
+            let expressions: Vec<&str> =
+                columns.iter().filter(|column| column.is_virtual()).map(|column| column.label()).collect();
             let count = int2(columns.len());
             let options = index.columns.iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
@@ -51,14 +56,18 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 count,
                 Datum::Bool(index.unique),
                 Datum::Bool(user.has_primary_key && index.id == user.primary.id),
+                Datum::Bool(index.deferrability.is_immediate()),
                 TRUE,
                 TRUE,
                 TRUE,
-                TRUE,
-                Datum::vector(PgType::Int2, columns.iter().map(|column| int2(column.id as usize)).collect()),
+                Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
                 Datum::vector(PgType::Oid, columns.iter().map(|column| oid(collation_id(column.ty))).collect()),
                 Datum::vector(PgType::Oid, columns.iter().map(|column| oid(class(column.ty))).collect()),
                 Datum::vector(PgType::Int2, options.collect()),
+                Datum::Bool(index.nulls_not_distinct),
+                Datum::Bool(index.exclusion.is_some()),
+                optional((!expressions.is_empty()).then(|| expressions.join(", "))),
+                optional(context.predicate(user, index)),
             ]);
         }
     }
@@ -102,7 +111,7 @@ pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
                 optional(context.schema_name_of(user.schema_id)),
                 text(user.name.as_str()),
                 text(index.name.as_str()),
-                text(index_definition(context, user, index)),
+                text(context.index_definition(user, index)),
             ]);
         }
     }

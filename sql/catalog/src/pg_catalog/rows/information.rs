@@ -8,8 +8,10 @@ use sql_context::Row;
 use sql_types::{Datum, format_type};
 
 use super::super::context::shown_columns;
+use super::super::define::view_definition;
 use super::super::{Context, ROLES, SystemTable, layout};
 use super::{Maker, Rows, optional, text};
+use crate::Table;
 
 /// What makes the rows of an `information_schema` table.
 pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
@@ -28,6 +30,7 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "key_column_usage" => constraints::key_column_usage,
         "constraint_column_usage" => constraints::constraint_column_usage,
         "constraint_table_usage" => constraints::constraint_table_usage,
+        "referential_constraints" => constraints::referential_constraints,
         "check_constraints" => constraints::check_constraints,
         "information_schema_catalog_name" => catalog_name,
         "enabled_roles" => enabled_roles,
@@ -46,6 +49,11 @@ fn schema(context: &Context, schema_id: u32) -> Datum {
     optional(context.schema_name_of(schema_id))
 }
 
+/// The tables and views but for materialized ones, which the standard does not know.
+fn standard_tables(context: &Context) -> impl Iterator<Item = &Table> {
+    context.tables().map(|table| &**table).filter(|table| table.view.as_ref().is_none_or(|view| !view.is_materialized))
+}
+
 /// The standard's booleans.
 fn yes_or_no(value: bool) -> Datum {
     text(if value { "YES" } else { "NO" })
@@ -61,13 +69,17 @@ fn tables(table: &SystemTable, context: &Context) -> Vec<Row> {
         let no = yes_or_no(false);
         rows.push([catalog(context), text(system.schema), text(system.name), text(kind), no.clone(), no]);
     }
-    for user in context.tables() {
+    for user in standard_tables(context) {
         rows.push([
             catalog(context),
             schema(context, user.schema_id),
             text(user.name.as_str()),
-            text("BASE TABLE"),
-            yes_or_no(true),
+            text(match &user.view {
+                Some(_) => "VIEW",
+                None if context.catalog.is_temporary(user.schema_id) => "LOCAL TEMPORARY",
+                None => "BASE TABLE",
+            }),
+            yes_or_no(user.view.is_none()),
             yes_or_no(false),
         ]);
     }
@@ -75,9 +87,16 @@ fn tables(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["table_catalog", "table_schema", "table_name", "check_option", "is_updatable"]);
+    let names = ["table_catalog", "table_schema", "table_name", "view_definition", "check_option", "is_updatable"];
+    let mut rows = Rows::new(table, names);
+    let mut push = |schema: Datum, name: &str, definition: Option<String>| {
+        rows.push([catalog(context), schema, text(name), optional(definition), text("NONE"), yes_or_no(false)]);
+    };
     for system in layout::tables().filter(|system| system.kind == 'v') {
-        rows.push([catalog(context), text(system.schema), text(system.name), text("NONE"), yes_or_no(false)]);
+        push(text(system.schema), system.name, None);
+    }
+    for view in context.tables().filter(|table| table.is_plain_view()) {
+        push(schema(context, view.schema_id), &view.name, view_definition(view));
     }
     rows.finish()
 }
@@ -166,7 +185,7 @@ fn table_privileges(table: &SystemTable, context: &Context) -> Vec<Row> {
             "with_hierarchy",
         ],
     );
-    for user in context.tables() {
+    for user in standard_tables(context) {
         for privilege in ["INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER"] {
             rows.push([
                 text(user.owner.as_str()),

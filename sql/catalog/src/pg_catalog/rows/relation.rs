@@ -1,4 +1,4 @@
-//! Tables, indexes and sequences as relations.
+//! Tables, views, indexes and sequences as relations.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,9 @@ use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::super::context::{owner_id, shown_columns, shown_indexes, system_schema_id};
+use super::super::define::view_definition;
 use super::super::{Context, SUPERUSER_OID, SystemTable, layout};
-use super::{FALSE, Rows, TRUE, char, int2, oid, optional, text};
+use super::{FALSE, Rows, char, int2, oid, optional, text};
 use crate::{FIRST_INDEX_ID, Table};
 
 /// The access method of tables.
@@ -51,11 +52,13 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             "relispopulated",
             "relreplident",
             "reltype",
+            "relhastriggers",
+            "relhasrules",
         ],
     );
     let row_types: BTreeMap<u32, u32> = context.composites().map(|ty| (ty.relation_id(), ty.id)).collect();
     for class in classes(context) {
-        let is_table = class.kind == 'r';
+        let view = context.catalog.table(class.id).and_then(|table| table.view.as_ref());
         rows.push([
             oid(class.id),
             text(class.name),
@@ -70,13 +73,24 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             class.options,
             // Never counted, unless it is always one row.
             Datum::Float4(if class.kind == 'S' { 1.0 } else { -1.0 }),
-            char('p'),
-            TRUE,
-            char(if is_table { 'd' } else { 'n' }),
+            char(if context.catalog.is_temporary(class.schema_id) { 't' } else { 'p' }),
+            Datum::Bool(view.is_none_or(|view| view.is_populated)),
+            char(if matches!(class.kind, 'r' | 'm') { 'd' } else { 'n' }),
             oid(row_types.get(&class.id).copied().unwrap_or(0)),
+            Datum::Bool(has_triggers(context, class.id)),
+            Datum::Bool(view.is_some()),
         ]);
     }
     rows.finish()
+}
+
+/// Whether a table would have triggers in PostgreSQL, which checks some constraints by them. psql shows foreign keys only if it has.
+fn has_triggers(context: &Context, id: u32) -> bool {
+    context.catalog.table(id).is_some_and(|table| {
+        !table.foreign_keys.is_empty()
+            || context.catalog.references_to(id).next().is_some()
+            || table.indexes.iter().any(|index| !index.deferrability.is_immediate())
+    })
 }
 
 fn classes(context: &Context) -> Vec<Class<'_>> {
@@ -147,12 +161,16 @@ fn user_table(table: &Table, owner: u32) -> Class<'_> {
     let options = table.options.iter().map(|(name, value)| text(format!("{name}={value}"))).collect();
     Class {
         id: table.id,
-        place: if table.primary.index_id == FIRST_INDEX_ID { table.id } else { table.primary.index_id },
+        place: match table.primary.index_id {
+            _ if table.is_plain_view() => 0,
+            FIRST_INDEX_ID => table.id,
+            place => place,
+        },
         name: &table.name,
         schema_id: table.schema_id,
         owner,
-        access_method: HEAP,
-        kind: 'r',
+        access_method: if table.is_plain_view() { 0 } else { HEAP },
+        kind: table.view.as_ref().map_or('r', |view| if view.is_materialized { 'm' } else { 'v' }),
         columns: shown_columns(table).map(|column| column.id as usize).max().unwrap_or(0),
         checks: table.checks.len(),
         has_indexes: shown_indexes(table).next().is_some(),
@@ -172,8 +190,34 @@ pub(super) fn pg_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
             optional(super::super::context::role_name(class.owner)),
             Datum::Bool(class.has_indexes),
             FALSE,
+            Datum::Bool(has_triggers(context, class.id)),
             FALSE,
-            FALSE,
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_views(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["schemaname", "viewname", "viewowner", "definition"]);
+    for view in context.tables().filter(|table| table.is_plain_view()) {
+        let schema = optional(context.schema_name_of(view.schema_id));
+        rows.push([schema, text(&*view.name), text(&*view.owner), optional(view_definition(view))]);
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["schemaname", "matviewname", "matviewowner", "hasindexes", "ispopulated", "definition"]);
+    for user in context.tables() {
+        let Some(view) = user.view.as_ref().filter(|view| view.is_materialized) else { continue };
+        rows.push([
+            optional(context.schema_name_of(user.schema_id)),
+            text(&*user.name),
+            text(&*user.owner),
+            Datum::Bool(!user.indexes.is_empty()),
+            Datum::Bool(view.is_populated),
+            optional(view_definition(user)),
         ]);
     }
     rows.finish()
@@ -182,7 +226,7 @@ pub(super) fn pg_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// The tables with none of their statistics, which nobody keeps.
 pub(super) fn pg_stat_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["relid", "schemaname", "relname"]);
-    for user in context.tables() {
+    for user in context.tables().filter(|table| !table.is_plain_view()) {
         rows.push([oid(user.id), optional(context.schema_name_of(user.schema_id)), text(&*user.name)]);
     }
     rows.finish()

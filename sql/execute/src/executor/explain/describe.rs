@@ -12,9 +12,9 @@ impl Printer<'_, '_> {
         let mut node = match &rel.node {
             Node::Scan(scan) => return self.describe_scan(scan),
             Node::System(table, _) => PlanNode::new("Seq Scan").on(table.name),
-            Node::Cte(cte, _) => {
-                PlanNode::new("CTE Scan").titled(format!("CTE Scan on {}", cte.name)).with("CTE Name", &cte.name)
-            }
+            Node::Cte(cte, _) => cte_scan(&cte.name),
+            Node::Step(_, name, _) => cte_scan(name),
+            Node::Lock(_) => PlanNode::new("LockRows"),
             Node::Unit | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
             Node::Values(..) => PlanNode::new("Values Scan"),
             Node::Functions(..) => PlanNode::new("Function Scan"),
@@ -89,6 +89,10 @@ impl Printer<'_, '_> {
         );
         node
     }
+}
+
+fn cte_scan(name: &str) -> PlanNode {
+    PlanNode::new("CTE Scan").titled(format!("CTE Scan on {name}")).with("CTE Name", name)
 }
 
 fn join(kind: JoinKind, is_vectorized: bool) -> PlanNode {

@@ -104,7 +104,7 @@ impl Printer<'_, '_> {
 
     pub(super) fn path(&self, table: &Table, path: &Path) -> String {
         let names: Vec<&str> =
-            table.index_positions(path.index_in(table)).into_iter().map(|at| &*table.columns[at].name).collect();
+            table.index_positions(path.index_in(table)).into_iter().map(|at| table.columns[at].label()).collect();
         let (fixed, rest) = names.split_at(path.equal.len());
         let equal = path.equal.iter().zip(fixed).map(|(equal, name)| match equal {
             Equal::Value(value) => format!("({name} = {})", self.expr(value)),

@@ -1,145 +1,126 @@
-//! Filling a new index from the rows that are there, in bounded chunks, straight to a place nobody sees yet.
+//! Filling new indexes from the rows that a locked table has, in bounded pages, straight to a place nobody sees yet.
 //!
 //! Uniqueness: keys that come in rising order are unique by themselves; otherwise the new index is counted once it is full, and
-//! fewer entries than rows mean that two rows had one key.
-//!
-//! The lock on the table, which the transaction has read, guards the rows: a snapshot that has to move on at the commit would
-//! otherwise read all of them again, and meanwhile fall behind whoever polls the catalog.
+//! fewer entries than were written mean that two rows had one key.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_catalog::{IndexDescriptor, Table};
-use sql_error::{SqlError, code};
-use sql_execute::codec::{decode_row, index_entry, row_key, row_value};
-use sql_types::Datum;
-use txn::ScanRequest;
+use sql_bind::Binder;
+use sql_bind::tree::Expr;
+use sql_catalog::{ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
+use sql_error::SqlError;
+use sql_execute::Running;
+use sql_execute::codec::{Entry, index_entry, row_key, row_value};
+use sql_execute::dml::rules::{Rules, default_of};
+use sql_execute::executor::Projection;
 
+use super::verify::{Pages, not_created, of_existing_row};
 use crate::session::Session;
 
-/// Bytes of rows read at a time.
-const CHUNK_BYTES: u64 = 1 << 20;
-
-/// What is made of each old row.
-pub(super) enum Fill<'a> {
-    /// An entry in a secondary index of the new table.
-    Index(&'a IndexDescriptor),
-    /// The row under the new table's primary key, and its entries in every secondary index.
-    Rows,
-}
-
 impl Session {
-    /// Reads all rows of `old` and writes what is made of them for `new`.
-    pub(super) async fn backfill(&mut self, old: &Table, new: &Arc<Table>, fill: &Fill<'_>) -> Result<(), SqlError> {
-        let transaction = self.open_handle().transaction.clone();
-        let (start, end) = old.index_span(&old.primary);
-        let mut request = ScanRequest { max_bytes: CHUNK_BYTES, guarded: true, ..ScanRequest::over(start, end) };
-        let mut checks: Vec<Uniqueness> = match fill {
-            Fill::Index(index) => vec![Uniqueness::new(index)],
-            Fill::Rows => new.all_indexes().map(Uniqueness::new).collect(),
-        };
-        loop {
-            let page = transaction.scan(&request).await?;
-            for found in &page.rows {
-                let row = moved(old, new, decode_row(old, &found.value)?);
-                let entries = match fill {
-                    Fill::Index(index) => vec![index_entry(new, index, &row)?],
-                    Fill::Rows => {
-                        verify_not_null(new, &row)?;
-                        let mut entries = vec![(row_key(new, &row)?, row_value(new, &row), true)];
-                        for index in &new.indexes {
-                            entries.push(index_entry(new, index, &row)?);
-                        }
-                        entries
-                    }
-                };
-                for ((key, value, exclusive), check) in entries.into_iter().zip(&mut checks) {
-                    check.note(&key, exclusive)?;
-                    transaction.put_invisible(key, value).await?;
+    /// Fills a secondary index that a table has just got.
+    pub(super) async fn fill_index(&mut self, table: &Arc<Table>, index: &IndexDescriptor) -> Result<(), SqlError> {
+        let running = self.running(Arc::from([]));
+        let (rules, mut pages) =
+            (Rules::bind(table, running.functions())?, Pages::new(&running, table, &table.primary));
+        let mut filling = Filling::new(index);
+        while let Some(rows) = pages.next_rows().await? {
+            for (_, mut row) in rows {
+                rules.compute_virtual(&mut row, running.functions())?;
+                filling.put(&running, index_entry(table, index, &row)?).await?;
+            }
+        }
+        filling.finish(&running, table).await?;
+        self.verify_exclusion(table, index).await
+    }
+
+    /// Writes a table anew under another descriptor. A column gets what `values` has for its ID, of the old row, whose columns have the IDs
+    /// of their positions; else the value that it had, or its default if it is new.
+    pub(super) async fn rewrite(
+        &mut self,
+        old: &Arc<Table>,
+        mut descriptor: TableDescriptor,
+        values: BTreeMap<u32, Expr>,
+    ) -> Result<Arc<Table>, SqlError> {
+        descriptor.columns.iter_mut().for_each(|column| column.missing = None);
+        let (new, running) = (self.put_emptied(descriptor).await?, self.running(Arc::from([])));
+        let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
+        let (mut primary, mut pages) = (Filling::new(&new.primary), Pages::new(&running, old, &old.primary));
+        let mut secondary: Vec<_> = new.indexes.iter().map(Filling::new).collect();
+        while let Some(rows) = pages.next_rows().await? {
+            for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
+                rules.admit(&mut row, running.functions()).map_err(|error| of_existing_row(error, &new))?;
+                let entry = Entry { key: row_key(&new, &row)?, value: row_value(&new, &row), is_exclusive: true };
+                primary.put(&running, Some(entry)).await?;
+                for filling in &mut secondary {
+                    filling.put(&running, index_entry(&new, filling.index, &row)?).await?;
                 }
             }
-            match page.resume {
-                Some(rest) => request = request.resumed(rest),
-                None => break,
-            }
         }
-        for check in checks {
-            check.finish(&transaction, new).await?;
+        for filling in std::iter::once(primary).chain(secondary) {
+            filling.finish(&running, &new).await?;
+            self.verify_exclusion(&new, filling.index).await?;
         }
-        Ok(())
+        Ok(new)
     }
 }
 
-/// Watches the keys of one index.
-struct Uniqueness {
-    index: IndexDescriptor,
+fn new_rows(
+    running: &Running,
+    old: &Arc<Table>,
+    new: &Table,
+    mut values: BTreeMap<u32, Expr>,
+) -> Result<Projection, SqlError> {
+    let mut binder = Binder::new(running.functions(), "", &[]);
+    binder.add_table(old, &old.name)?;
+    let value = |column: &ColumnDescriptor| match (values.remove(&column.id), old.position_of_id(column.id)) {
+        (Some(value), _) => Ok(value),
+        (None, Some(position)) => Ok(binder.column(position)),
+        (None, None) => default_of(column, &running.catalog, &running.view),
+    };
+    let values = new.columns.iter().map(value).collect::<Result<_, _>>()?;
+    Ok(Projection::new((0..old.columns.len()).collect(), values, &binder.columns))
+}
+
+/// One index while it is filled.
+struct Filling<'i> {
+    index: &'i IndexDescriptor,
     newest: Bytes,
-    rising: bool,
-    entries: u64,
+    is_rising: bool,
+    entries: usize,
 }
 
-impl Uniqueness {
-    fn new(index: &IndexDescriptor) -> Self {
-        Uniqueness { index: index.clone(), newest: Bytes::new(), rising: true, entries: 0 }
+impl<'i> Filling<'i> {
+    fn new(index: &'i IndexDescriptor) -> Self {
+        Filling { index, newest: Bytes::new(), is_rising: true, entries: 0 }
     }
 
-    fn note(&mut self, key: &Bytes, exclusive: bool) -> Result<(), SqlError> {
-        if exclusive && *key == self.newest {
+    async fn put(&mut self, running: &Running, entry: Option<Entry>) -> Result<(), SqlError> {
+        let Some(Entry { key, value, is_exclusive }) = entry else { return Ok(()) };
+        if is_exclusive && key == self.newest {
             // The same key must not be written twice.
             return Err(self.violation());
         }
-        self.rising &= *key > self.newest;
+        self.is_rising &= key > self.newest;
         self.newest = key.clone();
         self.entries += 1;
-        Ok(())
+        Ok(running.transaction.put_invisible(key, value).await?)
     }
 
-    async fn finish(self, transaction: &txn::Transaction, table: &Table) -> Result<(), SqlError> {
-        if self.rising || !self.index.unique {
+    async fn finish(&self, running: &Running, table: &Table) -> Result<(), SqlError> {
+        if self.is_rising || !self.index.has_unique_keys() {
             return Ok(());
         }
-        let (start, end) = table.index_span(&self.index);
-        let mut request = ScanRequest { max_bytes: CHUNK_BYTES, guarded: true, ..ScanRequest::over(start, end) };
-        let mut count = 0;
-        loop {
-            let page = transaction.scan(&request).await?;
-            count += page.rows.len() as u64;
-            match page.resume {
-                Some(rest) => request = request.resumed(rest),
-                None => break,
-            }
+        let (mut pages, mut count) = (Pages::new(running, table, self.index), 0);
+        while let Some(page) = pages.next().await? {
+            count += page.len();
         }
         if count < self.entries { Err(self.violation()) } else { Ok(()) }
     }
 
     fn violation(&self) -> SqlError {
-        SqlError::new(code::UNIQUE_VIOLATION, format!("could not create unique index \"{}\"", self.index.name))
-            .detail("Some rows have the same key.")
-            .constraint(&self.index.name)
+        not_created(self.index).detail("Some rows have the same key.")
     }
-}
-
-fn verify_not_null(table: &Table, row: &[Datum]) -> Result<(), SqlError> {
-    match table.columns.iter().zip(row).find(|(column, value)| !column.nullable && value.is_null()) {
-        Some((column, _)) => Err(null_in(&column.name, &table.name)),
-        None => Ok(()),
-    }
-}
-
-/// The error for a NULL in a column that must not have any from now on.
-pub(super) fn null_in(column: &str, table: &str) -> SqlError {
-    SqlError::new(code::NOT_NULL_VIOLATION, format!("column \"{column}\" of relation \"{table}\" contains null values"))
-        .table(table)
-        .column(column)
-}
-
-/// An old row as the new table's columns see it.
-fn moved(old: &Table, new: &Table, mut row: Vec<Datum>) -> Vec<Datum> {
-    let mut out = new.absent_row();
-    for (column, place) in new.columns.iter().zip(&mut out) {
-        if let Some(position) = old.position_of_id(column.id) {
-            *place = std::mem::take(&mut row[position]);
-        }
-    }
-    out
 }

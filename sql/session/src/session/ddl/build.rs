@@ -1,175 +1,175 @@
 //! A table's descriptor, put together from column definitions and constraints.
 
+mod like;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_bind::{Binder, Clause, check_collation, find_type, normalize};
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    Catalog, CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, Identity, IndexColumn, IndexDescriptor,
+    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, Identity, IndexColumn, IndexDescriptor,
     SequenceDescriptor, TableDescriptor,
 };
-use sql_context::SessionView;
-use sql_context::names::{generated_name, quote_identifier};
+use sql_context::names::{generated_name, is_temporary_schema, quote_identifier};
 use sql_error::{SqlError, code};
-use sql_parser::Statement;
+use sql_execute::dml::exclusion::ExclusionCheck;
+use sql_execute::dml::rules::Rules;
+use sql_parser::{Statement, TableElement, parse_expression};
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
 
 use super::free_name;
-use super::index_definition::{IndexDefinition, refuse_unenforced};
+use super::index_definition::{Element, IndexDefinition, refuse_unenforced};
+use super::kept::{bare_draft, draft, for_each_part, functions, kept};
 use super::sequence::sequence_of_column;
+use super::user_type::{check_indexable, is_pseudo_type};
+use crate::session::Session;
 
 /// The name of the hidden row ID.
-pub(super) const ROW_ID: &str = "rowid";
+const ROW_ID: &str = "rowid";
+
+/// The most columns that a table has: PostgreSQL's.
+const COLUMNS_MAX: usize = 1_600;
 
 /// Puts a table's descriptor together.
 pub(super) struct TableBuilder<'a> {
     pub table: TableDescriptor,
     /// Sequences of serial and identity columns.
     pub sequences: Vec<SequenceDescriptor>,
-    pub notices: Vec<String>,
-    view: &'a Arc<SessionView>,
-    catalog: &'a Arc<Catalog>,
+    /// To be added once the table is written, as they may refer to it.
+    pub foreign_keys: Vec<ast::ForeignKeyConstraint>,
+    context: Context,
     statement: &'a Statement,
-    has_primary: bool,
+    manager: Arc<CatalogManager>,
     /// Names given to indexes and sequences so far.
     taken: Vec<String>,
 }
 
-impl<'a> TableBuilder<'a> {
-    pub fn new(
-        id: u32,
-        schema_id: u32,
-        name: &str,
-        view: &'a Arc<SessionView>,
-        catalog: &'a Arc<Catalog>,
-        statement: &'a Statement,
-    ) -> Self {
-        let primary = IndexDescriptor {
-            id: 0,
-            index_id: FIRST_INDEX_ID,
-            name: String::new(),
-            columns: vec![],
-            unique: true,
-            constraint: true,
-            bucket_count: None,
-            partitions: Vec::new(),
-            zone: Default::default(),
-        };
-        let table = TableDescriptor {
-            id,
-            version: 0,
-            schema_id,
-            name: name.to_owned(),
-            owner: view.user.clone(),
-            columns: Vec::new(),
-            next_column_id: 1,
-            primary,
-            has_primary_key: false,
-            indexes: Vec::new(),
-            checks: Vec::new(),
-            options: Vec::new(),
-            types: Vec::new(),
-            lock: None,
-            zone: Default::default(),
-        };
-        let taken = vec![name.to_owned()];
-        TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, statement, has_primary: false, taken }
+impl Session {
+    /// Goes on with a table's descriptor.
+    pub(super) fn builder<'a>(&mut self, table: &TableDescriptor, statement: &'a Statement) -> TableBuilder<'a> {
+        TableBuilder {
+            table: table.clone(),
+            sequences: Vec::new(),
+            foreign_keys: Vec::new(),
+            context: self.context(),
+            statement,
+            manager: self.shared.manager.clone(),
+            taken: vec![table.name.clone()],
+        }
     }
 
-    /// Goes on with a table that exists.
-    pub fn of(
-        table: TableDescriptor,
-        view: &'a Arc<SessionView>,
-        catalog: &'a Arc<Catalog>,
-        statement: &'a Statement,
-    ) -> Self {
-        let has_primary = table.has_primary_key;
-        TableBuilder { table, sequences: vec![], notices: vec![], view, catalog, statement, has_primary, taken: vec![] }
+    /// That of a new table or view, which has nothing yet.
+    pub(super) async fn blank_table(&self, schema_id: u32, name: String) -> Result<TableDescriptor, SqlError> {
+        let (id, owner) = (self.shared.manager.allocate_id().await?, self.view().user.clone());
+        let primary =
+            IndexDescriptor { index_id: FIRST_INDEX_ID, unique: true, constraint: true, ..Default::default() };
+        Ok(TableDescriptor { id, schema_id, name, owner, next_column_id: 1, primary, ..Default::default() })
     }
+}
 
-    /// Adds a column with its constraints.
-    pub async fn add_column(&mut self, definition: &ast::ColumnDef, manager: &CatalogManager) -> Result<(), SqlError> {
-        let name = name_of_column(&definition.name)?;
-        if self.table.column(&name).is_some() {
-            return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
+impl TableBuilder<'_> {
+    /// Adds what CREATE TABLE lists: the columns first, as a constraint may name those behind it.
+    pub async fn add_elements(&mut self, elements: &[TableElement]) -> Result<(), SqlError> {
+        for element in elements {
+            match element {
+                TableElement::Column(column) => self.add_column(column).await?,
+                TableElement::Like(name, included) => self.add_like(name, included).await?,
+                _ => {}
+            }
         }
-        let serial = serial_type(&definition.data_type);
-        let Type { base: ty, typmod, domain, .. } = match serial {
-            Some(ty) => ty.into(),
-            None => find_type(self.catalog, self.view, &definition.data_type)?,
-        };
-        let id = self.table.next_column_id;
-        self.table.next_column_id += 1;
-        self.table.columns.push(ColumnDescriptor {
-            id,
-            name: name.clone(),
-            ty,
-            domain,
-            typmod,
-            nullable: serial.is_none(),
-            default: None,
-            missing: None,
-            identity: None,
-            sequence_id: None,
-            hidden: false,
-        });
-        if serial.is_some() {
-            let sequence = self.add_sequence(&name, ty, &[], manager).await?;
-            // Not every search path leads to another schema than the one that all have.
-            let schema = self.catalog.schema_by_id(self.table.schema_id).filter(|schema| schema.name != "public");
-            let schema = schema.map(|schema| quote_identifier(&schema.name) + ".").unwrap_or_default();
-            let place = self.column_mut(&name)?;
-            place.default = Some(format!("nextval('{schema}{}'::regclass)", quote_identifier(&sequence)));
-        }
-        for option in &definition.options {
-            self.add_option(&name, option, manager).await?;
+        for element in elements {
+            match element {
+                TableElement::Constraint(constraint) => self.add_constraint(constraint).await?,
+                TableElement::Exclusion(exclusion) => {
+                    self.add_index(IndexDefinition::of_exclusion(exclusion)?).await.map(drop)?
+                }
+                _ => {}
+            }
         }
         Ok(())
     }
 
-    async fn add_option(
-        &mut self,
-        column: &str,
-        option: &ast::ColumnOptionDef,
-        manager: &CatalogManager,
-    ) -> Result<(), SqlError> {
-        let (constraint_name, annotations) = (option.name.as_ref().map(normalize), &self.statement.annotations);
+    /// Adds a column that has nothing but its type.
+    pub fn add_plain_column(&mut self, name: &str, ty: &Type) -> Result<&mut ColumnDescriptor, SqlError> {
+        if self.table.column(name).is_some() {
+            return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
+        }
+        if is_pseudo_type(ty.base) {
+            let message = format!("column \"{name}\" has pseudo-type {}", ty.base);
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+        }
+        if self.table.columns.iter().filter(|column| !column.hidden).count() >= COLUMNS_MAX {
+            return Err(SqlError::new(
+                code::TOO_MANY_COLUMNS,
+                format!("tables can have at most {COLUMNS_MAX} columns"),
+            ));
+        }
+        self.table.columns.push(ColumnDescriptor::new(self.table.next_column_id, name, ty));
+        self.table.next_column_id += 1;
+        self.column_mut(name)
+    }
+
+    /// Adds a column with its constraints.
+    pub async fn add_column(&mut self, definition: &ast::ColumnDef) -> Result<(), SqlError> {
+        let name = name_of_column(&definition.name)?;
+        if let Some(ty) = serial_type(&definition.data_type) {
+            self.add_plain_column(&name, &ty.into())?.nullable = false;
+            let sequence = self.add_sequence(&name, ty, &[]).await?;
+            // Not every search path leads to another schema than the one that all have.
+            let schema = self.context.catalog.schema_by_id(self.table.schema_id).map(|schema| &*schema.name);
+            let schema = schema.filter(|name| *name != "public" && !is_temporary_schema(name));
+            let schema = schema.map(|name| quote_identifier(name) + ".").unwrap_or_default();
+            self.column_mut(&name)?.default =
+                Some(format!("nextval('{schema}{}'::regclass)", quote_identifier(&sequence)));
+        } else {
+            self.add_plain_column(
+                &name,
+                &find_type(&self.context.catalog, &self.context.session, &definition.data_type)?,
+            )?;
+        }
+        for option in &definition.options {
+            self.add_option(&name, option).await?;
+        }
+        let column = self.column_mut(&name)?;
+        if column.generated.is_some() && (column.default.is_some() || column.identity.is_some()) {
+            return Err(SqlError::syntax(format!(
+                "both default and generation expression specified for column \"{name}\""
+            )));
+        }
+        Ok(())
+    }
+
+    async fn add_option(&mut self, column: &str, option: &ast::ColumnOptionDef) -> Result<(), SqlError> {
+        let (name, annotations) = (option.name.as_ref().map(normalize), &self.statement.annotations);
         match &option.option {
             ColumnOption::Null => {}
             ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
-            ColumnOption::Default(expr) => {
-                self.verify_default(column, expr)?;
-                sql_parser::check_kept(expr)?;
-                self.column_mut(column)?.default = Some(expr.to_string());
-            }
+            ColumnOption::Default(expr) => self.set_default(column, expr)?,
             ColumnOption::PrimaryKey(primary) => {
-                self.set_primary(
-                    IndexDefinition::of_primary_key(primary, annotations)?.named(constraint_name),
-                    manager,
-                )
-                .await?;
+                self.set_primary(IndexDefinition::of_primary_key(primary, annotations)?.named(name)).await?;
             }
             ColumnOption::Unique(unique) => {
-                self.add_index(IndexDefinition::of_unique(unique, annotations)?.named(constraint_name), manager)
-                    .await?;
+                self.add_index(IndexDefinition::of_unique(unique, annotations)?.named(name)).await?;
             }
             ColumnOption::Check(check) => {
                 refuse_unenforced(check.enforced)?;
-                self.add_check(constraint_name, &check.expr, manager).await?;
+                self.add_check(name, &check.expr).await?;
             }
-            ColumnOption::Generated { generated_as, sequence_options, generation_expr: None, .. } => {
-                let identity = match generated_as {
-                    GeneratedAs::Always => Identity::Always,
-                    GeneratedAs::ByDefault => Identity::ByDefault,
-                    GeneratedAs::ExpStored => return Err(SqlError::unsupported("a generated column")),
-                };
+            ColumnOption::ForeignKey(key) => {
+                self.foreign_keys.push(ast::ForeignKeyConstraint { name: option.name.clone(), ..key.clone() });
+            }
+            ColumnOption::Generated { generation_expr: Some(expr), .. } => {
+                self.column_mut(column)?.generated = Some(kept(expr)?)
+            }
+            ColumnOption::Generated { generated_as, sequence_options, .. } => {
+                let identity =
+                    if *generated_as == GeneratedAs::Always { Identity::Always } else { Identity::ByDefault };
                 let ty = self.column_mut(column)?.full_type().declared();
-                let options = sequence_options.clone().unwrap_or_default();
-                self.add_sequence(column, ty, &options, manager).await?;
+                self.add_sequence(column, ty, sequence_options.as_deref().unwrap_or_default()).await?;
                 let place = self.column_mut(column)?;
-                place.identity = Some(identity);
-                place.nullable = false;
+                (place.identity, place.nullable) = (Some(identity), false);
             }
             ColumnOption::Collation(collation) => check_collation(collation)?,
             other => return Err(SqlError::unsupported(other)),
@@ -178,106 +178,153 @@ impl<'a> TableBuilder<'a> {
     }
 
     /// Adds a table constraint.
-    pub async fn add_constraint(
-        &mut self,
-        constraint: &TableConstraint,
-        manager: &CatalogManager,
-    ) -> Result<(), SqlError> {
+    pub async fn add_constraint(&mut self, constraint: &TableConstraint) -> Result<(), SqlError> {
+        let annotations = &self.statement.annotations;
         match constraint {
             TableConstraint::PrimaryKey(primary) => {
-                self.set_primary(IndexDefinition::of_primary_key(primary, &self.statement.annotations)?, manager).await
+                self.set_primary(IndexDefinition::of_primary_key(primary, annotations)?).await
             }
-            TableConstraint::Unique(unique) => self
-                .add_index(IndexDefinition::of_unique(unique, &self.statement.annotations)?, manager)
-                .await
-                .map(drop),
+            TableConstraint::Unique(unique) => {
+                self.add_index(IndexDefinition::of_unique(unique, annotations)?).await.map(drop)
+            }
             TableConstraint::Check(check) => {
                 refuse_unenforced(check.enforced)?;
-                self.add_check(check.name.as_ref().map(normalize), &check.expr, manager).await
+                self.add_check(check.name.as_ref().map(normalize), &check.expr).await
+            }
+            TableConstraint::ForeignKey(key) => {
+                self.foreign_keys.push(key.clone());
+                Ok(())
             }
             other => Err(SqlError::unsupported(other)),
         }
     }
 
-    /// Makes the columns the primary key.
-    pub async fn set_primary(&mut self, definition: IndexDefinition, manager: &CatalogManager) -> Result<(), SqlError> {
-        let IndexDefinition { name, columns, bucket_count, .. } = definition;
-        if self.has_primary {
-            return Err(SqlError::new(
-                code::INVALID_TABLE_DEFINITION,
-                format!("multiple primary keys for table \"{}\" are not allowed", self.table.name),
-            ));
+    /// Makes the columns the primary key, in the place of a hidden row ID.
+    async fn set_primary(&mut self, definition: IndexDefinition) -> Result<(), SqlError> {
+        if self.table.has_primary_key {
+            let message = format!("multiple primary keys for table \"{}\" are not allowed", self.table.name);
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
         }
-        let parts = self.index_parts(&columns, true)?;
-        for part in &parts {
-            if let Some(column) = self.table.columns.iter_mut().find(|column| column.id == part.column_id) {
-                column.nullable = false;
-            }
+        let index =
+            IndexDescriptor { index_id: self.table.primary.index_id, ..self.index(definition, "", "pkey").await? };
+        self.table.columns.retain(|column| !column.is_row_id());
+        for column in self.table.columns.iter_mut().filter(|column| index.column_ids().any(|id| id == column.id)) {
+            column.nullable = false;
         }
-        let name = self.relation_name(name, "", "pkey")?;
-        let index_id = self.table.primary.index_id;
+        (self.table.primary, self.table.has_primary_key) = (index, true);
+        Ok(())
+    }
+
+    /// Makes a hidden row ID the key, in the place of a declared one.
+    pub async fn set_row_id(&mut self) -> Result<(), SqlError> {
+        let (name, column_id) =
+            (if self.table.column(ROW_ID).is_some() { "rowid_1" } else { ROW_ID }, self.table.next_column_id);
+        let column = ColumnDescriptor::new(column_id, name, &PgType::Int8.into());
+        self.table.columns.push(ColumnDescriptor { nullable: false, hidden: true, ..column });
+        self.table.next_column_id += 1;
+        self.table.has_primary_key = false;
         self.table.primary = IndexDescriptor {
-            id: manager.allocate_id().await?,
-            index_id,
-            name,
-            columns: parts,
+            id: self.manager.allocate_id().await?,
+            index_id: self.table.primary.index_id,
+            name: generated_name(&self.table.name, "", ROW_ID),
+            columns: vec![IndexColumn { column_id, descending: false, nulls_first: false }],
             unique: true,
             constraint: true,
-            bucket_count,
-            partitions: Vec::new(),
-            zone: Default::default(),
+            ..IndexDescriptor::default()
         };
-        self.table.has_primary_key = true;
-        self.has_primary = true;
         Ok(())
     }
 
     /// Adds a secondary index, and answers it.
-    pub async fn add_index(
-        &mut self,
-        definition: IndexDefinition,
-        manager: &CatalogManager,
-    ) -> Result<IndexDescriptor, SqlError> {
-        let IndexDefinition { name, columns, unique, constraint, bucket_count } = definition;
-        let parts = self.index_parts(&columns, constraint)?;
-        let names: Vec<&str> = columns.iter().map(|(name, _, _)| name.as_str()).collect();
-        let suffix = if constraint { "key" } else { "idx" };
-        let name = self.relation_name(name, &names.join("_"), suffix)?;
-        let id = manager.allocate_id().await?;
-        let index = IndexDescriptor {
-            id,
-            index_id: id,
-            name,
-            columns: parts,
-            unique,
-            constraint,
-            bucket_count,
-            partitions: Vec::new(),
-            zone: Default::default(),
+    pub async fn add_index(&mut self, definition: IndexDefinition) -> Result<IndexDescriptor, SqlError> {
+        let mut names: Vec<String> = Vec::new();
+        for label in definition.elements.iter().map(Element::label) {
+            let numbered = (1..).map(|number| format!("{label}{number}"));
+            names.extend(std::iter::once(label.clone()).chain(numbered).find(|name| !names.contains(name)));
+        }
+        let suffix = match &definition.exclusion {
+            Some(_) => "excl",
+            None if definition.constraint => "key",
+            None => "idx",
         };
+        let index = self.index(definition, &names.join("_"), suffix).await?;
         self.table.indexes.push(index.clone());
         Ok(index)
     }
 
-    async fn add_check(&mut self, name: Option<String>, expr: &Expr, manager: &CatalogManager) -> Result<(), SqlError> {
+    /// An index that gets a name of these columns and this label unless it has one.
+    async fn index(
+        &mut self,
+        definition: IndexDefinition,
+        columns: &str,
+        label: &str,
+    ) -> Result<IndexDescriptor, SqlError> {
+        let IndexDefinition { name, elements, predicate, unique, constraint, .. } = &definition;
+        let mut parts: Vec<IndexColumn> = Vec::with_capacity(elements.len());
+        for Element { expr, descending, nulls_first } in elements {
+            let column_id = self.indexed_column(expr, *constraint)?;
+            if parts.iter().any(|part| part.column_id == column_id) {
+                let message = format!("column \"{expr}\" appears twice in the constraint");
+                return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+            }
+            parts.push(IndexColumn { column_id, descending: *descending, nulls_first: *nulls_first });
+        }
+        let predicate = predicate.as_ref().map(|predicate| self.predicate_column(predicate)).transpose()?;
+        let name = self.relation_name(name.clone(), columns, label)?;
+        if *constraint {
+            check_constraint_name(&self.table, &name)?;
+        }
+        let id = self.manager.allocate_id().await?;
+        Ok(IndexDescriptor {
+            id,
+            index_id: id,
+            name,
+            columns: parts,
+            predicate,
+            unique: *unique,
+            constraint: *constraint,
+            nulls_not_distinct: definition.nulls_not_distinct,
+            deferrability: definition.deferrability,
+            exclusion: definition.exclusion,
+            bucket_count: definition.bucket_count,
+            ..IndexDescriptor::default()
+        })
+    }
+
+    /// The ID of the column that an element of an index names, or of a new virtual one for its expression.
+    fn indexed_column(&mut self, expr: &Expr, is_of_constraint: bool) -> Result<u32, SqlError> {
+        let id = if let Expr::Identifier(name) = expr {
+            let (name, column) = (normalize(name), self.table.column(&normalize(name)));
+            column.filter(|column| !column.hidden).ok_or_else(|| missing_column(&name, is_of_constraint))?.id
+        } else {
+            let table = bare_draft(&self.table);
+            let bound = Binder::immutable(functions(&self.context), &table, expr, "index expression")?;
+            match bound.as_column() {
+                Some(position) => table.columns[position].id,
+                None => self.table.add_virtual_column(kept(expr)?, &bound.ty.base.into()),
+            }
+        };
+        self.table.column_by_id(id).map_or(Ok(()), |column| check_key_type(column, &self.context)).map(|()| id)
+    }
+
+    fn predicate_column(&mut self, predicate: &Expr) -> Result<u32, SqlError> {
+        let ty =
+            Binder::immutable(functions(&self.context), &bare_draft(&self.table), predicate, "index predicate")?.ty;
+        if ty.base != PgType::Bool {
+            let message = format!("argument of WHERE must be type boolean, not type {}", ty.base);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+        }
+        Ok(self.table.add_virtual_column(kept(predicate)?, &PgType::Bool.into()))
+    }
+
+    async fn add_check(&mut self, name: Option<String>, expr: &Expr) -> Result<(), SqlError> {
         // A check on one column is named after it.
         let named: BTreeSet<String> =
             columns_named(expr).into_iter().filter(|name| self.table.column(name).is_some()).collect();
         let column = named.first().filter(|_| named.len() == 1).map_or("", String::as_str);
-        let exists = |table: &TableDescriptor, name: &str| table.checks.iter().any(|check| check.name == name);
-        let name = match name {
-            Some(name) if exists(&self.table, &name) => {
-                return Err(SqlError::new(
-                    code::DUPLICATE_OBJECT,
-                    format!("constraint \"{name}\" for relation \"{}\" already exists", self.table.name),
-                ));
-            }
-            Some(name) => name,
-            None => free_name(&self.table.name, column, "check", |name| !exists(&self.table, name)),
-        };
-        let id = manager.allocate_id().await?;
-        sql_parser::check_kept(expr)?;
-        self.table.checks.push(CheckDescriptor { id, name, expression: expr.to_string(), not_valid: false });
+        let name = constraint_name(&self.table, name, column, "check")?;
+        let id = self.manager.allocate_id().await?;
+        self.table.checks.push(CheckDescriptor { id, name, expression: kept(expr)?, not_valid: false });
         Ok(())
     }
 
@@ -286,10 +333,9 @@ impl<'a> TableBuilder<'a> {
         column: &str,
         ty: PgType,
         options: &[ast::SequenceOptions],
-        manager: &CatalogManager,
     ) -> Result<String, SqlError> {
         let name = self.relation_name(None, column, "seq")?;
-        let id = manager.allocate_id().await?;
+        let id = self.manager.allocate_id().await?;
         let column_id = self.column_mut(column)?.id;
         let sequence = sequence_of_column(id, &self.table, column_id, &name, ty, options)?;
         self.sequences.push(sequence);
@@ -297,90 +343,57 @@ impl<'a> TableBuilder<'a> {
         Ok(name)
     }
 
-    /// Ends: a table without a primary key gets a hidden row ID; checks must be sound.
-    pub async fn finish(
-        mut self,
-        manager: &CatalogManager,
-    ) -> Result<(TableDescriptor, Vec<SequenceDescriptor>, Vec<String>), SqlError> {
-        if self.table.primary.columns.is_empty() {
-            let name = if self.table.column(ROW_ID).is_some() { "rowid_1" } else { ROW_ID };
-            let id = self.table.next_column_id;
-            self.table.next_column_id += 1;
-            self.table.columns.push(ColumnDescriptor {
-                id,
-                name: name.to_owned(),
-                ty: PgType::Int8,
-                domain: None,
-                typmod: -1,
-                nullable: false,
-                default: None,
-                missing: None,
-                identity: None,
-                sequence_id: None,
-                hidden: true,
-            });
-            let part = IndexColumn { column_id: id, descending: false, nulls_first: false };
-            self.table.primary.columns = vec![part];
-            self.table.primary.id = manager.allocate_id().await?;
-            self.table.primary.name = generated_name(&self.table.name, "", ROW_ID);
+    /// Binds all that the table computes and demands, so that what is wrong shows now. Virtual columns get the types that their
+    /// expressions have now.
+    pub fn verify(&mut self) -> Result<(), SqlError> {
+        let (table, context) = (bare_draft(&self.table), functions(&self.context));
+        for column in &mut self.table.columns {
+            let Some(text) = &column.generated else { continue };
+            let what = if column.hidden { "index expression" } else { "column generation expression" };
+            let bound = Binder::immutable(context, &table, &parse_expression(text)?, what)?;
+            if column.hidden {
+                column.ty = bound.ty.base;
+                continue;
+            }
+            let mut used = bound.columns().into_iter().map(|position| &table.columns[position]);
+            if let Some(other) = used.find(|other| other.generated.is_some()) {
+                let message = format!("cannot use generated column \"{}\" in column generation expression", other.name);
+                return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+            }
         }
-        self.verify_checks()?;
-        Ok((self.table, self.sequences, self.notices))
+        let rules = Rules::bind(&draft(&self.table), context)?;
+        for index in self.table.all_indexes() {
+            let mut columns = index.column_ids().filter_map(|id| self.table.column_by_id(id));
+            columns.try_for_each(|column| check_key_type(column, &self.context))?;
+            if index.is_checked_afterwards() {
+                ExclusionCheck::bind(&rules, index, context)?;
+            }
+        }
+        Ok(())
     }
 
-    /// Binds every check, so that a wrong one shows now.
-    pub fn verify_checks(&self) -> Result<(), SqlError> {
-        let table = sql_catalog::Table::new(self.table.clone(), clock::Timestamp::MIN);
-        sql_execute::dml::rules::Rules::bind(&Arc::new(table), self.catalog, self.view).map(|_| ())
-    }
-
-    /// Binds a default, so that a wrong one shows now.
-    pub fn verify_default(&self, column: &str, expr: &Expr) -> Result<(), SqlError> {
-        let Some(column) = self.table.column(column) else { return Ok(()) };
-        let mut binder = Binder::new(
-            sql_functions::FunctionContext { catalog: self.catalog, session: self.view },
-            &self.statement.text,
-            &[],
-        );
+    /// Gives a column a default, which is bound so that a wrong one shows now.
+    pub fn set_default(&mut self, column: &str, expr: &Expr) -> Result<(), SqlError> {
+        let (context, statement) = (self.context.clone(), self.statement);
+        let (column, mut binder) = (self.column_mut(column)?, Binder::new(functions(&context), &statement.text, &[]));
         binder.in_clause(Clause::Plain("DEFAULT expression"), |binder| binder.bind_assigned(expr, column))?;
-        match binder.params.is_empty() {
-            true => Ok(()),
-            false => Err(SqlError::new(code::UNDEFINED_PARAMETER, "a default cannot have parameters")),
+        if !binder.params.is_empty() {
+            return Err(SqlError::new(code::UNDEFINED_PARAMETER, "a default cannot have parameters"));
         }
+        column.default = Some(kept(expr)?);
+        Ok(())
     }
 
     fn column_mut(&mut self, name: &str) -> Result<&mut ColumnDescriptor, SqlError> {
-        let missing = missing_column(name, true);
-        self.table.columns.iter_mut().find(|column| column.name == name && !column.hidden).ok_or(missing)
-    }
-
-    fn index_parts(&self, columns: &[(String, bool, bool)], constraint: bool) -> Result<Vec<IndexColumn>, SqlError> {
-        let mut parts: Vec<IndexColumn> = Vec::with_capacity(columns.len());
-        for (name, descending, nulls_first) in columns {
-            let column = self
-                .table
-                .column(name)
-                .filter(|column| !column.hidden)
-                .ok_or_else(|| missing_column(name, constraint))?;
-            if matches!(column.ty, PgType::Json | PgType::Jsonb) {
-                return Err(SqlError::unsupported(format!("an index on {}", column.ty.typname())));
-            }
-            super::user_type::check_indexable(self.catalog, column)?;
-            if parts.iter().any(|part| part.column_id == column.id) {
-                return Err(SqlError::new(
-                    code::DUPLICATE_COLUMN,
-                    format!("column \"{name}\" appears twice in the constraint"),
-                ));
-            }
-            parts.push(IndexColumn { column_id: column.id, descending: *descending, nulls_first: *nulls_first });
-        }
-        Ok(parts)
+        let found = self.table.columns.iter_mut().find(|column| column.name == name && !column.hidden);
+        found.ok_or_else(|| missing_column(name, true))
     }
 
     /// The name of a new index or sequence: the given one, or one made of the table's, these columns' and a label.
     fn relation_name(&mut self, given: Option<String>, columns: &str, label: &str) -> Result<String, SqlError> {
-        let is_free =
-            |name: &String| self.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name);
+        let is_free = |name: &String| {
+            self.context.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name)
+        };
         let name = match given {
             Some(name) if !is_free(&name) => return Err(super::exists_already(&name)),
             Some(name) => name,
@@ -389,6 +402,35 @@ impl<'a> TableBuilder<'a> {
         self.taken.push(name.clone());
         Ok(name)
     }
+}
+
+/// The name of a new constraint: the given one, or one made of the table's, these columns' and a label.
+pub(super) fn constraint_name(
+    table: &TableDescriptor,
+    given: Option<String>,
+    columns: &str,
+    label: &str,
+) -> Result<String, SqlError> {
+    match given {
+        Some(name) => check_constraint_name(table, &name).map(|()| name),
+        None => Ok(free_name(&table.name, columns, label, |name| check_constraint_name(table, name).is_ok())),
+    }
+}
+
+/// Refuses a name that a constraint of the table has.
+pub(super) fn check_constraint_name(table: &TableDescriptor, name: &str) -> Result<(), SqlError> {
+    if table.constraints().all(|(_, own, _)| own != name) {
+        return Ok(());
+    }
+    let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+    Err(SqlError::new(code::DUPLICATE_OBJECT, message))
+}
+
+fn check_key_type(column: &ColumnDescriptor, context: &Context) -> Result<(), SqlError> {
+    if matches!(column.ty, PgType::Json | PgType::Jsonb) || is_pseudo_type(column.ty) {
+        return Err(SqlError::unsupported(format!("an index on {}", column.ty.typname())));
+    }
+    check_indexable(&context.catalog, column)
 }
 
 /// A name for a column of a table.
@@ -407,13 +449,10 @@ pub(super) fn name_of_column(name: &ast::Ident) -> Result<String, SqlError> {
 /// The names that may be columns in an expression.
 fn columns_named(expr: &Expr) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    let _ = ast::visit_expressions(expr, |expr| {
-        match expr {
-            Expr::Identifier(ident) => drop(names.insert(normalize(ident))),
-            Expr::CompoundIdentifier(parts) => names.extend(parts.last().map(normalize)),
-            _ => {}
-        }
-        std::ops::ControlFlow::<()>::Continue(())
+    for_each_part(&mut expr.clone(), |part| match part {
+        Expr::Identifier(ident) => drop(names.insert(normalize(ident))),
+        Expr::CompoundIdentifier(parts) => names.extend(parts.last().map(normalize)),
+        _ => {}
     });
     names
 }

@@ -1,6 +1,5 @@
 //! DROP.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_bind::name_parts;
@@ -10,7 +9,7 @@ use sql_error::{SqlError, code};
 use sql_execute::dml::rules::default_of;
 use sqlparser::ast::{self, ObjectName, ObjectType};
 
-use super::resolve;
+use super::{dependents, resolve};
 use crate::session::{Outcome, Session, done};
 
 impl Session {
@@ -19,14 +18,18 @@ impl Session {
             return Err(SqlError::internal("not DROP"));
         };
         self.handle().await?;
+        let mut tables = Vec::new();
         for name in names {
             let dropped = match object_type {
-                ObjectType::Table => self.drop_table(name).await?,
+                ObjectType::Table | ObjectType::View | ObjectType::MaterializedView => {
+                    let found = self.table_to_drop(name, *object_type).await?;
+                    tables.extend(found);
+                    found.is_some()
+                }
                 ObjectType::Index => self.drop_index(name, *cascade).await?,
                 ObjectType::Sequence => self.drop_sequence(name, *cascade).await?,
                 ObjectType::Schema => self.drop_schema(name, *cascade).await?,
                 ObjectType::Database => self.drop_database(name).await?,
-                ObjectType::View | ObjectType::MaterializedView => false,
                 other => return Err(SqlError::unsupported(format!("DROP {other}"))),
             };
             if !dropped {
@@ -43,73 +46,65 @@ impl Session {
                 self.notice(format!("{message}, skipping"));
             }
         }
+        self.drop_tables(&tables, *cascade).await?;
         done(format!("DROP {object_type}"))
     }
 
-    /// What a name stands for; looked up anew on the other nodes' behalf when this node does not know it.
+    /// What a name stands for. In an unknown schema there is nothing.
     async fn find(&mut self, name: &ObjectName) -> Result<Option<RelationRef>, SqlError> {
-        let (_, catalog, view) = self.ddl();
-        match resolve(&catalog, &view, name) {
-            Ok((found @ Some(_), _)) => Ok(found),
-            // An unknown schema is an unknown object.
-            Ok((None, _)) | Err(_) => {
-                self.begin_ddl().await?;
-                let (_, catalog, view) = self.ddl();
-                Ok(resolve(&catalog, &view, name).map_or(None, |(found, _)| found))
+        let missing = || SqlError::new(code::UNDEFINED_TABLE, "there is none");
+        match self.find_to_change(|catalog, view| resolve(catalog, view, name)?.0.ok_or_else(missing)).await {
+            Err(error) if matches!(error.code, code::UNDEFINED_TABLE | code::INVALID_SCHEMA_NAME) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// Locks the table or the view of this name, if there is one, and answers its ID.
+    async fn table_to_drop(&mut self, name: &ObjectName, kind: ObjectType) -> Result<Option<u32>, SqlError> {
+        let (found, kind) = (self.find(name).await?, kind.to_string().to_lowercase());
+        match found {
+            None => Ok(None),
+            Some(RelationRef::Table(id)) if self.table_by_id(id).is_some_and(|table| table.kind() == kind) => {
+                self.table_to_change_by_id(id).await.map(|_| Some(id))
             }
+            Some(_) => Err(wrong_kind(name, &kind)),
         }
     }
 
-    async fn drop_table(&mut self, name: &ObjectName) -> Result<bool, SqlError> {
-        match self.find(name).await? {
-            None => return Ok(false),
-            Some(RelationRef::Table(_)) => {}
-            Some(_) => return Err(wrong_kind(name, "table")),
+    /// Drops locked tables or views, which may depend on each other.
+    async fn drop_tables(&mut self, ids: &[u32], cascade: bool) -> Result<(), SqlError> {
+        let catalog = self.context().catalog;
+        let tables: Vec<_> = ids.iter().filter_map(|id| catalog.table(*id)).collect();
+        let all = tables.iter().flat_map(|table| dependents::of_relation(&catalog, table));
+        let others = all.filter(|dependent| !ids.contains(&dependent.table)).collect();
+        let what = if let [only] = tables[..] {
+            format!("{} {}", only.kind(), only.name)
+        } else {
+            "desired object(s)".to_owned()
+        };
+        self.drop_dependents(&what, others, cascade).await?;
+        for id in ids {
+            self.drop_with_dependents(*id).await?;
         }
-        let table = self.table_to_change(&name_parts(name)?).await?;
-        self.drop_whole_table(&table).await?;
-        Ok(true)
-    }
-
-    async fn drop_whole_table(&mut self, table: &Arc<Table>) -> Result<(), SqlError> {
-        for sequence in table.columns.iter().filter_map(|column| column.sequence_id) {
-            self.delete_descriptor(sequence).await?;
-        }
-        for index in table.all_indexes() {
-            self.mark_stale(table.id, index.index_id);
-        }
-        self.delete_descriptor(table.id).await
+        Ok(())
     }
 
     async fn drop_index(&mut self, name: &ObjectName, cascade: bool) -> Result<bool, SqlError> {
-        let _ = cascade;
-        let (table_id, index_oid) = match self.find(name).await? {
+        let (table_id, id) = match self.find(name).await? {
             None => return Ok(false),
             Some(RelationRef::Index { table, index }) => (table, index),
             Some(_) => return Err(wrong_kind(name, "index")),
         };
-        let table = self.table_to_change_by_id(table_id).await?;
-        let mut descriptor = table.descriptor().clone();
-        let Some(at) = descriptor.indexes.iter().position(|index| index.id == index_oid) else {
-            return Err(constraint_needs(name, &table.name));
-        };
-        if descriptor.indexes[at].constraint {
+        let (table, what) = (self.table_to_change_by_id(table_id).await?, format!("index {name}"));
+        if table.all_indexes().any(|index| index.id == id && index.constraint) {
             return Err(constraint_needs(name, &table.name));
         }
-        let index = descriptor.indexes.remove(at);
-        self.mark_stale(table.id, index.index_id);
-        self.put_table(descriptor).await?;
-        Ok(true)
-    }
-
-    /// A table by its ID, locked, as [`Session::table_to_change`].
-    pub(super) async fn table_to_change_by_id(&mut self, id: u32) -> Result<Arc<Table>, SqlError> {
-        let (_, catalog, _) = self.ddl();
-        let gone = || SqlError::new(code::UNDEFINED_TABLE, "the relation was dropped meanwhile");
-        let table = catalog.table(id).cloned().ok_or_else(gone)?;
-        self.lock_for_ddl(&table).await?;
-        let (_, catalog, _) = self.ddl();
-        catalog.table(id).cloned().ok_or_else(gone)
+        let referring =
+            dependents::foreign_keys(&self.context().catalog, &table, &what, |key| key.referenced_index == id);
+        self.drop_dependents(&what, referring, cascade).await?;
+        let mut table = self.table_to_change_by_id(table_id).await?.descriptor().clone();
+        self.remove_index(&mut table, id);
+        self.put_table(table).await.map(|_| true)
     }
 
     async fn drop_sequence(&mut self, name: &ObjectName, cascade: bool) -> Result<bool, SqlError> {
@@ -128,12 +123,8 @@ impl Session {
             .collect();
         for table in users {
             if !cascade {
-                return Err(SqlError::new(
-                    code::DEPENDENT_OBJECTS_STILL_EXIST,
-                    format!("cannot drop sequence {name} because other objects depend on it"),
-                )
-                .detail(format!("A column of table {} takes its default from it.", table.name))
-                .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+                let detail = format!("A column of table {} takes its default from it.", table.name);
+                return Err(dependents::still_needed(&format!("sequence {name}"), detail));
             }
             let table = self.table_to_change_by_id(table.id).await?;
             let mut descriptor = table.descriptor().clone();
@@ -155,26 +146,31 @@ impl Session {
         let (_, catalog, view) = self.ddl();
         let name = name_parts(name)?.pop().unwrap_or_default();
         let Some(schema) = catalog.schema(view.database_id, &name).cloned() else { return Ok(false) };
-        let relations: Vec<RelationRef> = catalog.relations_in(schema.id).map(|(_, relation)| relation).collect();
-        let types: BTreeSet<u32> = catalog.types().filter(|ty| ty.schema_id == schema.id).map(|ty| ty.id).collect();
-        if !(cascade || (relations.is_empty() && types.is_empty())) {
+        let is_empty =
+            catalog.relations_in(schema.id).next().is_none() && catalog.types().all(|ty| ty.schema_id != schema.id);
+        if !(cascade || is_empty) {
             return Err(SqlError::new(
                 code::DEPENDENT_OBJECTS_STILL_EXIST,
                 format!("cannot drop schema {name} because other objects depend on it"),
             )
             .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
+        self.drop_schema_with_contents(schema.id).await.map(|()| true)
+    }
+
+    /// REQUIRES: `begin_ddl`.
+    pub(super) async fn drop_schema_with_contents(&mut self, id: u32) -> Result<(), SqlError> {
+        let catalog = self.context().catalog;
+        let relations: Vec<RelationRef> = catalog.relations_in(id).map(|(_, relation)| relation).collect();
         self.drop_relations(&relations).await?;
-        self.drop_types(types).await?;
-        self.delete_descriptor(schema.id).await?;
-        Ok(true)
+        self.drop_types(catalog.types().filter(|ty| ty.schema_id == id).map(|ty| ty.id).collect()).await?;
+        self.delete_descriptor(id).await
     }
 
     async fn drop_relations(&mut self, relations: &[RelationRef]) -> Result<(), SqlError> {
         for relation in relations {
             if let RelationRef::Table(id) = relation {
-                let table = self.table_to_change_by_id(*id).await?;
-                self.drop_whole_table(&table).await?;
+                self.drop_with_dependents(*id).await?;
             }
         }
         for relation in relations {

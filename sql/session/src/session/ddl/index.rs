@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{RelationRef, Table};
+use sql_catalog::{RelationRef, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sqlparser::ast::{self, AlterIndexOperation};
 
-use super::backfill::Fill;
-use super::build::TableBuilder;
 use super::index_definition::IndexDefinition;
 use super::{exists_already, resolve};
 use crate::session::{Outcome, Session, done};
@@ -21,9 +19,7 @@ impl Session {
         create: &ast::CreateIndex,
     ) -> Result<Outcome, SqlError> {
         let refused = [
-            (create.predicate.is_some(), "a partial index"),
             (!create.include.is_empty(), "INCLUDE in an index"),
-            (create.nulls_distinct == Some(false), "NULLS NOT DISTINCT"),
             (!matches!(create.using, None | Some(ast::IndexType::BTree)), "an index other than btree"),
         ];
         if let Some((_, what)) = refused.iter().find(|(asked, _)| *asked) {
@@ -52,16 +48,23 @@ impl Session {
     pub(super) async fn add_index(
         &mut self,
         statement: &Statement,
-        table: &Table,
+        table: &Arc<Table>,
         definition: IndexDefinition,
     ) -> Result<Arc<Table>, SqlError> {
-        let (_, catalog, view) = self.ddl();
-        let mut builder = TableBuilder::of(table.descriptor().clone(), &view, &catalog, statement);
-        let index = builder.add_index(definition, &self.shared.manager).await?;
+        let mut builder = self.builder(table, statement);
+        let index = builder.add_index(definition).await?;
+        builder.verify()?;
         self.begin_index(table.id, &index).await?;
         let new = self.put_table(builder.table).await?;
-        self.backfill(table, &new, &Fill::Index(&index)).await?;
-        Ok(new)
+        self.fill_index(&new, &index).await.map(|()| new)
+    }
+
+    /// Takes the secondary index of this OID out of a locked table's descriptor, with its virtual columns.
+    pub(super) fn remove_index(&mut self, table: &mut TableDescriptor, id: u32) {
+        for index in table.indexes.extract_if(.., |index| index.id == id) {
+            table.columns.retain(|column| !column.is_virtual() || index.column_ids().all(|own| own != column.id));
+            self.mark_stale(table.id, index.index_id);
+        }
     }
 
     pub(super) async fn alter_index(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
@@ -80,13 +83,7 @@ impl Session {
         if catalog.relation(table.schema_id, &new_name).is_some() {
             return Err(exists_already(&new_name));
         }
-        let mut descriptor = table.descriptor().clone();
-        for place in std::iter::once(&mut descriptor.primary).chain(&mut descriptor.indexes) {
-            if place.id == index {
-                place.name = new_name.clone();
-            }
-        }
-        self.put_table(descriptor).await?;
+        self.change_index(&table, index, |index| index.name = new_name).await?;
         done("ALTER INDEX")
     }
 }

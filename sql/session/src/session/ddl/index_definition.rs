@@ -3,8 +3,9 @@
 use std::ops::RangeInclusive;
 
 use sql_bind::normalize;
+use sql_catalog::{Deferrability, Exclusion};
 use sql_error::{SqlError, code};
-use sql_parser::Annotations;
+use sql_parser::{Annotations, ExclusionConstraint};
 use sqlparser::ast::{self, Expr, IndexOption, IndexType};
 
 /// How many buckets a hash-sharded index may have, and has unless it says. Each is a range at least, and a request of every scan.
@@ -12,14 +13,25 @@ const BUCKET_COUNTS: RangeInclusive<u32> = 2..=256;
 const DEFAULT_BUCKET_COUNT: u32 = 16;
 
 /// An index to be made.
+#[derive(Default)]
 pub(super) struct IndexDefinition {
     pub name: Option<String>,
-    /// Name, descending, NULLs first.
-    pub columns: Vec<(String, bool, bool)>,
+    pub elements: Vec<Element>,
+    pub predicate: Option<Expr>,
     pub unique: bool,
+    pub nulls_not_distinct: bool,
     /// Whether it belongs to a constraint.
     pub constraint: bool,
+    pub deferrability: Deferrability,
+    pub exclusion: Option<Exclusion>,
     pub bucket_count: Option<u32>,
+}
+
+/// A column or an expression that it is sorted by.
+pub(super) struct Element {
+    pub expr: Expr,
+    pub descending: bool,
+    pub nulls_first: bool,
 }
 
 impl IndexDefinition {
@@ -33,24 +45,56 @@ impl IndexDefinition {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"bucket_count\" must follow USING HASH")
                 .hint("Write CREATE INDEX ON t (c) USING HASH WITH (bucket_count = 8)."));
         }
-        let columns = index_columns(&create.columns)?;
-        let bucket_count = bucket_count(&create.index_options, annotations.bucket_count(&create.columns))?;
-        Ok(IndexDefinition { name, columns, unique: create.unique, constraint: false, bucket_count })
+        Ok(IndexDefinition {
+            name,
+            elements: elements(&create.columns),
+            predicate: create.predicate.clone(),
+            unique: create.unique,
+            nulls_not_distinct: create.nulls_distinct == Some(false),
+            bucket_count: bucket_count(&create.index_options, annotations.bucket_count(&create.columns))?,
+            ..IndexDefinition::default()
+        })
     }
 
     /// That of PRIMARY KEY.
     pub fn of_primary_key(primary: &ast::PrimaryKeyConstraint, annotations: &Annotations) -> Result<Self, SqlError> {
-        refuse_deferral(primary.characteristics.as_ref())?;
-        Self::of_constraint(primary.name.as_ref(), &primary.columns, &primary.index_options, annotations)
+        if !deferrability(primary.characteristics)?.is_immediate() {
+            return Err(SqlError::unsupported("a DEFERRABLE primary key"));
+        }
+        Self::of_key(primary.name.as_ref(), &primary.columns, &primary.index_options, annotations)
     }
 
     /// That of UNIQUE.
     pub fn of_unique(unique: &ast::UniqueConstraint, annotations: &Annotations) -> Result<Self, SqlError> {
-        refuse_deferral(unique.characteristics.as_ref())?;
-        if unique.nulls_distinct == ast::NullsDistinctOption::NotDistinct {
-            return Err(SqlError::unsupported("NULLS NOT DISTINCT"));
+        Ok(IndexDefinition {
+            nulls_not_distinct: unique.nulls_distinct == ast::NullsDistinctOption::NotDistinct,
+            deferrability: deferrability(unique.characteristics)?,
+            ..Self::of_key(unique.name.as_ref(), &unique.columns, &unique.index_options, annotations)?
+        })
+    }
+
+    /// That of EXCLUDE.
+    pub fn of_exclusion(exclusion: &ExclusionConstraint) -> Result<Self, SqlError> {
+        let method = exclusion.method.as_ref().map_or("btree".to_owned(), normalize);
+        // A check looks for rivals from the side of the newer row only.
+        let commutative: &[&str] = match &*method {
+            "btree" | "hash" => &["="],
+            "gist" | "spgist" => &["=", "<>", "&&", "-|-"],
+            other => return Err(SqlError::unsupported(format!("EXCLUDE USING {other}"))),
+        };
+        if let Some(operator) = exclusion.operators.iter().find(|operator| !commutative.contains(&operator.as_str())) {
+            let message = format!("operator {operator} cannot be used in an exclusion constraint using {method}");
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
         }
-        Self::of_constraint(unique.name.as_ref(), &unique.columns, &unique.index_options, annotations)
+        Ok(IndexDefinition {
+            name: exclusion.name.as_ref().map(normalize),
+            elements: elements(&exclusion.elements),
+            predicate: exclusion.predicate.clone(),
+            constraint: true,
+            deferrability: deferrability(exclusion.characteristics)?,
+            exclusion: Some(Exclusion { method, operators: exclusion.operators.clone() }),
+            ..IndexDefinition::default()
+        })
     }
 
     /// The same under the name that stands before a column's constraint.
@@ -58,15 +102,40 @@ impl IndexDefinition {
         IndexDefinition { name, ..self }
     }
 
-    fn of_constraint(
+    fn of_key(
         name: Option<&ast::Ident>,
         columns: &[ast::IndexColumn],
         options: &[IndexOption],
         annotations: &Annotations,
     ) -> Result<Self, SqlError> {
-        let (columns, bucket_count) =
-            (index_columns(columns)?, bucket_count(options, annotations.bucket_count(columns))?);
-        Ok(IndexDefinition { name: name.map(normalize), columns, unique: true, constraint: true, bucket_count })
+        if columns.iter().any(|column| !matches!(column.column.expr, Expr::Identifier(_))) {
+            return Err(SqlError::syntax("a key consists of the names of columns").hint("Use CREATE UNIQUE INDEX."));
+        }
+        Ok(IndexDefinition {
+            name: name.map(normalize),
+            elements: elements(columns),
+            unique: true,
+            constraint: true,
+            bucket_count: bucket_count(options, annotations.bucket_count(columns))?,
+            ..IndexDefinition::default()
+        })
+    }
+}
+
+impl Element {
+    /// What stands for it in the name that an index gets.
+    pub fn label(&self) -> String {
+        let mut expr = &self.expr;
+        loop {
+            expr = match expr {
+                Expr::Nested(inner) | Expr::Cast { expr: inner, .. } | Expr::Collate { expr: inner, .. } => inner,
+                Expr::Identifier(name) => return normalize(name),
+                Expr::Function(call) if let Some(name) = call.name.0.last().and_then(|part| part.as_ident()) => {
+                    return normalize(name);
+                }
+                _ => return "expr".to_owned(),
+            };
+        }
     }
 }
 
@@ -89,29 +158,24 @@ fn bucket_count(options: &[IndexOption], written: Option<&str>) -> Result<Option
     }
 }
 
-/// The columns of an index: name, descending, NULLs first.
-fn index_columns(columns: &[ast::IndexColumn]) -> Result<Vec<(String, bool, bool)>, SqlError> {
-    columns
-        .iter()
-        .map(|column| match &column.column.expr {
-            Expr::Identifier(ident) => {
-                let descending = column.column.options.asc == Some(false);
-                // NULLs are larger than everything else.
-                let nulls_first = column.column.options.nulls_first.unwrap_or(descending);
-                Ok((normalize(ident), descending, nulls_first))
-            }
-            other => Err(SqlError::unsupported(format!("an index on the expression {other}"))),
-        })
-        .collect()
+fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
+    let element = |ast::IndexColumn { column, .. }: &ast::IndexColumn| {
+        let descending = column.options.asc == Some(false);
+        // NULLs are larger than everything else.
+        Element { expr: column.expr.clone(), descending, nulls_first: column.options.nulls_first.unwrap_or(descending) }
+    };
+    columns.iter().map(element).collect()
 }
 
-/// Constraints are checked as each statement writes.
-fn refuse_deferral(asked: Option<&ast::ConstraintCharacteristics>) -> Result<(), SqlError> {
-    let Some(asked) = asked else { return Ok(()) };
-    if asked.deferrable == Some(true) || asked.initially == Some(ast::DeferrableInitial::Deferred) {
-        return Err(SqlError::unsupported("a DEFERRABLE constraint"));
-    }
-    refuse_unenforced(asked.enforced)
+/// When a constraint is checked that says this.
+pub(super) fn deferrability(asked: Option<ast::ConstraintCharacteristics>) -> Result<Deferrability, SqlError> {
+    let asked = asked.unwrap_or_default();
+    refuse_unenforced(asked.enforced)?;
+    Ok(match (asked.deferrable, asked.initially) {
+        (_, Some(ast::DeferrableInitial::Deferred)) => Deferrability::InitiallyDeferred,
+        (Some(true), _) => Deferrability::InitiallyImmediate,
+        _ => Deferrability::NotDeferrable,
+    })
 }
 
 pub(super) fn refuse_unenforced(enforced: Option<bool>) -> Result<(), SqlError> {

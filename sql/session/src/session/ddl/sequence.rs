@@ -6,18 +6,18 @@ use sql_error::{SqlError, code};
 use sql_types::{PgType, from_sqlparser};
 use sqlparser::ast::{self, Expr, SequenceOptions};
 
-use super::{exists_already, place};
+use super::exists_already;
 use crate::session::{Outcome, Session, done};
 
 impl Session {
     pub(super) async fn create_sequence(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::CreateSequence { if_not_exists, name, data_type, sequence_options, owned_by, .. } = sql
+        let ast::Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by } =
+            sql
         else {
             return Err(SqlError::internal("not CREATE SEQUENCE"));
         };
-        self.begin_ddl().await?;
+        let (schema_id, name) = self.place_relation(name, *temporary).await?;
         let (_, catalog, view) = self.ddl();
-        let (schema_id, name) = place(&catalog, &view, name)?;
         if catalog.relation(schema_id, &name).is_some() {
             if *if_not_exists {
                 self.notice(format!("relation \"{name}\" already exists, skipping"));
@@ -73,8 +73,15 @@ pub(super) fn sequence_of_column(
     Ok(sequence)
 }
 
-fn plain(id: u32, schema_id: u32, name: &str, owner: &str, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
-    let max = match ty {
+/// The sequence of an identity column whose type changes. A bound that was its old type's is the new one's.
+pub(super) fn retyped(sequence: &SequenceDescriptor, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
+    let (old, new) = (largest(sequence.ty)?, largest(ty)?);
+    let min = if sequence.min == -old - 1 { -new - 1 } else { sequence.min };
+    Ok(SequenceDescriptor { ty, min, max: if sequence.max == old { new } else { sequence.max }, ..sequence.clone() })
+}
+
+fn largest(ty: PgType) -> Result<i64, SqlError> {
+    Ok(match ty {
         PgType::Int2 => i64::from(i16::MAX),
         PgType::Int4 => i64::from(i32::MAX),
         PgType::Int8 => i64::MAX,
@@ -84,7 +91,10 @@ fn plain(id: u32, schema_id: u32, name: &str, owner: &str, ty: PgType) -> Result
                 "sequence type must be smallint, integer, or bigint",
             ));
         }
-    };
+    })
+}
+
+fn plain(id: u32, schema_id: u32, name: &str, owner: &str, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
     Ok(SequenceDescriptor {
         id,
         schema_id,
@@ -94,7 +104,7 @@ fn plain(id: u32, schema_id: u32, name: &str, owner: &str, ty: PgType) -> Result
         start: 1,
         increment: 1,
         min: 1,
-        max,
+        max: largest(ty)?,
         cycle: false,
         cache: 0,
         owned_by: None,

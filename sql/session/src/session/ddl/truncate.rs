@@ -3,19 +3,24 @@
 
 use sql_bind::name_parts;
 use sql_catalog::{Descriptor, SequenceDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sqlparser::ast;
 
 use crate::session::{Outcome, Session, done};
 
 impl Session {
     pub(super) async fn truncate(&mut self, truncate: &ast::Truncate) -> Result<Outcome, SqlError> {
-        self.handle().await?;
+        let mut tables = Vec::new();
         for target in &truncate.table_names {
             let table = self.table_to_change(&name_parts(&target.name)?).await?;
-            let mut descriptor = table.descriptor().clone();
-            let old: Vec<u32> = descriptor.all_indexes().map(|index| index.index_id).collect();
-            self.move_indexes(&mut descriptor).await?;
+            if table.view.is_some() {
+                return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)));
+            }
+            tables.extend(Some(table.id).filter(|id| !tables.contains(id)));
+        }
+        self.add_referencing(&mut tables, truncate.cascade == Some(ast::CascadeOption::Cascade))?;
+        for id in tables {
+            let mut descriptor = self.table_to_change_by_id(id).await?.descriptor().clone();
             if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
                 for column in &mut descriptor.columns {
                     if let Some(old) = column.sequence_id {
@@ -23,11 +28,34 @@ impl Session {
                     }
                 }
             }
-            let table = self.put_table(descriptor).await?;
-            old.into_iter().for_each(|index| self.mark_stale(table.id, index));
-            self.begin_indexes(&table).await?;
+            self.put_emptied(descriptor).await?;
         }
         done("TRUNCATE TABLE")
+    }
+
+    /// Adds the tables whose foreign keys refer to these, or refuses to.
+    fn add_referencing(&mut self, tables: &mut Vec<u32>, cascade: bool) -> Result<(), SqlError> {
+        let (catalog, mut at) = (self.context().catalog, 0);
+        while let Some(table) = tables.get(at).and_then(|id| catalog.table(*id)) {
+            for (other, _) in catalog.references_to(table.id) {
+                match tables.contains(&other.id) {
+                    true => continue,
+                    false if cascade => self.notice(format!("truncate cascades to table \"{}\"", other.name)),
+                    false => {
+                        let message = "cannot truncate a table referenced in a foreign key constraint";
+                        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+                            .detail(format!("Table \"{}\" references \"{}\".", other.name, table.name))
+                            .hint(format!(
+                                "Truncate table \"{}\" at the same time, or use TRUNCATE ... CASCADE.",
+                                other.name
+                            )));
+                    }
+                }
+                tables.push(other.id);
+            }
+            at += 1;
+        }
+        Ok(())
     }
 
     /// Puts a sequence that was never drawn from in the place of another. Returns its ID.

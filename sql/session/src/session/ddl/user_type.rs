@@ -144,7 +144,7 @@ fn undefined_type(name: &ObjectName) -> Result<SqlError, SqlError> {
 }
 
 /// Whether no value can be stored as this type.
-fn is_pseudo_type(ty: PgType) -> bool {
+pub(super) fn is_pseudo_type(ty: PgType) -> bool {
     matches!(ty.element().unwrap_or(ty).category(), 'P' | 'X')
 }
 

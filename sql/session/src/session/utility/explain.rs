@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use sql_context::Column;
 use sql_error::{SqlError, code};
-use sql_execute::report::{Format, Property, Report, ReportOptions};
+use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
 use sql_execute::{RowStream, executor};
 use sql_parser::Statement;
 use sql_types::{Datum, PgType};
@@ -94,40 +94,38 @@ impl Session {
             Report { options, nodes: Vec::new(), summary: vec![("Planning Time", Property::Time(self.since(begun)))] };
         self.handle().await?;
         self.use_tables(&planned.tables).await?;
-        let (running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
+        let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
         let rounds_before = running.transaction.rounds();
-        let (source, change) = match &planned.plan {
-            Plan::Rows(plan, _) => (plan, None),
-            Plan::Insert(plan) => (&plan.source, Some(("Insert", &plan.table))),
-            Plan::Change(plan) => {
-                (&plan.source, Some((if plan.verb() == "UPDATE" { "Update" } else { "Delete" }, &plan.table)))
-            }
-            Plan::Empty | Plan::Utility => {
-                return Err(SqlError::syntax(
-                    "only SELECT, VALUES, INSERT, UPDATE, DELETE and EXECUTE can be explained",
-                ));
-            }
-        };
         if options.analyze {
             self.check_writable(&planned, &statement)?;
         }
-        if options.analyze && change.is_none() {
-            report.nodes = Box::pin(executor::analyze(source, &running)).await?;
-        } else {
-            report.nodes = executor::explain(source, &running);
-        }
-        if let Some((operation, table)) = change {
-            let written =
-                if options.analyze { Some(Box::pin(self.change_rows(&planned, &params)).await?.rows) } else { None };
-            report.modify(operation, &table.name, written.map(|rows| (self.since(begun), rows)));
-        }
+        report.nodes = match &planned.plan {
+            Plan::Rows(plan) if options.analyze => {
+                Box::pin(planned.with.before_query(&mut running)).await?;
+                Box::pin(executor::analyze(plan, &running)).await?
+            }
+            Plan::Rows(plan) => executor::explain(plan, &running),
+            Plan::Modify(modification) => {
+                let ((table, source), mut done) = (modification.parts(), None);
+                if options.analyze {
+                    let changed = Box::pin(planned.with.modify(running.clone(), modification)).await?;
+                    done = Some((self.since(begun), changed.rows));
+                }
+                modifying(executor::explain(source, &running), modification.verb(), &table.name, done)
+            }
+            Plan::Empty | Plan::Utility => {
+                let message = "only SELECT, VALUES, INSERT, UPDATE, DELETE, MERGE and EXECUTE can be explained";
+                return Err(SqlError::syntax(message));
+            }
+        };
+        report.nodes.append(&mut planned.with.explain(&running));
         if options.analyze {
             report.summary.push(("Execution Time", Property::Time(self.since(begun))));
             report.summary.push((ROUNDS, rounds(running.transaction.rounds() - rounds_before)));
             report.summary.push((RANGES, ranges(&running.transaction.ranges_touched())));
         }
         let outcome = told(&report);
-        self.report = (options.analyze && change.is_some()).then_some(report);
+        self.report = (options.analyze && planned.writes(&statement).is_some()).then_some(report);
         outcome
     }
 

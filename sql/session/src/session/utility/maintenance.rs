@@ -13,9 +13,10 @@ impl Session {
     pub(super) async fn find_maintained(&mut self, objects: &[Maintained]) -> Result<(), SqlError> {
         let find_all = |catalog: &Catalog| objects.iter().try_for_each(|object| find(object, catalog, &self.view()));
         let manager = &self.shared.manager;
-        if find_all(&self.open.handle.as_ref().map_or_else(|| manager.current(), |open| open.catalog().clone())).is_ok()
-        {
-            return Ok(());
+        let found =
+            find_all(&self.open.handle.as_ref().map_or_else(|| manager.current(), |open| open.catalog().clone()));
+        if found.is_ok() || self.open.handle.as_ref().is_some_and(|open| open.ddl.is_some()) {
+            return found;
         }
         // Another node may have created it a moment ago.
         manager.refresh().await?;

@@ -9,7 +9,7 @@ use sql_context::{Column, Row};
 use sql_error::SqlError;
 use sql_execute::RowStream;
 use sql_parser::StatementKind;
-use sql_types::{Datum, PgType, TypeSettings};
+use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
 use super::super::settings::Settings;
@@ -175,7 +175,9 @@ impl Session {
                 for schema in schemas() {
                     for (name, relation) in catalog.relations_in(schema.id) {
                         let kind = match relation {
-                            RelationRef::Table(_) if what == "tables" => "table",
+                            RelationRef::Table(id) if what == "tables" => {
+                                catalog.table(id).map_or("table", |table| table.kind())
+                            }
                             RelationRef::Sequence(_) => "sequence",
                             RelationRef::Composite(_) => "type",
                             _ => continue,
@@ -190,16 +192,14 @@ impl Session {
             "users" | "roles" => vec![vec![text("postgres")], vec![text("root")]],
             _ => {
                 let name = table.ok_or_else(|| SqlError::syntax(format!("SHOW {what} needs FROM and a table")))?;
-                {
-                    let table = self.shown_table(name)?;
-                    about_table(&table, what, &self.view().types)
-                }
+                let table = sql_bind::find_relation(catalog, &running.view, &name_parts(name)?)?;
+                about_table(&table, what, &running.functions().to_owned())
             }
         })
     }
 }
 
-fn about_table(table: &Table, what: &str, types: &TypeSettings) -> Vec<Row> {
+fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Context) -> Vec<Row> {
     match what {
         "indexes" => table
             .primary_key()
@@ -207,7 +207,7 @@ fn about_table(table: &Table, what: &str, types: &TypeSettings) -> Vec<Row> {
             .chain(&table.indexes)
             .map(|index| {
                 let columns: Vec<&str> =
-                    table.index_positions(index).iter().map(|at| table.columns[*at].name.as_str()).collect();
+                    table.index_positions(index).iter().map(|at| table.columns[*at].label()).collect();
                 let unique = if index.unique { "t" } else { "f" };
                 vec![text(&table.name), text(&index.name), text(unique), text(&columns.join(", "))]
             })
@@ -221,13 +221,13 @@ fn about_table(table: &Table, what: &str, types: &TypeSettings) -> Vec<Row> {
                 let nullable = if column.nullable { "t" } else { "f" };
                 vec![
                     text(&column.name),
-                    text(&types.type_name(column.full_type().declared(), column.typmod)),
+                    text(&context.session.types.type_name(column.full_type().declared(), column.typmod)),
                     text(nullable),
                     default,
                 ]
             })
             .collect(),
-        _ => vec![vec![text(&table.name), text(&crate::session::ddl::create_statement(table, types))]],
+        _ => vec![vec![text(&table.name), text(&context.create_statement(table))]],
     }
 }
 

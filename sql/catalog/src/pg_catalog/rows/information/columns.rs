@@ -4,11 +4,13 @@ use sql_types::interval::Qualifier;
 use sql_types::numeric::precision_and_scale;
 use sql_types::{PgType, format_type};
 
-use super::{Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, text, yes_or_no};
+use super::{
+    Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, standard_tables, text, yes_or_no,
+};
 use crate::pg_catalog::rows::{has_default, optional, shown_default};
 use crate::{ColumnDescriptor, Identity};
 
-const NAMES: [&str; 31] = [
+const NAMES: [&str; 32] = [
     "table_catalog",
     "table_schema",
     "table_name",
@@ -39,6 +41,7 @@ const NAMES: [&str; 31] = [
     "identity_maximum",
     "identity_minimum",
     "is_generated",
+    "generation_expression",
     "is_updatable",
 ];
 
@@ -54,24 +57,13 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
     for system in layout::tables() {
         let place = Place { schema: text(system.schema), table: system.name, updatable: false };
         for (at, column) in system.columns.iter().enumerate() {
-            let plain = ColumnDescriptor {
-                id: at as u32 + 1,
-                name: column.name.to_owned(),
-                ty: column.ty,
-                domain: None,
-                typmod: -1,
-                nullable: true,
-                default: None,
-                missing: None,
-                identity: None,
-                sequence_id: None,
-                hidden: false,
-            };
+            let plain = ColumnDescriptor::new(at as u32 + 1, column.name, &column.ty.into());
             rows.push(column_row(context, &place, &plain));
         }
     }
-    for user in context.tables() {
-        let place = Place { schema: schema(context, user.schema_id), table: &user.name, updatable: true };
+    for user in standard_tables(context) {
+        let place =
+            Place { schema: schema(context, user.schema_id), table: &user.name, updatable: user.view.is_none() };
         for column in shown_columns(user) {
             rows.push(column_row(context, &place, column));
         }
@@ -129,7 +121,8 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         bound(|sequence| sequence.increment),
         bound(|sequence| sequence.max),
         bound(|sequence| sequence.min),
-        text("NEVER"),
+        text(if column.generated.is_some() { "ALWAYS" } else { "NEVER" }),
+        optional(column.generated.as_ref().map(|expression| context.shown_expression(expression))),
         yes_or_no(place.updatable),
     ]
 }

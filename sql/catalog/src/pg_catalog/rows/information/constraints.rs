@@ -5,11 +5,23 @@ use sql_context::names::quote_identifier;
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
 use crate::pg_catalog::context::{index_columns, shown_indexes};
 use crate::pg_catalog::rows::constraint::mentions;
-use crate::{IndexDescriptor, Table};
+use crate::pg_catalog::rows::{int4, optional};
+use crate::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, Table};
 
-/// The indexes that stand for constraints.
+/// The indexes that stand for PRIMARY KEY and UNIQUE.
 fn keys(table: &Table) -> impl Iterator<Item = &IndexDescriptor> {
-    shown_indexes(table).filter(|index| index.constraint || index.id == table.primary.id)
+    shown_indexes(table).filter(|index| index.constraint && index.unique)
+}
+
+/// The foreign keys of a table, each with the table and the index that it refers to.
+fn foreign_keys<'c>(
+    context: &'c Context,
+    table: &'c Table,
+) -> impl Iterator<Item = (&'c ForeignKeyDescriptor, &'c Table, &'c IndexDescriptor)> {
+    table.foreign_keys.iter().filter_map(|key| {
+        let referenced = context.catalog.table(key.referenced_table)?;
+        Some((key, &**referenced, referenced.all_indexes().find(|index| index.id == key.referenced_index)?))
+    })
 }
 
 /// The name PostgreSQL gives to a column's NOT NULL.
@@ -35,10 +47,8 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context) -> Vec<R
         ],
     );
     for user in context.tables() {
-        let mut push = |name: &str, kind: &str| {
-            let no = yes_or_no(false);
+        let mut push = |name: &str, kind: &str, when: Deferrability, nulls_distinct: Option<bool>| {
             let place = schema(context, user.schema_id);
-            let distinct = if kind == "UNIQUE" { yes_or_no(true) } else { Datum::Null };
             rows.push([
                 catalog(context),
                 place.clone(),
@@ -47,20 +57,26 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context) -> Vec<R
                 place,
                 text(user.name.as_str()),
                 text(kind),
-                no.clone(),
-                no,
+                yes_or_no(!when.is_immediate()),
+                yes_or_no(when == Deferrability::InitiallyDeferred),
                 yes_or_no(true),
-                distinct,
+                nulls_distinct.map_or(Datum::Null, yes_or_no),
             ]);
         };
         for index in keys(user) {
-            push(&index.name, if index.id == user.primary.id { "PRIMARY KEY" } else { "UNIQUE" });
+            match index.id == user.primary.id {
+                true => push(&index.name, "PRIMARY KEY", index.deferrability, None),
+                false => push(&index.name, "UNIQUE", index.deferrability, Some(!index.nulls_not_distinct)),
+            }
+        }
+        for key in &user.foreign_keys {
+            push(&key.name, "FOREIGN KEY", key.deferrability, None);
         }
         for check in &user.checks {
-            push(&check.name, "CHECK");
+            push(&check.name, "CHECK", Deferrability::NotDeferrable, None);
         }
         for column in shown_columns(user).filter(|column| !column.nullable) {
-            push(&not_null_name(user, column.id), "CHECK");
+            push(&not_null_name(user, column.id), "CHECK", Deferrability::NotDeferrable, None);
         }
     }
     rows.finish()
@@ -78,23 +94,65 @@ pub(super) fn key_column_usage(table: &SystemTable, context: &Context) -> Vec<Ro
             "table_name",
             "column_name",
             "ordinal_position",
+            "position_in_unique_constraint",
         ],
     );
     for user in context.tables() {
         let place = schema(context, user.schema_id);
+        let mut push = |constraint: &str, at: usize, column_id: u32, in_unique: Option<usize>| {
+            rows.push([
+                catalog(context),
+                place.clone(),
+                text(constraint),
+                catalog(context),
+                place.clone(),
+                text(user.name.as_str()),
+                optional(user.column_by_id(column_id).map(|column| &*column.name)),
+                int4(at + 1),
+                in_unique.map_or(Datum::Null, |at| int4(at + 1)),
+            ]);
+        };
         for index in keys(user) {
-            for (at, column) in index_columns(user, index).into_iter().enumerate() {
-                rows.push([
-                    catalog(context),
-                    place.clone(),
-                    text(index.name.as_str()),
-                    catalog(context),
-                    place.clone(),
-                    text(user.name.as_str()),
-                    text(column.name.as_str()),
-                    Datum::Int4(at as i32 + 1),
-                ]);
+            index.column_ids().enumerate().for_each(|(at, id)| push(&index.name, at, id, None));
+        }
+        for (key, _, index) in foreign_keys(context, user) {
+            for (at, (own, referenced)) in key.columns.iter().zip(&key.referenced_columns).enumerate() {
+                push(&key.name, at, *own, index.column_ids().position(|id| id == *referenced));
             }
+        }
+    }
+    rows.finish()
+}
+
+pub(super) fn referential_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        [
+            "constraint_catalog",
+            "constraint_schema",
+            "constraint_name",
+            "unique_constraint_catalog",
+            "unique_constraint_schema",
+            "unique_constraint_name",
+            "match_option",
+            "update_rule",
+            "delete_rule",
+        ],
+    );
+    for user in context.tables() {
+        for (key, referenced, index) in foreign_keys(context, user) {
+            let of_unique = |value: Datum| if index.constraint { value } else { Datum::Null };
+            rows.push([
+                catalog(context),
+                schema(context, user.schema_id),
+                text(&*key.name),
+                of_unique(catalog(context)),
+                of_unique(schema(context, referenced.schema_id)),
+                of_unique(text(&*index.name)),
+                text(if key.is_match_full { "FULL" } else { "NONE" }),
+                text(key.on_update.spelling().0),
+                text(key.on_delete.spelling().0),
+            ]);
         }
     }
     rows.finish()
@@ -115,11 +173,11 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
     );
     for user in context.tables() {
         let place = schema(context, user.schema_id);
-        let mut push = |column: &str, constraint: &str| {
+        let mut push = |of: &Table, column: &str, constraint: &str| {
             rows.push([
                 catalog(context),
-                place.clone(),
-                text(user.name.as_str()),
+                schema(context, of.schema_id),
+                text(of.name.as_str()),
                 text(column),
                 catalog(context),
                 place.clone(),
@@ -127,17 +185,20 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
             ]);
         };
         for index in keys(user) {
-            index_columns(user, index).into_iter().for_each(|column| push(&column.name, &index.name));
+            index_columns(user, index).into_iter().for_each(|column| push(user, &column.name, &index.name));
+        }
+        for (key, referenced, index) in foreign_keys(context, user) {
+            index_columns(referenced, index).into_iter().for_each(|column| push(referenced, &column.name, &key.name));
         }
         for check in &user.checks {
             let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
-            columns.for_each(|column| push(&column.name, &check.name));
+            columns.for_each(|column| push(user, &column.name, &check.name));
         }
     }
     rows.finish()
 }
 
-/// The tables that foreign keys, and only they, would point to besides keys' own.
+/// The table of each key, and the one that each foreign key refers to.
 pub(super) fn constraint_table_usage(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
@@ -145,14 +206,15 @@ pub(super) fn constraint_table_usage(table: &SystemTable, context: &Context) -> 
     );
     for user in context.tables() {
         let place = schema(context, user.schema_id);
-        for index in keys(user) {
+        let foreign = foreign_keys(context, user).map(|(key, referenced, _)| (referenced, &key.name));
+        for (used, constraint) in keys(user).map(|index| (&**user, &index.name)).chain(foreign) {
             rows.push([
                 catalog(context),
-                place.clone(),
-                text(user.name.as_str()),
+                schema(context, used.schema_id),
+                text(used.name.as_str()),
                 catalog(context),
                 place.clone(),
-                text(index.name.as_str()),
+                text(constraint.as_str()),
             ]);
         }
     }

@@ -110,10 +110,12 @@ impl Session {
         }
         let (_, catalog, session) = self.ddl();
         let context = Context { catalog, session };
-        dependents.iter().filter(|_| verifies).try_for_each(|object| verify(object, &context)).map_err(|error| {
-            SqlError::unsupported("changing a type in a way that a default or a check constraint cannot follow")
+        let is_view = |object: &Descriptor| matches!(object, Descriptor::Table(table) if table.view.is_some());
+        let mut doubtful = dependents.iter().filter(|object| verifies || is_view(object));
+        doubtful.try_for_each(|object| verify(object, &context)).map_err(|error| {
+            SqlError::unsupported("changing a type in a way that a default, a check constraint or a view cannot follow")
                 .detail(format!("It would fail with: {}.", error.message))
-                .hint("Drop the default or the constraint, and add it again afterwards.")
+                .hint("Drop the default, the constraint or the view, and add it again afterwards.")
         })
     }
 }

@@ -12,9 +12,10 @@ use txn::ScanRequest;
 
 use super::super::index_definition::refuse_unenforced;
 use super::alter::Alteration;
-use super::expressions::{for_each_part, verify_domain};
+use super::expressions::verify_domain;
 use super::is_pseudo_type;
 use crate::session::Session;
+use crate::session::ddl::kept::{for_each_part, kept};
 
 /// Bytes of rows that are verified at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -141,10 +142,6 @@ impl Session {
         }
         Ok(())
     }
-}
-
-fn kept(expr: &ast::Expr) -> Result<String, SqlError> {
-    check_kept(expr).map(|()| expr.to_string())
 }
 
 fn add_check<'d>(

@@ -5,12 +5,13 @@
 //! | a domain, by its base or its default | the domain, and what depends on that |
 //! | a column, an attribute | that alone |
 //! | a check, a column's default | that alone |
+//! | a view, a generated column, an index | that, and what depends on it |
 
 use std::collections::BTreeSet;
 
 use sql_bind::name_parts;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{CheckDescriptor, Descriptor, RelationRef, TypeDefinition};
+use sql_catalog::{CheckDescriptor, ColumnDescriptor, Descriptor, RelationRef, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_types::{PgType, Type, from_sql_name};
 use sqlparser::ast::ObjectName;
@@ -71,9 +72,17 @@ impl Session {
         let doomed = self.doomed(ids);
         let catalog = &doomed.context.catalog;
         for table in catalog.tables().filter(|table| table.types.iter().any(|ty| doomed.ids.contains(&ty.id))) {
+            // It may have gone with what it read.
+            if self.table_by_id(table.id).is_none() {
+                continue;
+            }
             let mut table = self.table_to_change_by_id(table.id).await?;
-            for column in table.clone().columns.iter().filter(|column| doomed.of_type(&column.full_type()).is_some()) {
-                table = self.drop_column(&table, &column.name, false).await?;
+            if table.view.is_some() {
+                self.drop_with_dependents(table.id).await?;
+                continue;
+            }
+            for column in table.clone().columns.iter().filter(|column| doomed.of_column(column).is_some()) {
+                table = self.drop_column(table, column.id, true).await?;
             }
             let mut table = table.descriptor().clone();
             table.checks.retain(|check| doomed.named_in(&check.expression).is_none());
@@ -158,11 +167,16 @@ impl Doomed {
             }
         }
         for table in catalog.tables().filter(|table| table.types.iter().any(|ty| self.ids.contains(&ty.id))) {
+            if table.view.is_some() {
+                let on = table.types.iter().find(|ty| self.ids.contains(&ty.id)).map(|ty| ty.pg_type());
+                all.extend(on.map(|on| (format!("{} {}", table.kind(), table.name), on)));
+                continue;
+            }
             for column in &table.columns {
-                let words = format!("column {} of table {}", column.name, table.name);
+                let words = format!("column {} of table {}", column.label(), table.name);
                 let of_default =
                     || Some((format!("default value for {words}"), self.named_in(column.default.as_ref()?)?));
-                all.extend(self.of_type(&column.full_type()).map(|on| (words.clone(), on)).or_else(of_default));
+                all.extend(self.of_column(column).map(|on| (words.clone(), on)).or_else(of_default));
             }
             all.extend(of_checks(&table.checks, &format!(" on table {}", table.name)));
         }
@@ -173,6 +187,11 @@ impl Doomed {
     fn takes_along(&self, ty: &sql_catalog::TypeDescriptor) -> Option<PgType> {
         let domain = ty.domain().filter(|_| ty.dependencies().any(|id| self.ids.contains(&id)))?;
         self.of_type(&domain.over).or_else(|| self.named_in(domain.default.as_ref()?))
+    }
+
+    /// The one of them that a column cannot stay without.
+    fn of_column(&self, column: &ColumnDescriptor) -> Option<PgType> {
+        self.of_type(&column.full_type()).or_else(|| self.named_in(column.generated.as_ref()?))
     }
 
     /// The type as it was declared, if that is one of them or an array of one.

@@ -2,18 +2,16 @@
 //!
 //! A type's name is kept with its schema, so that it means the same under every search path.
 
-use std::convert::Infallible;
-use std::ops::ControlFlow;
-use std::sync::Arc;
-
 use sql_bind::{Binder, Clause, find_type};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Descriptor, DomainDefinition, Table, TypeDefinition, TypeDescriptor};
+use sql_catalog::{Descriptor, DomainDefinition, TypeDefinition, TypeDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::dml::rules::{Rules, default_of};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sqlparser::ast::{self, DataType, Expr, Ident};
+
+use crate::session::ddl::kept::{draft, for_each_part};
 
 /// Qualifies the names of the types in an object's expressions, and notes in it what it depends on.
 pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, context: &Context) -> Result<(), SqlError> {
@@ -27,6 +25,7 @@ pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, contex
         Descriptor::Type(ty) => ty.named_types = named,
         Descriptor::Table(table) => {
             named.extend(table.columns.iter().filter_map(|column| column.full_type().declared().user_oid()));
+            named.extend(table.view.iter().flat_map(|view| &view.types));
             let all = catalog.with_dependencies(named);
             table.types = all.iter().filter_map(|id| catalog.type_by_id(*id)).map(|ty| (**ty).clone()).collect();
         }
@@ -39,7 +38,8 @@ pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, contex
 pub(super) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
     match object {
         Descriptor::Table(table) => {
-            let defaults = table.columns.iter_mut().filter_map(|column| column.default.as_mut());
+            let columns = table.columns.iter_mut();
+            let defaults = columns.filter_map(|column| column.default.as_mut().or(column.generated.as_mut()));
             defaults.chain(table.checks.iter_mut().map(|check| &mut check.expression)).collect()
         }
         Descriptor::Type(TypeDescriptor { definition: TypeDefinition::Domain(domain), .. }) => {
@@ -91,18 +91,20 @@ pub(super) fn respell_literal(text: &str, old: &str, place: usize, new: &str) ->
     Ok((seen > place).then(|| expr.to_string()))
 }
 
-/// Binds all expressions of a table or a domain, so that a wrong one shows now.
+/// Binds all expressions of a table, a view or a domain, so that a wrong one shows now.
 pub(super) fn verify(object: &Descriptor, Context { catalog, session }: &Context) -> Result<(), SqlError> {
+    let context = FunctionContext { catalog, session };
     match object {
         Descriptor::Table(table) => {
+            if let Some(view) = &table.view {
+                Binder::new(context, "", &[]).view_query(table.id, view)?;
+            }
             let mut with_default =
                 table.columns.iter().filter(|column| column.default.is_some() && column.sequence_id.is_none());
             with_default.try_for_each(|column| default_of(column, catalog, session).map(drop))?;
-            Rules::bind(&Arc::new(Table::new((**table).clone(), clock::Timestamp::MIN)), catalog, session).map(drop)
+            Rules::bind(&draft(table), context).map(drop)
         }
-        Descriptor::Type(ty) => {
-            ty.domain().map_or(Ok(()), |domain| verify_domain(&ty.name, domain, FunctionContext { catalog, session }))
-        }
+        Descriptor::Type(ty) => ty.domain().map_or(Ok(()), |domain| verify_domain(&ty.name, domain, context)),
         _ => Ok(()),
     }
 }
@@ -126,12 +128,4 @@ pub(super) fn verify_domain(
         true => Ok(()),
         false => Err(SqlError::new(code::UNDEFINED_PARAMETER, "a default cannot have parameters")),
     }
-}
-
-/// Visits an expression and all that it is made of.
-pub(super) fn for_each_part(expr: &mut Expr, mut visit: impl FnMut(&mut Expr)) {
-    let ControlFlow::Continue(()) = ast::visit_expressions_mut(expr, |part| {
-        visit(part);
-        ControlFlow::<Infallible>::Continue(())
-    });
 }

@@ -1,0 +1,177 @@
+//! Views: what one depends on, and its query in the place of its name. See [`ViewDefinition`] for what the query means.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use sql_catalog::{Dependency, RelationRef, Table, ViewDefinition};
+use sql_context::{SessionBase, SessionView};
+use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_parser::{KeptQuery, parse_view};
+use sql_types::{TimeZone, Type, TypeSettings};
+use sqlparser::ast;
+
+use super::lock::Lockable;
+use super::scope::{Item, Scope};
+use super::{Binder, Query, Result, fail};
+use crate::tree::{Columns, Expr, Rel};
+
+/// What a binder has to do with views.
+#[derive(Default)]
+pub(super) struct Views<'a> {
+    /// The one whose query it binds.
+    definition: Option<&'a ViewDefinition>,
+    /// The OIDs of that one and of those around it, and the levels of their queries together.
+    open: Vec<u32>,
+    levels: usize,
+    /// What the query names, while a view is made of it.
+    uses: Option<RefCell<Uses>>,
+}
+
+#[derive(Default)]
+struct Uses {
+    tables: BTreeMap<u32, Arc<Table>>,
+    columns: Columns,
+    types: BTreeSet<u32>,
+}
+
+impl Binder<'_> {
+    /// Binds the query of the view of this OID, which is being made or replaced. Returns what is to be kept of it, too.
+    pub fn define_view(&mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
+        self.views = Views { open: vec![id], uses: Some(RefCell::default()), ..Views::default() };
+        let bound = self.resolved_query(&query.tree)?;
+        check_levels(parse_view(&query.text)?.levels() + self.view_levels)?;
+        if !self.params.is_empty() {
+            return fail(code::UNDEFINED_PARAMETER, "a view cannot have parameters");
+        }
+        let Uses { tables, columns, types } = self.views.uses.take().unwrap_or_default().into_inner();
+        let origins = || columns.iter().filter_map(|id| self.columns[*id].origin.as_ref());
+        let dependency = |table: &Arc<Table>| {
+            let used = origins().filter(|(of, _)| of.id == table.id).map(|(_, position)| table.columns[*position].id);
+            let columns = used.collect::<BTreeSet<_>>().into_iter().collect();
+            Dependency { table: table.id, columns, next_column_id: table.next_column_id }
+        };
+        let session = self.context.session;
+        let definition = ViewDefinition {
+            query: query.text.clone(),
+            search_path: session.search_path.clone(),
+            time_zone: session.settings.get("TimeZone").map_or("UTC", String::as_str).to_owned(),
+            reads: tables.values().map(dependency).collect(),
+            types: types.into_iter().collect(),
+            is_materialized: false,
+            is_populated: true,
+        };
+        Ok((bound, definition))
+    }
+
+    /// Binds the query that the view of this OID keeps, as one within the scope at hand that sees nothing of it.
+    pub fn view_query(&mut self, id: u32, definition: &ViewDefinition) -> Result<Query> {
+        let statement = parse_view(&definition.query)?;
+        let Some(ast::Statement::Query(query)) = statement.ast() else {
+            return Err(SqlError::internal("a view keeps something else than a query"));
+        };
+        let levels = check_levels(self.views.levels + statement.levels())?;
+        let session = Arc::new(as_written(self.context.session, definition)?);
+        let mut inner = Binder {
+            columns: std::mem::take(&mut self.columns),
+            scopes: self.scopes.iter().map(|_| Scope::default()).collect(),
+            subplans: self.subplans,
+            unreached: self.unreached,
+            view_levels: levels,
+            views: Views {
+                definition: Some(definition),
+                open: [&self.views.open[..], &[id]].concat(),
+                levels,
+                uses: None,
+            },
+            ..Binder::of_statement(FunctionContext { session: &session, ..self.context }, &statement, &[])
+        };
+        let bound = with_room(statement.levels(), || inner.resolved_query(query));
+        (self.columns, self.subplans) = (inner.columns, inner.subplans);
+        self.tables.append(&mut inner.tables);
+        self.moves_sequences = self.moves_sequences.or(inner.moves_sequences);
+        self.locks_rows |= inner.locks_rows;
+        self.view_levels = self.view_levels.max(inner.view_levels);
+        // A place in the view's text is none in the statement's.
+        bound.map_err(SqlError::without_position)
+    }
+
+    pub(super) fn expand_view(&mut self, view: &Arc<Table>, definition: &ViewDefinition) -> Result<(Rel, Item)> {
+        if self.views.open.contains(&view.id) {
+            let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
+            return fail(code::INVALID_OBJECT_DEFINITION, message);
+        }
+        self.tables.insert(view.id);
+        let Query { rel, outputs } = self.view_query(view.id, definition)?;
+        let mut computed = Vec::new();
+        for (position, output) in outputs.into_iter().enumerate().take(view.columns.len()) {
+            let id = self.new_column(output.expr.ty.clone());
+            self.columns[id].origin = Some((view.clone(), position));
+            computed.push((id, output.expr));
+        }
+        let names = view.columns.iter().map(|column| column.name.clone()).collect();
+        let columns = self.named_columns(names, &computed.iter().map(|(id, _)| *id).collect::<Vec<_>>());
+        Ok((rel.map(computed), Item { columns, lockable: Lockable::Hidden("a view"), ..Item::default() }))
+    }
+
+    /// Whether the query is bound to make a view of it, and not to be executed.
+    pub(super) fn is_defining_view(&self) -> bool {
+        self.views.uses.is_some()
+    }
+
+    pub(super) fn is_within_view(&self) -> bool {
+        self.views.definition.is_some()
+    }
+
+    /// The schemas in which a relation of this name is looked for. Within a view, one that it does not depend on is passed over.
+    pub(super) fn path_for(&self, name: &str) -> Vec<String> {
+        let FunctionContext { catalog, session } = self.context;
+        let is_passed = |schema: &String| {
+            let found =
+                catalog.schema(session.database_id, schema).and_then(|schema| catalog.relation(schema.id, name));
+            self.views.definition.zip(found).is_some_and(
+                |(view, found)| !matches!(found, RelationRef::Table(id) if view.dependency_on(id).is_some()),
+            )
+        };
+        session.search_path.iter().filter(|schema| !is_passed(schema)).cloned().collect()
+    }
+
+    /// A table or a view is read. Within a view, it loses the columns that it has got since that was made.
+    pub(super) fn note_read(&self, table: &Arc<Table>, item: &mut Item) {
+        if let Some(uses) = &self.views.uses {
+            uses.borrow_mut().tables.insert(table.id, table.clone());
+        }
+        if let Some(read) = self.views.definition.and_then(|view| view.dependency_on(table.id)) {
+            item.columns
+                .truncate(table.visible_positions.partition_point(|at| table.columns[*at].id < read.next_column_id));
+        }
+    }
+
+    /// The columns of an expression are named.
+    pub(super) fn note_use(&self, expr: &Expr) {
+        if let Some(uses) = &self.views.uses {
+            uses.borrow_mut().columns.extend(expr.columns());
+        }
+    }
+
+    /// A value is cast to a type.
+    pub(super) fn note_type(&self, ty: &Type) {
+        if let Some(uses) = &self.views.uses {
+            uses.borrow_mut().types.extend(ty.declared().user_oid());
+        }
+    }
+}
+
+fn check_levels(levels: usize) -> Result<usize> {
+    let hint = || format!("A view may nest {KEPT_LEVELS_MAX} levels deep, with those that it reads.");
+    if levels <= KEPT_LEVELS_MAX { Ok(levels) } else { Err(too_deep().hint(hint())) }
+}
+
+/// A session with the settings that the names and literals of a view were written under.
+fn as_written(session: &SessionView, definition: &ViewDefinition) -> Result<SessionView> {
+    let timezone = TimeZone::parse_setting(&definition.time_zone)?.0;
+    let base = SessionBase { search_path: definition.search_path.clone(), ..SessionBase::clone(&session.base) };
+    Ok(SessionView { base: Arc::new(base), types: TypeSettings { timezone, ..session.types.clone() } })
+}

@@ -1,0 +1,44 @@
+//! The query of a view.
+//!
+//! It is kept as text and bound anew where it is read, yet means for ever what it meant when it was made: its names are looked for
+//! along the search path of that time, among the relations that they led to then, and it does not see columns that were added since.
+//! What it depends on cannot be dropped without it, nor be renamed or get another type.
+
+use serde::{Deserialize, Serialize};
+
+/// What makes a relation a view.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ViewDefinition {
+    /// The query's SQL text.
+    pub query: String,
+    /// The search path that it was written under.
+    pub search_path: Vec<String>,
+    /// The time zone that it was written in, by which its literals are read.
+    pub time_zone: String,
+    /// The tables and views that it names.
+    pub reads: Vec<Dependency>,
+    /// The OIDs of the types that it names, of those that users have made.
+    pub types: Vec<u32>,
+    /// Its rows are kept as those of a table are.
+    pub is_materialized: bool,
+    /// It can be read: it is not materialized WITH NO DATA.
+    pub is_populated: bool,
+}
+
+/// A relation that a view names.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Dependency {
+    /// Its OID.
+    pub table: u32,
+    /// The IDs of the columns that the view uses.
+    pub columns: Vec<u32>,
+    /// The view does not see the columns from this ID on.
+    pub next_column_id: u32,
+}
+
+impl ViewDefinition {
+    /// How it depends on a relation, if it does.
+    pub fn dependency_on(&self, table: u32) -> Option<&Dependency> {
+        self.reads.iter().find(|read| read.table == table)
+    }
+}

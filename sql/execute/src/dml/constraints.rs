@@ -1,0 +1,79 @@
+//! When the constraints between rows are acted on and checked: at the end of a statement, at SET CONSTRAINTS, at the commit.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use sql_context::Row;
+use sql_error::SqlError;
+use sql_types::Datum;
+use txn::LockStrength;
+
+use super::exclusion::ExclusionCheck;
+use super::foreign_key::ForeignKey;
+use super::pending::{Check, Pending, Subject};
+use super::referential_action::act;
+use super::row_change::BATCH_ROWS;
+use super::rules::Rules;
+use crate::Running;
+use crate::codec::decode_row;
+
+/// Does what a statement has left to be done, or puts it off where its constraint is deferred.
+pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {
+    while let Some((removal, keys)) = pending.removals.pop_first() {
+        Box::pin(act(running, removal, keys, &mut pending)).await?;
+    }
+    while let Some((subject, values)) = pending.checks.pop_first() {
+        match is_deferred(running, subject) {
+            true => running.deferred.add(subject, values, &running.memory)?,
+            false => Box::pin(check(running, subject, &values.iter().collect::<Vec<_>>())).await?,
+        }
+    }
+    Ok(())
+}
+
+/// Checks what was put off: all of it before the commit, else that of the constraints which are not deferred any more.
+///
+/// # Errors
+/// 23503, 23505, 23P01; what reading meets.
+pub async fn check_deferred(running: &Running, is_commit: bool) -> Result<(), SqlError> {
+    let (all, mut due) = (running.deferred.all(), BTreeMap::<Subject, Vec<&Row>>::new());
+    for deferred in all.iter().filter(|deferred| is_commit || !is_deferred(running, deferred.subject)) {
+        due.entry(deferred.subject).or_default().extend(&deferred.values);
+    }
+    for (subject, values) in due {
+        check(running, subject, &values).await?;
+    }
+    Ok(())
+}
+
+fn is_deferred(running: &Running, subject: Subject) -> bool {
+    let mut constraints = running.catalog.table(subject.table).into_iter().flat_map(|table| table.constraints());
+    constraints.any(|(id, _, declared)| id == subject.constraint && running.deferred.is_deferred(id, declared))
+}
+
+/// A constraint that was dropped since holds.
+async fn check(running: &Running, subject: Subject, values: &[&Row]) -> Result<(), SqlError> {
+    let Some(table) = running.catalog.table(subject.table) else { return Ok(()) };
+    if subject.check != Check::Exclusion {
+        let Some(key) = table.foreign_keys.iter().find(|key| key.id == subject.constraint) else { return Ok(()) };
+        return ForeignKey::new(&running.catalog, table, key)?.check(running, subject.check, values).await;
+    }
+    let Some(index) = table.indexes.iter().find(|index| index.id == subject.constraint) else { return Ok(()) };
+    let (rules, prefix) = (Rules::bind(table, running.functions())?, table.keys(&table.primary).prefix());
+    let exclusion = ExclusionCheck::bind(&rules, index, running.functions())?;
+    for values in values.chunks(BATCH_ROWS) {
+        let key =
+            |row: &&Row| if let [Datum::Bytea(key)] = &row[..] { Some(Bytes::copy_from_slice(key)) } else { None };
+        // Where the table was emptied or rewritten since, its rows were checked then.
+        let keys: Vec<Bytes> = values.iter().filter_map(key).filter(|key| key.starts_with(&prefix)).collect();
+        let stored = running.transaction.get_many(keys.clone(), LockStrength::None).await?;
+        let rows = keys
+            .into_iter()
+            .zip(stored)
+            .filter_map(|(key, value)| Some(decode_row(table, &value?).map(|row| (key, row))));
+        if let Some((_, error)) = exclusion.first_violation(running, rows.collect::<Result<_, _>>()?).await? {
+            return Err(error);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,86 @@
+//! The checks of deferred constraints, from the statements that caused them to the commit.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use sql_catalog::Deferrability;
+use sql_context::Row;
+use sql_context::memory::{ClientMemory, Hold};
+use sql_error::SqlError;
+use sql_types::row_bytes;
+
+use super::pending::Subject;
+
+/// What the open transaction of a session has put off. Nothing is taken out before its end, not even what SET CONSTRAINTS has had checked:
+/// the transaction may go back to a savepoint at which it did not hold.
+#[derive(Debug, Default)]
+pub struct DeferredChecks(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    modes: ConstraintModes,
+    checks: Vec<Arc<Deferred>>,
+}
+
+/// What one statement has put off of one constraint.
+#[derive(Debug)]
+pub(super) struct Deferred {
+    pub subject: Subject,
+    pub values: Vec<Row>,
+    _held: Hold,
+}
+
+/// What SET CONSTRAINTS has said: whether all are deferred, and since then whether single ones are, by OID.
+#[derive(Clone, Debug, Default)]
+pub struct ConstraintModes {
+    all: Option<bool>,
+    named: BTreeMap<u32, bool>,
+}
+
+impl DeferredChecks {
+    /// Whether there is nothing to check.
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().checks.is_empty()
+    }
+
+    /// The transaction has ended.
+    pub fn clear(&self) {
+        *self.0.lock() = State::default();
+    }
+
+    /// SET CONSTRAINTS, of these or, without any, of all.
+    pub fn set_mode(&self, constraints: &[u32], are_deferred: bool) {
+        let modes = &mut self.0.lock().modes;
+        if constraints.is_empty() {
+            *modes = ConstraintModes { all: Some(are_deferred), named: BTreeMap::new() };
+        }
+        modes.named.extend(constraints.iter().map(|id| (*id, are_deferred)));
+    }
+
+    /// The modes as they are, for a savepoint.
+    pub fn modes(&self) -> ConstraintModes {
+        self.0.lock().modes.clone()
+    }
+
+    /// Goes back to the modes of a savepoint.
+    pub fn restore(&self, modes: ConstraintModes) {
+        self.0.lock().modes = modes;
+    }
+
+    pub(super) fn is_deferred(&self, constraint: u32, declared: Deferrability) -> bool {
+        let modes = &self.0.lock().modes;
+        let said = modes.named.get(&constraint).copied().or(modes.all);
+        !declared.is_immediate() && said.unwrap_or(declared == Deferrability::InitiallyDeferred)
+    }
+
+    pub(super) fn add(&self, subject: Subject, values: Vec<Row>, memory: &ClientMemory) -> Result<(), SqlError> {
+        let held = memory.hold(size_of::<Deferred>() + values.iter().map(|row| row_bytes(row)).sum::<usize>())?;
+        self.0.lock().checks.push(Arc::new(Deferred { subject, values, _held: held }));
+        Ok(())
+    }
+
+    pub(super) fn all(&self) -> Vec<Arc<Deferred>> {
+        self.0.lock().checks.clone()
+    }
+}

@@ -1,0 +1,111 @@
+//! The constraints that are checked by looking for other rows: EXCLUDE, and UNIQUE where it is deferrable.
+//!
+//! Their indexes take any row. The search for a row's rivals is as narrow as the first columns make it that are compared by `=`; the
+//! other operators are tried on each row that it finds. With none of the former, every check reads the whole index.
+
+use bytes::Bytes;
+use sql_bind::Binder;
+use sql_bind::tree::{EvalContext, Expr, Op};
+use sql_catalog::{IndexDescriptor, Table};
+use sql_context::{Row, SessionView};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use sql_types::{Datum, PgType};
+
+use super::rules::Rules;
+use super::search::{first_found, key_in_words, search, values_at};
+use crate::Running;
+use crate::codec::is_indexed;
+
+/// One such constraint, bound.
+pub struct ExclusionCheck<'r> {
+    rules: &'r Rules,
+    index: &'r IndexDescriptor,
+    positions: Vec<usize>,
+    /// How many of its first columns are compared by `=`.
+    equal: usize,
+    /// Over the values of one row, then those of another: whether they must not both be there.
+    conflict: Expr,
+}
+
+impl<'r> ExclusionCheck<'r> {
+    /// That of an index of the table which these rules are of.
+    ///
+    /// # Errors
+    /// 42883 or 42809 where an operator does not compare the values of its column.
+    pub fn bind(rules: &'r Rules, index: &'r IndexDescriptor, context: FunctionContext<'_>) -> Result<Self, SqlError> {
+        let (positions, mut binder) = (rules.table.index_positions(index), Binder::new(context, "", &[]));
+        let operator = |place: usize| index.exclusion.as_ref().map_or("=", |exclusion| &exclusion.operators[place]);
+        let test = |(place, position): (usize, &usize)| {
+            let ty = rules.table.columns[*position].ty;
+            let [one, other] = [place, positions.len() + place].map(|id| Expr::column(id, ty));
+            if index.nulls_not_distinct {
+                return Ok(Expr::test(Op::Not, vec![Expr::test(Op::Distinct, vec![one, other])]));
+            }
+            let test = binder.operator(operator(place), one, other)?;
+            let message = || format!("operator {} is not a comparison", operator(place));
+            if test.ty.base == PgType::Bool { Ok(test) } else { Err(SqlError::new(code::WRONG_OBJECT_TYPE, message())) }
+        };
+        let conflict = Expr::connect(Op::And, positions.iter().enumerate().map(test).collect::<Result<_, SqlError>>()?);
+        let equal = (0..positions.len()).take_while(|place| operator(*place) == "=").count();
+        Ok(ExclusionCheck { rules, index, positions, equal, conflict })
+    }
+
+    /// The first of these rows, each with its key, that another one conflicts with: its place, and the error.
+    pub async fn first_violation(
+        &self,
+        running: &Running,
+        rows: Vec<(Bytes, Row)>,
+    ) -> Result<Option<(usize, SqlError)>, SqlError> {
+        let searches = rows.into_iter().enumerate().map(|(at, (key, row))| self.violation(running, at, key, row));
+        first_found(searches.collect::<Vec<_>>()).await
+    }
+
+    async fn violation(
+        &self,
+        running: &Running,
+        at: usize,
+        key: Bytes,
+        mut row: Row,
+    ) -> Result<Option<(usize, SqlError)>, SqlError> {
+        let table = &self.rules.table;
+        self.rules.compute_virtual(&mut row, running.functions())?;
+        let own = values_at(&row, &self.positions);
+        if !is_indexed(table, self.index, &row) || (own.iter().any(Datum::is_null) && !self.index.nulls_not_distinct) {
+            return Ok(None);
+        }
+        let conflicts = |other_key, mut other: Row| {
+            self.rules.compute_virtual(&mut other, running.functions())?;
+            let both = [own.clone(), values_at(&other, &self.positions)].concat();
+            let holds = self.conflict.eval(&EvalContext { row: &both, ..running.eval_context() })?;
+            Ok((other_key != key && holds == Datum::Bool(true)).then_some(both))
+        };
+        let found = search(running, (table, self.index), own[..self.equal].to_vec(), conflicts).await?;
+        Ok(found.map(|both| (at, self.error(&row, &both, &running.view))))
+    }
+
+    fn error(&self, row: &[Datum], both: &[Datum], view: &SessionView) -> SqlError {
+        let (table, name) = (&self.rules.table, &self.index.name);
+        if self.index.exclusion.is_none() {
+            return unique_violation(table, self.index, row, view);
+        }
+        let [own, other] =
+            [0, self.positions.len()].map(|from| key_in_words(table, &self.positions, &both[from..], view));
+        SqlError::new(
+            code::EXCLUSION_VIOLATION,
+            format!("conflicting key value violates exclusion constraint \"{name}\""),
+        )
+        .detail(format!("Key {own} conflicts with existing key {other}."))
+        .table_in(table.schema_id, &table.name)
+        .constraint(name)
+    }
+}
+
+/// The error for a row whose key in an index exists already.
+pub(super) fn unique_violation(table: &Table, index: &IndexDescriptor, row: &[Datum], view: &SessionView) -> SqlError {
+    let positions = table.index_positions(index);
+    SqlError::new(code::UNIQUE_VIOLATION, format!("duplicate key value violates unique constraint \"{}\"", index.name))
+        .detail(format!("Key {} already exists.", key_in_words(table, &positions, &values_at(row, &positions), view)))
+        .table_in(table.schema_id, &table.name)
+        .constraint(&index.name)
+}

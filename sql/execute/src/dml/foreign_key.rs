@@ -1,0 +1,255 @@
+//! Foreign keys: whether what rows refer to is there.
+//!
+//! ```text
+//!   a row is written ─▶ its key looked up at once ─ not there ─┐
+//!   a referenced key goes ─▶ the constraint's action, if any ──┴▶ later: still not there, and a row refers to it? ─▶ 23503
+//! ```
+//!
+//! A key that was found at once and goes afterwards is met by the second line, so that a statement keeps only what is in doubt.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table};
+use sql_context::Row;
+use sql_context::memory::PIECE_BYTES;
+use sql_error::{SqlError, code};
+use sql_storage::{KeyColumn, encode_key};
+use sql_types::{Datum, PgType, compare};
+use txn::{LockStrength, OwnWrites};
+
+use super::pending::{Check, Pending, Removal, Subject};
+use super::search::{first_found, key_in_words, search, values_at};
+use crate::Running;
+use crate::codec::{is_possible, key_prefix};
+
+/// A foreign key with the two tables that it joins. Its keys are values in the order of its columns.
+pub struct ForeignKey<'c> {
+    pub(super) descriptor: &'c ForeignKeyDescriptor,
+    pub(super) table: &'c Table,
+    pub(super) referenced: &'c Arc<Table>,
+    /// Where its columns stand in the one, and in the other.
+    pub(super) positions: Vec<usize>,
+    pub(super) referenced_positions: Vec<usize>,
+}
+
+impl<'c> ForeignKey<'c> {
+    /// One of a table's.
+    pub fn new(catalog: &'c Catalog, table: &'c Table, descriptor: &'c ForeignKeyDescriptor) -> Result<Self, SqlError> {
+        let referenced = catalog.table(descriptor.referenced_table).ok_or_else(|| lost(descriptor))?;
+        let positions = table.positions_of_ids(&descriptor.columns);
+        let referenced_positions = referenced.positions_of_ids(&descriptor.referenced_columns);
+        Ok(ForeignKey { descriptor, table, referenced, positions, referenced_positions })
+    }
+
+    /// Those of these rows that break the constraint: the place of each, with its error.
+    pub async fn violations(&self, running: &Running, rows: &[Row]) -> Result<Vec<(usize, SqlError)>, SqlError> {
+        let (mut wanted, mut violations) = (Vec::new(), Vec::new());
+        for (at, row) in rows.iter().enumerate() {
+            match self.key_of(row) {
+                Ok(key) => wanted.extend(key.map(|key| (at, key))),
+                Err(mixed) => violations.push((at, mixed)),
+            }
+        }
+        let keys = wanted.iter().map(|(_, key)| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
+        let missing = wanted.iter().zip(are_there(running, keys).await?).filter(|(_, is_there)| !is_there);
+        violations.extend(missing.map(|((at, key), _)| (*at, self.violation(running, Check::Reference, key))));
+        Ok(violations)
+    }
+
+    /// Fails if one of these keys is not there and a row refers to it.
+    pub(super) async fn check(&self, running: &Running, why: Check, keys: &[&Row]) -> Result<(), SqlError> {
+        let stored = keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>, _>>()?;
+        let missing = keys.iter().zip(are_there(running, stored).await?).filter(|(_, is_there)| !is_there);
+        self.refuse_references(running, why, &by_key(missing.map(|(key, _)| &key[..]), self.positions.len())).await
+    }
+
+    /// Fails if a row refers to one of these keys.
+    pub(super) async fn refuse_references(
+        &self,
+        running: &Running,
+        why: Check,
+        keys: &Keys<'_>,
+    ) -> Result<(), SqlError> {
+        let found = self.referring_rows(running, keys, |_, key| Ok(Some(key))).await?;
+        found.map_or(Ok(()), |key| Err(self.violation(running, why, key)))
+    }
+
+    /// Goes through the rows that refer to one of these keys, by their own keys and with that one, until `visit` answers something.
+    pub(super) async fn referring_rows<'k, T>(
+        &self,
+        running: &Running,
+        keys: &Keys<'k>,
+        visit: impl Fn(Bytes, &'k [Datum]) -> Result<Option<T>, SqlError>,
+    ) -> Result<Option<T>, SqlError> {
+        let (index, places) = self.best_index();
+        let prefixes: BTreeMap<Vec<u8>, Row> = keys
+            .values()
+            .map(|key| (comparable(places.iter().map(|place| &key[*place])), values_at(key, &places)))
+            .collect();
+        let visit = |row_key, row: Row| match keys.get(&comparable(self.positions.iter().map(|at| &row[*at]))) {
+            Some(key) => visit(row_key, key),
+            None => Ok(None),
+        };
+        let searches: Vec<_> =
+            prefixes.into_values().map(|prefix| search(running, (self.table, index), prefix, &visit)).collect();
+        first_found(searches).await
+    }
+
+    /// The index of the referencing table that begins with the most of the key's columns, and their places in the key. Without any,
+    /// the whole table is read, once for all keys.
+    fn best_index(&self) -> (&'c IndexDescriptor, Vec<usize>) {
+        let with_places = |index: &'c IndexDescriptor| {
+            let place = |id| self.descriptor.columns.iter().position(|own| *own == id);
+            (index, index.columns.iter().map_while(|part| place(part.column_id)).collect::<Vec<_>>())
+        };
+        let others = self.table.indexes.iter().filter(|index| index.predicate.is_none()).map(with_places);
+        others
+            .fold(with_places(&self.table.primary), |best, next| if next.1.len() > best.1.len() { next } else { best })
+    }
+
+    /// The key that a row refers to; none if it has NULLs.
+    fn key_of(&self, row: &[Datum]) -> Result<Option<Row>, SqlError> {
+        match self.positions.iter().filter(|position| row[**position].is_null()).count() {
+            0 => Ok(Some(values_at(row, &self.positions))),
+            nulls if nulls == self.positions.len() || !self.descriptor.is_match_full => Ok(None),
+            _ => Err(self
+                .error(self.on_writing())
+                .detail("MATCH FULL does not allow mixing of null and nonnull key values.")),
+        }
+    }
+
+    /// Where the referenced table has something if it has a key.
+    fn stored_key(&self, key: &[Datum]) -> Result<Bytes, SqlError> {
+        let ForeignKeyDescriptor { referenced_index, referenced_columns, .. } = self.descriptor;
+        let index = self.referenced.all_indexes().find(|index| index.id == *referenced_index);
+        let index = index.ok_or_else(|| lost(self.descriptor))?;
+        let values =
+            index.column_ids().filter_map(|id| Some(&key[referenced_columns.iter().position(|own| *own == id)?]));
+        Ok(self.referenced.keys(index).stored(key_prefix(self.referenced, index, values)?).into())
+    }
+
+    fn violation(&self, running: &Running, why: Check, key: &[Datum]) -> SqlError {
+        let (table, referenced, name) = (&self.table.name, &self.referenced.name, &self.descriptor.name);
+        if why == Check::Reference {
+            let key = key_in_words(self.table, &self.positions, key, &running.view);
+            return self
+                .error(self.on_writing())
+                .detail(format!("Key {key} is not present in table \"{referenced}\"."));
+        }
+        let key = key_in_words(self.referenced, &self.referenced_positions, key, &running.view);
+        self.error(format!(
+            "update or delete on table \"{referenced}\" violates foreign key constraint \"{name}\" on table \"{table}\""
+        ))
+        .detail(format!("Key {key} is still referenced from table \"{table}\"."))
+    }
+
+    fn on_writing(&self) -> String {
+        let (table, name) = (&self.table.name, &self.descriptor.name);
+        format!("insert or update on table \"{table}\" violates foreign key constraint \"{name}\"")
+    }
+
+    fn error(&self, message: String) -> SqlError {
+        let error = SqlError::new(code::FOREIGN_KEY_VIOLATION, message);
+        error.table_in(self.table.schema_id, &self.table.name).constraint(&self.descriptor.name)
+    }
+}
+
+/// Lists of values that begin with keys, by those.
+pub(super) type Keys<'k> = BTreeMap<Vec<u8>, &'k [Datum]>;
+
+pub(super) fn by_key<'k>(lists: impl Iterator<Item = &'k [Datum]>, width: usize) -> Keys<'k> {
+    lists.map(|values| (comparable(&values[..width]), values)).collect()
+}
+
+/// Bytes that are equal for equal values.
+fn comparable<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Vec<u8> {
+    let mut key = Vec::new();
+    values.into_iter().for_each(|value| encode_key(&mut key, value, &KeyColumn::ascending(PgType::Unknown)));
+    key
+}
+
+/// Looks up the keys that rows have come to refer to, each row with what it was before. Those that are not there are checked later.
+pub(super) async fn check_references(
+    running: &Running,
+    table: &Table,
+    rows: Vec<(Option<&Row>, &Row)>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let mut wanted = BTreeMap::new();
+    for descriptor in &table.foreign_keys {
+        let foreign_key = ForeignKey::new(&running.catalog, table, descriptor)?;
+        for (_, new) in rows.iter().filter(|(old, new)| old.is_none_or(|old| differ(old, new, &foreign_key.positions)))
+        {
+            if let Some(key) = foreign_key.key_of(new)? {
+                wanted.insert((descriptor.id, foreign_key.stored_key(&key)?), key);
+            }
+        }
+    }
+    let found = are_there(running, wanted.keys().map(|(_, stored)| stored.clone()).collect()).await?;
+    for (((constraint, _), key), _) in wanted.into_iter().zip(found).filter(|(_, is_there)| !is_there) {
+        pending.check_later(Subject { table: table.id, constraint, check: Check::Reference }, key)?;
+    }
+    Ok(())
+}
+
+/// Notes the keys that go when a row is deleted, or becomes a `new` one.
+pub(super) fn note_removal(
+    running: &Running,
+    table: &Table,
+    old: &[Datum],
+    new: Option<&[Datum]>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    for (referring, key) in running.catalog.references_to(table.id) {
+        let positions = table.positions_of_ids(&key.referenced_columns);
+        if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(|new| !differ(old, new, &positions)) {
+            continue;
+        }
+        let (table, constraint, mut values) = (referring.id, key.id, values_at(old, &positions));
+        if new.map_or(key.on_delete, |_| key.on_update) == ReferentialAction::NoAction {
+            pending.check_later(Subject { table, constraint, check: Check::Removal }, values)?;
+        } else {
+            values.extend(new.into_iter().flat_map(|new| values_at(new, &positions)));
+            pending.act_later(Removal { table, constraint, is_update: new.is_some() }, values)?;
+        }
+    }
+    Ok(())
+}
+
+/// The OIDs of a table and of those that writing its rows may read or write; `removes_keys` unless rows are only added.
+pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> BTreeSet<u32> {
+    let (mut related, mut written, mut todo) = (BTreeSet::from([table.id]), BTreeSet::from([table.id]), vec![table]);
+    while let Some(table) = todo.pop() {
+        related.extend(table.foreign_keys.iter().map(|key| key.referenced_table));
+        for (referring, key) in catalog.references_to(table.id).filter(|_| removes_keys) {
+            related.insert(referring.id);
+            if (key.on_delete.writes() || key.on_update.writes()) && written.insert(referring.id) {
+                todo.push(referring);
+            }
+        }
+    }
+    related
+}
+
+/// Whether there is something at each of these keys.
+async fn are_there(running: &Running, keys: Vec<Bytes>) -> Result<Vec<bool>, SqlError> {
+    const KEYS_MAX: usize = 1024;
+    let (possible, mut found) = (Vec::from_iter(keys.iter().filter(|key| is_possible(key)).cloned()), Vec::new());
+    while found.len() < possible.len() {
+        let next = &possible[found.len()..possible.len().min(found.len() + KEYS_MAX)];
+        let values = running.transaction.get_within(next, LockStrength::None, OwnWrites::All, PIECE_BYTES).await?;
+        found.extend(values.iter().map(Option::is_some));
+    }
+    let mut found = found.into_iter();
+    Ok(keys.iter().map(|key| is_possible(key) && found.next() == Some(true)).collect())
+}
+
+fn differ(old: &[Datum], new: &[Datum], positions: &[usize]) -> bool {
+    positions.iter().any(|position| compare(&old[*position], &new[*position]).is_ne())
+}
+
+fn lost(key: &ForeignKeyDescriptor) -> SqlError {
+    SqlError::internal(format!("foreign key \"{}\" has lost what it refers to", key.name))
+}

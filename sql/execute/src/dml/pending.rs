@@ -1,0 +1,84 @@
+//! What the writes of a statement leave to be done at its end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use sql_context::Row;
+use sql_context::memory::{ClientMemory, Hold};
+use sql_error::SqlError;
+use sql_types::row_bytes;
+
+/// What a key takes in a set besides its bytes.
+const KEY_OVERHEAD_BYTES: usize = 64;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Pending {
+    /// The keys that went, for each foreign key that acts on that; behind each the key that it became, if it was updated.
+    pub(super) removals: BTreeMap<Removal, Vec<Row>>,
+    pub(super) checks: Checks,
+    /// The keys of the rows that it must not change a second time.
+    touched: BTreeSet<Bytes>,
+    held: Hold,
+}
+
+/// What is to be checked, each with the values that its [`Check`] says.
+pub(super) type Checks = BTreeMap<Subject, Vec<Row>>;
+
+/// A foreign key whose referenced rows were changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Removal {
+    /// The table that has it, and its OID.
+    pub table: u32,
+    pub constraint: u32,
+    pub is_update: bool,
+}
+
+/// A constraint that may be broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Subject {
+    /// The table that has it, and its OID.
+    pub table: u32,
+    pub constraint: u32,
+    pub check: Check,
+}
+
+/// Why it may be. Each is judged by the rows as they are then, so that one whose cause was undone does no harm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Check {
+    /// A row was written that refers to this key, which was not there.
+    Reference,
+    /// This key went.
+    Removal,
+    /// The row with this key, a bytea, was written.
+    Exclusion,
+}
+
+impl Pending {
+    /// Nothing.
+    pub fn new(memory: &ClientMemory) -> Self {
+        Pending { removals: BTreeMap::new(), checks: Checks::new(), touched: BTreeSet::new(), held: memory.nothing() }
+    }
+
+    pub(super) fn check_later(&mut self, subject: Subject, values: Row) -> Result<(), SqlError> {
+        self.held.grow(row_bytes(&values))?;
+        self.checks.entry(subject).or_default().push(values);
+        Ok(())
+    }
+
+    pub(super) fn act_later(&mut self, removal: Removal, values: Row) -> Result<(), SqlError> {
+        self.held.grow(row_bytes(&values))?;
+        self.removals.entry(removal).or_default().push(values);
+        Ok(())
+    }
+
+    /// Notes that a row is changed. Answers whether this is the first time.
+    pub(super) fn touch(&mut self, key: &Bytes) -> Result<bool, SqlError> {
+        self.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
+        Ok(self.touched.insert(key.clone()))
+    }
+
+    pub(super) fn is_touched(&self, key: &Bytes) -> bool {
+        self.touched.contains(key)
+    }
+}

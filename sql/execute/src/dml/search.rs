@@ -1,0 +1,90 @@
+//! Finding the rows that a constraint is about, among all that the transaction sees, its newest writes included.
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use sql_catalog::{IndexDescriptor, Table};
+use sql_context::memory::PIECE_BYTES;
+use sql_context::{Row, SessionView};
+use sql_error::SqlError;
+use sql_types::{Datum, to_text};
+use txn::{LockStrength, OwnWrites, ScanRequest};
+
+use crate::Running;
+use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
+use crate::index_scan::IndexScan;
+
+/// How many searches are under way at a time.
+const SEARCHES_AT_ONCE: usize = 32;
+
+/// The rows of a search's first page, of its largest, and by how much each is larger than the one before. Most want only one row.
+const FIRST_PAGE_ROWS: u64 = 2;
+const LARGEST_PAGE_ROWS: u64 = 1024;
+const GROWTH: u64 = 8;
+
+/// Goes through the rows whose entries in an index begin with these values, with their keys, until `visit` answers something.
+pub(super) async fn search<T>(
+    running: &Running,
+    (table, index): (&Table, &IndexDescriptor),
+    values: Row,
+    visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
+) -> Result<Option<T>, SqlError> {
+    let (transaction, prefix) = (&running.transaction, key_prefix(table, index, &values)?);
+    let end = kv::keys::prefix_end(&prefix).to_vec();
+    let (start, end) = possible_span(prefix, end);
+    let mut scan = IndexScan::new(table.keys(index), ScanRequest::over(start.into(), end.into()), false);
+    let mut page_rows = FIRST_PAGE_ROWS;
+    while !scan.is_done() {
+        let mut page = scan.next(transaction, page_rows, PIECE_BYTES as u64).await?;
+        page_rows = LARGEST_PAGE_ROWS.min(page_rows * GROWTH);
+        while !page.is_empty() {
+            let rows: Vec<(Bytes, Option<Bytes>)> = if index.id == table.primary.id {
+                page.drain(..).map(|row| (row.key, Some(row.value))).collect()
+            } else {
+                let keys: Vec<Bytes> = page.iter().map(|entry| row_key_of_entry(table, &entry.value)).collect();
+                let values = transaction.get_within(&keys, LockStrength::None, OwnWrites::All, PIECE_BYTES).await?;
+                page.drain(..values.len());
+                keys.into_iter().zip(values).collect()
+            };
+            for (key, value) in rows {
+                let Some(value) = value else { continue };
+                if let Some(found) = visit(key, decode_row(table, &value)?)? {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        tokio::task::coop::consume_budget().await;
+    }
+    Ok(None)
+}
+
+/// The answer of the first of these searches that has one; several are under way together.
+pub(super) async fn first_found<T>(
+    searches: impl IntoIterator<Item = impl Future<Output = Result<Option<T>, SqlError>>>,
+) -> Result<Option<T>, SqlError> {
+    let mut searches = searches.into_iter().peekable();
+    while searches.peek().is_some() {
+        let some: Vec<_> = searches.by_ref().take(SEARCHES_AT_ONCE).collect();
+        if let Some(found) = try_join_all(some).await?.into_iter().flatten().next() {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// The values of a row in these positions.
+pub(super) fn values_at(row: &[Datum], positions: &[usize]) -> Row {
+    positions.iter().map(|position| row[*position].clone()).collect()
+}
+
+/// `(a, b)=(1, x)`, of the columns in these positions.
+pub(super) fn key_in_words(table: &Table, positions: &[usize], values: &[Datum], view: &SessionView) -> String {
+    let columns = positions.iter().map(|position| &table.columns[*position]);
+    let (names, values): (Vec<_>, Vec<_>) = columns
+        .zip(values)
+        .map(|(column, value)| match value {
+            Datum::Null => (column.label(), "null".to_owned()),
+            value => (column.label(), to_text(value, column.ty, column.typmod, &view.types)),
+        })
+        .unzip();
+    format!("({})=({})", names.join(", "), values.join(", "))
+}

@@ -1,0 +1,184 @@
+//! The constraints of a table, and SET CONSTRAINTS.
+
+use sql_error::{SqlError, code};
+use sqlparser::ast::{
+    CheckConstraint, ConstraintCharacteristics, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
+    Ident, IndexColumn, KeyOrIndexDisplay, NullsDistinctOption, PrimaryKeyConstraint, ReferentialAction,
+    TableConstraint, UniqueConstraint,
+};
+use sqlparser::parser::Parser;
+
+use super::{Grammar, Result};
+use crate::statement::StatementKind;
+use crate::table_statement::{ExclusionConstraint, TableElement};
+
+impl Grammar<'_, '_> {
+    pub(super) fn at_constraint(&self) -> bool {
+        matches!(self.peek(), "constraint" | "check" | "unique" | "primary" | "foreign")
+            || self.at("exclude using")
+            || self.at("exclude (")
+    }
+
+    /// `[CONSTRAINT name] {PRIMARY KEY | UNIQUE | FOREIGN KEY | EXCLUDE | CHECK} …`.
+    pub(super) fn table_constraint(&mut self) -> Result<TableElement> {
+        let name = self.behind("constraint", Self::name)?;
+        let columns = |grammar: &mut Self| {
+            grammar.refuse("using index", "USING INDEX")?;
+            grammar.tuple(Self::index_column)
+        };
+        Ok(TableElement::Constraint(match self.peek() {
+            "exclude" => return self.exclusion(name).map(TableElement::Exclusion),
+            "primary" => TableConstraint::PrimaryKey(self.primary_key(name, columns)?),
+            "unique" => TableConstraint::Unique(self.unique(name, columns)?),
+            "foreign" => {
+                let columns = self.expect("foreign key").and_then(|()| self.tuple(Self::name))?;
+                TableConstraint::ForeignKey(self.references(name, columns)?)
+            }
+            _ => TableConstraint::Check(self.check_constraint(name)?),
+        }))
+    }
+
+    /// `REFERENCES table [(column, …)] [MATCH …] [ON {DELETE | UPDATE} action] …`, behind these columns.
+    pub(super) fn references(&mut self, name: Option<Ident>, columns: Vec<Ident>) -> Result<ForeignKeyConstraint> {
+        use ConstraintReferenceMatchKind::{Full, Simple};
+        self.expect("references")?;
+        let (foreign_table, referred_columns) = (self.qualified_name()?, self.optional_tuple(Self::name)?);
+        self.refuse("match partial", "MATCH PARTIAL")?;
+        let match_kind = self.choose([("match full", Full), ("match simple", Simple)]);
+        let mut on_delete = self.behind("on delete", Self::referential_action)?;
+        let on_update = self.behind("on update", Self::referential_action)?;
+        if on_delete.is_none() {
+            on_delete = self.behind("on delete", Self::referential_action)?;
+        }
+        Ok(ForeignKeyConstraint {
+            characteristics: self.characteristics()?,
+            name,
+            index_name: None,
+            columns,
+            foreign_table,
+            referred_columns,
+            on_delete,
+            on_update,
+            match_kind,
+        })
+    }
+
+    fn referential_action(&mut self) -> Result<ReferentialAction> {
+        let action = self.choose([
+            ("no action", ReferentialAction::NoAction),
+            ("restrict", ReferentialAction::Restrict),
+            ("cascade", ReferentialAction::Cascade),
+            ("set null", ReferentialAction::SetNull),
+            ("set default", ReferentialAction::SetDefault),
+        ]);
+        self.refuse("(", "SET NULL or SET DEFAULT of some columns of a foreign key")?;
+        action.map_or_else(|| self.unexpected(), Ok)
+    }
+
+    fn exclusion(&mut self, name: Option<Ident>) -> Result<ExclusionConstraint> {
+        self.advance();
+        let method = self.behind("using", Self::name)?;
+        let pairs = self.tuple(|grammar| {
+            let element = grammar.index_column()?;
+            grammar.expect("with")?;
+            Ok((element, grammar.operator_name()?.pop().unwrap_or_default()))
+        })?;
+        let (elements, operators) = pairs.into_iter().unzip();
+        self.refuse_index_parameters()?;
+        let predicate = self.behind("where", |grammar| grammar.parenthesized(Self::expression))?;
+        Ok(ExclusionConstraint {
+            name,
+            method,
+            elements,
+            operators,
+            predicate,
+            characteristics: self.characteristics()?,
+        })
+    }
+
+    fn refuse_index_parameters(&self) -> Result<()> {
+        self.refuse("include", "INCLUDE in an index")?;
+        self.refuse("with (", "WITH (…) for the index of a constraint")
+    }
+
+    /// `[[NOT] DEFERRABLE] [INITIALLY {DEFERRED | IMMEDIATE}]`.
+    fn characteristics(&mut self) -> Result<Option<ConstraintCharacteristics>> {
+        let when = self.by_sqlparser(Parser::parse_constraint_characteristics)?;
+        if when
+            .is_some_and(|when| when.deferrable == Some(false) && when.initially == Some(DeferrableInitial::Deferred))
+        {
+            return Err(SqlError::syntax("constraint declared INITIALLY DEFERRED must be DEFERRABLE"));
+        }
+        Ok(when)
+    }
+
+    /// `SET CONSTRAINTS {ALL | name, …} {DEFERRED | IMMEDIATE}`.
+    pub(super) fn set_constraints(&mut self) -> Result<StatementKind> {
+        self.expect("set constraints")?;
+        let names = if self.take("all") { Vec::new() } else { self.list(Self::qualified_name)? };
+        match self.choose([("deferred", true), ("immediate", false)]) {
+            Some(are_deferred) => Ok(StatementKind::SetConstraints { names, are_deferred }),
+            None => self.unexpected(),
+        }
+    }
+
+    pub(super) fn primary_key(
+        &mut self,
+        name: Option<Ident>,
+        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
+    ) -> Result<PrimaryKeyConstraint> {
+        self.expect("primary key")?;
+        self.key(name, columns)
+    }
+
+    pub(super) fn unique(
+        &mut self,
+        name: Option<Ident>,
+        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
+    ) -> Result<UniqueConstraint> {
+        self.advance();
+        let nulls_distinct = match self.nulls_distinct()? {
+            None => NullsDistinctOption::None,
+            Some(true) => NullsDistinctOption::Distinct,
+            Some(false) => NullsDistinctOption::NotDistinct,
+        };
+        let PrimaryKeyConstraint { name, index_name, index_type, columns, index_options, characteristics } =
+            self.key(name, columns)?;
+        let index_type_display = KeyOrIndexDisplay::None;
+        Ok(UniqueConstraint {
+            name,
+            index_name,
+            index_type_display,
+            index_type,
+            columns,
+            index_options,
+            characteristics,
+            nulls_distinct,
+        })
+    }
+
+    /// What both kinds of keys have: their columns, their sharding, and when they are checked.
+    fn key(
+        &mut self,
+        name: Option<Ident>,
+        columns: impl FnOnce(&mut Self) -> Result<Vec<IndexColumn>>,
+    ) -> Result<PrimaryKeyConstraint> {
+        let columns = columns(self)?;
+        let index_options = self.sharding(&columns)?;
+        self.refuse_index_parameters()?;
+        let characteristics = self.characteristics()?;
+        Ok(PrimaryKeyConstraint { name, index_name: None, index_type: None, columns, index_options, characteristics })
+    }
+
+    /// `CHECK (condition)`.
+    pub(super) fn check_constraint(&mut self, name: Option<Ident>) -> Result<CheckConstraint> {
+        self.expect("check")?;
+        let expr = Box::new(self.parenthesized(Self::expression)?);
+        self.refuse("no inherit", "NO INHERIT")?;
+        let when = self.characteristics()?.unwrap_or_default();
+        if when.deferrable == Some(true) || when.initially == Some(DeferrableInitial::Deferred) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "CHECK constraints cannot be marked DEFERRABLE"));
+        }
+        Ok(CheckConstraint { name, expr, enforced: when.enforced })
+    }
+}

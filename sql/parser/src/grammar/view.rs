@@ -1,0 +1,117 @@
+//! What is made of a query: views, materialized views, CREATE TABLE AS and SELECT INTO.
+
+use sql_error::SqlError;
+use sqlparser::ast::{ObjectType, Query, SelectInto, SetExpr, Statement};
+
+use super::{Grammar, Result};
+use crate::statement::StatementKind;
+use crate::table_statement::{KeptQuery, NewRelation, TableStatement};
+
+impl Grammar<'_, '_> {
+    /// `VIEW name [(column, …)] AS query`.
+    pub(super) fn create_view(&mut self, or_replace: bool, is_temporary: bool) -> Result<StatementKind> {
+        self.advance();
+        if self.at("if not") {
+            self.advance();
+            return self.unexpected();
+        }
+        let mut new = self.new_relation(is_temporary)?;
+        new.columns = self.optional_tuple(Self::name)?;
+        self.refuse("with (", "WITH (…) for a view")?;
+        let query = self.kept_query()?;
+        self.refuse_any("", &["with check option", "with cascaded check option", "with local check option"])?;
+        Ok(StatementKind::Table(Box::new(TableStatement::CreateView { new, query, or_replace })))
+    }
+
+    /// `MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] option … AS query [WITH [NO] DATA]`.
+    pub(super) fn create_materialized_view(&mut self) -> Result<StatementKind> {
+        self.expect("materialized view")?;
+        let mut new = self.new_relation(false)?;
+        new.columns = self.optional_tuple(Self::name)?;
+        self.table_options(&mut new)?;
+        let (query, with_data) = (self.kept_query()?, self.with_data()?);
+        Ok(StatementKind::Table(Box::new(TableStatement::CreateMaterialized { new, query, with_data })))
+    }
+
+    /// `AS query [WITH [NO] DATA]`.
+    pub(super) fn create_table_as(&mut self, new: NewRelation) -> Result<StatementKind> {
+        self.expect("as")?;
+        self.refuse("execute", "CREATE TABLE AS EXECUTE")?;
+        let (query, with_data) = (self.query()?, self.with_data()?);
+        Ok(StatementKind::Table(Box::new(TableStatement::CreateAs { new, query, with_data })))
+    }
+
+    /// `REFRESH MATERIALIZED VIEW name [WITH [NO] DATA]`.
+    pub(super) fn refresh(&mut self) -> Result<StatementKind> {
+        self.expect("refresh materialized view")?;
+        self.refuse("concurrently", "REFRESH MATERIALIZED VIEW CONCURRENTLY")?;
+        let (name, with_data) = (self.qualified_name()?, self.with_data()?);
+        Ok(StatementKind::Table(Box::new(TableStatement::Refresh { name, with_data })))
+    }
+
+    /// `[MATERIALIZED] VIEW [IF EXISTS] name change, …`.
+    pub(super) fn alter_view(&mut self) -> Result<StatementKind> {
+        let kind = if self.take("materialized") { ObjectType::MaterializedView } else { ObjectType::View };
+        self.expect("view")?;
+        let (if_exists, name) = (self.if_exists(), self.qualified_name()?);
+        self.changes(kind, if_exists, name)
+    }
+
+    /// `AS query`.
+    fn kept_query(&mut self) -> Result<KeptQuery> {
+        self.expect("as")?;
+        let (lexemes, first) = (&self.dialect.lexemes, self.parser.index());
+        let tree = self.query()?;
+        if self.dialect.as_of.borrow().is_some() {
+            return Err(SqlError::unsupported("AS OF SYSTEM TIME in a view"));
+        }
+        let bytes = lexemes.bytes(first).zip(lexemes.bytes(self.parser.index() - 1));
+        let text = bytes.map_or("", |(first, last)| &self.dialect.text[first.start..last.end]);
+        Ok(KeptQuery { tree, text: text.to_owned() })
+    }
+
+    fn with_data(&mut self) -> Result<bool> {
+        let is_without = self.behind("with", |grammar| {
+            let is_without = grammar.take("no");
+            grammar.expect("data").map(|()| is_without)
+        })?;
+        Ok(is_without != Some(true))
+    }
+
+    /// `[TEMPORARY | UNLOGGED] [TABLE] name`, behind INTO.
+    pub(super) fn selected_into(&mut self) -> Result<SelectInto> {
+        let is_word = self.peek_nth(1) != "from" && !matches!(self.peek_nth(1), ";" | crate::lexer::END);
+        let temporary = is_word && (self.take("temporary") || self.take("temp"));
+        let unlogged = is_word && !temporary && self.take("unlogged");
+        Ok(SelectInto { temporary, unlogged, table: self.take("table"), name: self.qualified_name()? })
+    }
+}
+
+/// A statement that stands by itself. If its first SELECT has an INTO, it makes a table.
+pub(super) fn select_into(statement: Statement) -> StatementKind {
+    let Statement::Query(mut query) = statement else { return StatementKind::Sql(statement) };
+    let Some(SelectInto { temporary: is_temporary, name, .. }) = take_into(&mut query) else {
+        return StatementKind::Sql(Statement::Query(query));
+    };
+    let new = NewRelation {
+        name,
+        columns: Vec::new(),
+        if_not_exists: false,
+        is_temporary,
+        on_commit: None,
+        options: Vec::new(),
+    };
+    StatementKind::Table(Box::new(TableStatement::CreateAs { new, query, with_data: true }))
+}
+
+fn take_into(query: &mut Query) -> Option<SelectInto> {
+    let mut body = &mut *query.body;
+    loop {
+        body = match body {
+            SetExpr::Select(select) => return select.into.take(),
+            SetExpr::Query(inner) => &mut inner.body,
+            SetExpr::SetOperation { left, .. } => left,
+            _ => return None,
+        };
+    }
+}

@@ -1,0 +1,86 @@
+//! The statements that make and change tables and views, of whose clauses sqlparser knows only some.
+
+use sqlparser::ast::{
+    AlterTableOperation, ColumnDef, ConstraintCharacteristics, Expr, Ident, IndexColumn, ObjectName, ObjectType,
+    OnCommit, Query, SqlOption, TableConstraint,
+};
+
+/// CREATE, ALTER or REFRESH of a table or a view.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum TableStatement {
+    /// `CREATE TABLE new (elements)`.
+    Create { new: NewRelation, elements: Vec<TableElement> },
+    /// `CREATE TABLE new AS query [WITH [NO] DATA]`, `SELECT … INTO new …`.
+    CreateAs { new: NewRelation, query: Box<Query>, with_data: bool },
+    /// `CREATE [OR REPLACE] VIEW new AS query`.
+    CreateView { new: NewRelation, query: KeptQuery, or_replace: bool },
+    /// `CREATE MATERIALIZED VIEW new AS query [WITH [NO] DATA]`.
+    CreateMaterialized { new: NewRelation, query: KeptQuery, with_data: bool },
+    /// `REFRESH MATERIALIZED VIEW name [WITH [NO] DATA]`.
+    Refresh { name: ObjectName, with_data: bool },
+    /// `ALTER kind [IF EXISTS] name changes`.
+    Alter { kind: ObjectType, if_exists: bool, name: ObjectName, changes: Vec<TableChange> },
+}
+
+/// What all statements say that make a table or a view.
+#[derive(Clone, Debug)]
+pub struct NewRelation {
+    /// Its name.
+    pub name: ObjectName,
+    /// The names of its first columns, where a query gives it the columns.
+    pub columns: Vec<Ident>,
+    /// IF NOT EXISTS.
+    pub if_not_exists: bool,
+    /// TEMPORARY.
+    pub is_temporary: bool,
+    /// ON COMMIT.
+    pub on_commit: Option<OnCommit>,
+    /// `WITH (…)` and TABLESPACE.
+    pub options: Vec<SqlOption>,
+}
+
+/// The query of a view.
+#[derive(Clone, Debug)]
+pub struct KeptQuery {
+    /// Its tree.
+    pub tree: Box<Query>,
+    /// Its text, as it is written.
+    pub text: String,
+}
+
+/// One of what stands in the parentheses of CREATE TABLE.
+#[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "they are few, and short-lived")]
+pub enum TableElement {
+    /// A column with its own constraints.
+    Column(ColumnDef),
+    /// PRIMARY KEY, UNIQUE, CHECK or FOREIGN KEY.
+    Constraint(TableConstraint),
+    /// EXCLUDE.
+    Exclusion(ExclusionConstraint),
+    /// `LIKE table`, and the words behind INCLUDING that no later EXCLUDING takes back.
+    Like(ObjectName, Vec<&'static str>),
+}
+
+/// `[CONSTRAINT name] EXCLUDE [USING method] (element WITH operator, …) [WHERE (predicate)]`.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct ExclusionConstraint {
+    pub name: Option<Ident>,
+    pub method: Option<Ident>,
+    pub elements: Vec<IndexColumn>,
+    pub operators: Vec<String>,
+    pub predicate: Option<Expr>,
+    pub characteristics: Option<ConstraintCharacteristics>,
+}
+
+/// One of what ALTER TABLE does.
+#[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "they are few, and short-lived")]
+pub enum TableChange {
+    /// What sqlparser has a tree for.
+    Sql(AlterTableOperation),
+    /// `ADD … EXCLUDE …`.
+    AddExclusion(ExclusionConstraint),
+}

@@ -1,0 +1,79 @@
+//! SET CONSTRAINTS, and the checks that a transaction has put off until its commit.
+
+use std::sync::Arc;
+
+use sql_bind::name_parts;
+use sql_context::names::unaliased_schema;
+use sql_error::{RetryScope, SqlError, code};
+use sql_execute::Running;
+use sql_execute::dml::constraints::check_deferred;
+use sqlparser::ast::ObjectName;
+
+use super::{Outcome, Session, done};
+
+/// How often the checks before a commit are begun anew because what they have read has changed meanwhile.
+const CHECK_ATTEMPTS: u32 = 16;
+
+impl Session {
+    pub(super) async fn set_constraints(
+        &mut self,
+        names: &[ObjectName],
+        are_deferred: bool,
+    ) -> Result<Outcome, SqlError> {
+        if !self.open.explicit {
+            let message = "SET CONSTRAINTS can only be used in transaction blocks";
+            self.warning(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, message));
+        }
+        let (running, mut constraints) = (self.running(Arc::from([])), Vec::new());
+        for name in names {
+            constraints.append(&mut constraints_named(&running, name, are_deferred)?);
+        }
+        self.deferred.set_mode(&constraints, are_deferred);
+        if !are_deferred {
+            check_deferred(&running, false).await?;
+        }
+        done("SET CONSTRAINTS")
+    }
+
+    /// What is left to do before the open transaction commits, as one more statement of it.
+    pub(super) async fn before_commit(&mut self) -> Result<(), SqlError> {
+        let running = self.running(Arc::from([]));
+        let mut attempt = 0;
+        loop {
+            attempt += 1;
+            let mark = running.transaction.statement();
+            match check_deferred(&running, true).await {
+                Err(error) if error.retry == RetryScope::Statement && attempt < CHECK_ATTEMPTS => {
+                    running.transaction.rewind(mark)?;
+                }
+                Err(error) => return Err(of_whole_transaction(error)),
+                Ok(()) => return self.act_on_commit().await.map_err(of_whole_transaction),
+            }
+        }
+    }
+}
+
+/// An error that no statement can be executed again for.
+pub(super) fn of_whole_transaction(error: SqlError) -> SqlError {
+    if error.retry == RetryScope::Statement { error.retrying(RetryScope::Transaction) } else { error }
+}
+
+/// The OIDs of all constraints of a name in the first schema that has one.
+fn constraints_named(running: &Running, name: &ObjectName, are_deferred: bool) -> Result<Vec<u32>, SqlError> {
+    let (Running { catalog, view, .. }, mut parts) = (running, name_parts(name)?);
+    let name = parts.pop().unwrap_or_default();
+    let path = parts.pop().map_or_else(|| view.search_path.clone(), |schema| vec![schema]);
+    for schema in
+        path.iter().filter_map(|name| catalog.schema(view.database_id, unaliased_schema(name, &view.search_path)))
+    {
+        let all = catalog.tables().filter(|table| table.schema_id == schema.id).flat_map(|table| table.constraints());
+        let found: Vec<_> = all.filter(|(_, own, _)| *own == name).collect();
+        if are_deferred && found.iter().any(|(.., when)| when.is_immediate()) {
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable")));
+        }
+        if !found.is_empty() {
+            return Ok(found.into_iter().map(|(id, ..)| id).collect());
+        }
+    }
+    Err(SqlError::new(code::UNDEFINED_OBJECT, format!("constraint \"{name}\" does not exist")))
+}

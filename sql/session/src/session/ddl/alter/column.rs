@@ -1,0 +1,329 @@
+//! ALTER TABLE, as far as it is about columns.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::{Binder, Clause, find_type, normalize};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{ColumnDescriptor, Descriptor, Table, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_execute::dml::rules::default_of;
+use sql_parser::{Statement, TableChange, check_kept};
+use sql_types::numeric::precision_and_scale;
+use sql_types::{Datum, PgType, Type, TypeSettings, to_text};
+use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation as Operation};
+
+use crate::session::Session;
+use crate::session::ddl::build::name_of_column;
+use crate::session::ddl::foreign_key::check_columns;
+use crate::session::ddl::kept::{functions, needs_column, renamed};
+use crate::session::ddl::verify::null_in;
+use crate::session::ddl::{dependents, sequence};
+
+impl Session {
+    /// A column whose value is the same in all rows there are is added without touching them.
+    pub(super) async fn add_column(
+        &mut self,
+        statement: &Statement,
+        table: Arc<Table>,
+        definition: &ast::ColumnDef,
+        if_not_exists: bool,
+    ) -> Result<Arc<Table>, SqlError> {
+        let name = normalize(&definition.name);
+        match check_column_name(&table, &name) {
+            Err(error) if if_not_exists => {
+                self.notice(format!("{}, skipping", error.message));
+                return Ok(table);
+            }
+            checked => checked?,
+        }
+        let mut builder = self.builder(&table, statement);
+        builder.add_column(definition).await?;
+        builder.verify()?;
+        for sequence in builder.sequences {
+            self.put_descriptor(Descriptor::Sequence(sequence)).await?;
+        }
+        let (mut descriptor, context) = (builder.table, self.context());
+        let has_new_key = descriptor.primary.id != table.primary.id || descriptor.indexes.len() > table.indexes.len();
+        let column = descriptor.columns.last_mut().ok_or_else(|| SqlError::internal("no column was added"))?;
+        let default = default_of(column, &context.catalog, &context.session)?;
+        let mut new = if default.is_volatile() || has_new_key || column.generated.is_some() {
+            self.rewrite(&table, descriptor, BTreeMap::new()).await?
+        } else {
+            column.missing = self.missing_value(&table, column, &default).await?;
+            let new = self.put_table(descriptor).await?;
+            if new.checks.len() > table.checks.len() {
+                self.verify_rows(&new).await?;
+            }
+            new
+        };
+        for key in &builder.foreign_keys {
+            new = self.add_foreign_key(&new, key, false).await?;
+        }
+        Ok(new)
+    }
+
+    /// The text of what a new column has in the rows that are there.
+    async fn missing_value(
+        &mut self,
+        table: &Table,
+        column: &ColumnDescriptor,
+        default: &Expr,
+    ) -> Result<Option<String>, SqlError> {
+        let context = self.context();
+        let value = match default.eval(&EvalContext::new(functions(&context))) {
+            // A domain refuses only what a row would get.
+            Err(error) if error.code.starts_with("23") && !self.has_rows(table).await? => Datum::Null,
+            value => value?,
+        };
+        if value.is_null() && !column.nullable && self.has_rows(table).await? {
+            return Err(null_in(&column.name, &table.name));
+        }
+        Ok((!value.is_null()).then(|| to_text(&value, column.ty, column.typmod, &TypeSettings::default())))
+    }
+
+    /// Drops the column of this ID, if it is still there, with the indexes and constraints of its table that have it.
+    pub(in crate::session::ddl) async fn drop_column(
+        &mut self,
+        mut table: Arc<Table>,
+        id: u32,
+        cascade: bool,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (Some(column), context) = (table.column_by_id(id).cloned(), self.context()) else { return Ok(table) };
+        let what = format!("column {} of table {}", column.label(), table.name);
+        if column.is_row_id() {
+            return Err(SqlError::unsupported("dropping the hidden row ID"));
+        }
+        for other in generated_from(&table.clone(), id, &context) {
+            if !cascade && !other.is_virtual() {
+                let detail = format!("column {} of table {} depends on {what}", other.name, table.name);
+                return Err(dependents::still_needed(&what, detail));
+            }
+            table = Box::pin(self.drop_column(table, other.id, cascade)).await?;
+        }
+        let catalog = self.context().catalog;
+        let is_own =
+            |key: &sql_catalog::ForeignKeyDescriptor| table.foreign_keys.contains(key) && key.columns.contains(&id);
+        let mut all = dependents::foreign_keys(&catalog, &table, &what, |key| {
+            key.referenced_columns.contains(&id) && !is_own(key)
+        });
+        all.append(&mut dependents::views(&catalog, &table, Some(id), &what));
+        self.drop_dependents(&what, all, cascade).await?;
+        table = self.table_to_change_by_id(table.id).await?;
+        if table.primary.column_ids().any(|own| own == id) {
+            table = self.drop_constraint(&table, table.primary.id, true).await?;
+        }
+        let mut descriptor = table.descriptor().clone();
+        for index in table.indexes.iter().filter(|index| index.column_ids().any(|own| own == id)) {
+            self.remove_index(&mut descriptor, index.id);
+        }
+        descriptor.checks.retain(|check| !needs_column(&table, &check.expression, id, &context));
+        descriptor.foreign_keys.retain(|key| !key.columns.contains(&id));
+        descriptor.columns.retain(|column| column.id != id);
+        if let Some(sequence) = column.sequence_id {
+            self.delete_descriptor(sequence).await?;
+        }
+        self.put_table(descriptor).await
+    }
+
+    pub(super) async fn rename_column(
+        &mut self,
+        table: &Table,
+        old: &ast::Ident,
+        new: &ast::Ident,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (old, new) = (normalize(old), name_of_column(new)?);
+        let missing = |_| SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
+        let position = find_column(table, &old).map_err(missing)?;
+        check_column_name(table, &new)?;
+        // Even one that it does not use could take the name of one that it finds elsewhere.
+        self.refuse_under_views(table, None, "renaming a column of a relation")?;
+        let descriptor = renamed(table, &self.context(), |table| table.columns[position].name = new)?;
+        self.put_table(descriptor).await
+    }
+
+    pub(super) async fn alter_column(
+        &mut self,
+        statement: &Statement,
+        table: &Arc<Table>,
+        name: &str,
+        operation: &AlterColumnOperation,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (position, mut builder) = (find_column(table, name)?, self.builder(table, statement));
+        let column = &mut builder.table.columns[position];
+        match operation {
+            AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault
+                if column.generated.is_some() =>
+            {
+                return Err(SqlError::syntax(format!(
+                    "column \"{name}\" of relation \"{}\" is a generated column",
+                    table.name
+                )));
+            }
+            AlterColumnOperation::SetDefault { value } => builder.set_default(name, value)?,
+            AlterColumnOperation::DropDefault => column.default = None,
+            AlterColumnOperation::DropNotNull if table.primary.column_ids().any(|id| id == column.id) => {
+                return Err(SqlError::new(
+                    code::INVALID_TABLE_DEFINITION,
+                    format!("column \"{name}\" is in a primary key"),
+                ));
+            }
+            AlterColumnOperation::DropNotNull => column.nullable = true,
+            AlterColumnOperation::SetNotNull => column.nullable = false,
+            other => return Err(SqlError::unsupported(format!("ALTER COLUMN {other}"))),
+        }
+        let new = self.put_table(builder.table).await?;
+        if table.columns[position].nullable && !new.columns[position].nullable {
+            self.verify_rows(&new).await?;
+        }
+        Ok(new)
+    }
+
+    /// All `ALTER COLUMN … TYPE` of a statement. The table is written anew, unless each stored value is one of its new type as it is.
+    pub(super) async fn alter_types(
+        &mut self,
+        statement: &Statement,
+        table: &Arc<Table>,
+        changes: &[&TableChange],
+    ) -> Result<Arc<Table>, SqlError> {
+        let (mut builder, context) = (self.builder(table, statement), self.context());
+        let (mut values, mut rewrites) = (BTreeMap::new(), false);
+        for change in changes {
+            let TableChange::Sql(Operation::AlterColumn { column_name, op }) = change else { continue };
+            let AlterColumnOperation::SetDataType { data_type, using, .. } = op else { continue };
+            let position = find_column(table, &normalize(column_name))?;
+            let (old, column) = (&table.columns[position], &mut builder.table.columns[position]);
+            self.refuse_under_views(table, Some(old.id), "changing the type of a column")?;
+            let Type { base, typmod, domain, .. } = find_type(&context.catalog, &context.session, data_type)?;
+            (column.ty, column.typmod, column.domain) = (base, typmod, domain);
+            if values.insert(old.id, new_value(statement, table, column, using.as_ref(), &context)?).is_some() {
+                return Err(SqlError::unsupported(format!("changing the type of column \"{}\" twice", old.name)));
+            }
+            let is_derived_from = check_retypable(table, old, &context)?;
+            rewrites |= using.is_some() || is_derived_from || !is_widened(old, column);
+            if let Some(counter) = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id)) {
+                self.put_descriptor(Descriptor::Sequence(sequence::retyped(counter, base)?)).await?;
+            }
+        }
+        builder.verify()?;
+        let changed: Vec<u32> = values.keys().copied().collect();
+        let new = match rewrites {
+            true => self.rewrite(table, builder.table, values).await?,
+            false => self.put_table(builder.table).await?,
+        };
+        self.verify_foreign_keys_of(&new, &changed, rewrites).await.map(|()| new)
+    }
+
+    /// The foreign keys from and to these columns, whose types have changed, and perhaps their values.
+    async fn verify_foreign_keys_of(
+        &mut self,
+        table: &Arc<Table>,
+        columns: &[u32],
+        have_new_values: bool,
+    ) -> Result<(), SqlError> {
+        let (catalog, has_any) = (self.context().catalog, |ids: &[u32]| ids.iter().any(|id| columns.contains(id)));
+        let own = table.foreign_keys.iter().filter(|key| has_any(&key.columns)).map(|key| (table, key));
+        let referring = catalog.references_to(table.id).filter(|(_, key)| has_any(&key.referenced_columns));
+        for (of, key) in own.chain(referring).collect::<Vec<_>>() {
+            let (of, referenced) =
+                (self.table_to_change_by_id(of.id).await?, self.table_to_change_by_id(key.referenced_table).await?);
+            check_columns(key, &of, &referenced)?;
+            if have_new_values && !key.not_valid {
+                self.verify_foreign_key(&of, key).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What a column that has its new type gets, of the old row. Its default must fit it too.
+fn new_value(
+    statement: &Statement,
+    table: &Arc<Table>,
+    column: &ColumnDescriptor,
+    using: Option<&ast::Expr>,
+    context: &Context,
+) -> Result<Expr, SqlError> {
+    let mut binder = Binder::of_statement(functions(context), statement, &[]);
+    binder.add_table(table, &table.name)?;
+    let ty = context.session.types.type_name(column.full_type().declared(), column.typmod);
+    let cannot = |what: &str| {
+        let message = format!("{what}column \"{}\" cannot be cast automatically to type {ty}", column.name);
+        SqlError::new(code::DATATYPE_MISMATCH, message)
+    };
+    let value = match using {
+        Some(using) => {
+            check_kept(using)?;
+            binder.in_clause(Clause::Plain("transform expression"), |binder| binder.bind(using))?
+        }
+        None => binder.column(find_column(table, &column.name)?),
+    };
+    let value = binder.assign(value, column).map_err(|error| match (error.code, using) {
+        (code::DATATYPE_MISMATCH, Some(_)) => {
+            cannot("result of USING clause for ").hint("You might need to add an explicit cast.")
+        }
+        (code::DATATYPE_MISMATCH, None) => {
+            cannot("").hint(format!("You might need to specify \"USING {}::{ty}\".", column.name))
+        }
+        _ => error,
+    })?;
+    if column.default.is_some() {
+        default_of(column, &context.catalog, &context.session).map_err(|_| cannot("default for "))?;
+    }
+    Ok(value)
+}
+
+/// Refuses a column that something needs as it is. Answers whether an index has an expression of it.
+fn check_retypable(table: &Table, column: &ColumnDescriptor, context: &Context) -> Result<bool, SqlError> {
+    let derived = generated_from(table, column.id, context);
+    if derived.iter().any(|other| !other.is_virtual()) {
+        return Err(SqlError::new(
+            code::FEATURE_NOT_SUPPORTED,
+            "cannot alter type of a column used by a generated column",
+        ));
+    }
+    let is_changed = |id: u32| id == column.id || derived.iter().any(|other| other.id == id);
+    if table.all_indexes().any(|index| !index.partitions.is_empty() && index.column_ids().any(is_changed)) {
+        return Err(SqlError::unsupported("changing the type of a column of a partitioned index"));
+    }
+    Ok(!derived.is_empty())
+}
+
+/// The generated and the virtual columns that are computed from the one of this ID.
+fn generated_from<'t>(table: &'t TableDescriptor, id: u32, context: &Context) -> Vec<&'t ColumnDescriptor> {
+    let needs = |text: &String| needs_column(table, text, id, context);
+    table.columns.iter().filter(|column| column.generated.as_ref().is_some_and(needs)).collect()
+}
+
+/// Whether every stored value of a column is, as it is, one of its new type.
+fn is_widened(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
+    use PgType::{Int2, Int4, Int8, Text, Varchar};
+    let is_wider = match (old.ty, new.ty) {
+        (Int2, Int4 | Int8) | (Int4, Int8) => true,
+        (Text | Varchar, Text | Varchar) => holds_all(Varchar, old.typmod, new.typmod),
+        (from, to) => from == to && holds_all(to, old.typmod, new.typmod),
+    };
+    is_wider && (new.domain.is_none() || new.domain == old.domain)
+}
+
+/// Whether every value of a type with one typmod is, as it is stored, one with another.
+fn holds_all(ty: PgType, old: i32, new: i32) -> bool {
+    if new < 0 || old < 0 {
+        return new < 0;
+    }
+    match (ty.element().unwrap_or(ty), precision_and_scale(old), precision_and_scale(new)) {
+        // Digits behind the point are kept as they were written.
+        (PgType::Numeric, Some((old, old_scale)), Some((new, new_scale))) => new >= old && new_scale == old_scale,
+        (PgType::Numeric, _, _) => false,
+        // Their modifiers are no upper bounds.
+        (PgType::Bit | PgType::Interval, ..) => new == old,
+        _ => new >= old,
+    }
+}
+
+fn check_column_name(table: &Table, name: &str) -> Result<(), SqlError> {
+    let message = || format!("column \"{name}\" of relation \"{}\" already exists", table.name);
+    table.column(name).map_or(Ok(()), |_| Err(SqlError::new(code::DUPLICATE_COLUMN, message())))
+}

@@ -1,0 +1,148 @@
+//! ALTER TABLE, as far as it is about constraints.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::Binder;
+use sql_catalog::Table;
+use sql_context::names::is_named;
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+use sqlparser::ast::TableConstraint;
+
+use crate::session::Session;
+use crate::session::ddl::build::check_constraint_name;
+use crate::session::ddl::index_definition::IndexDefinition;
+use crate::session::ddl::kept::functions;
+use crate::session::ddl::{dependents, exists_already};
+
+impl Session {
+    pub(super) async fn add_constraint(
+        &mut self,
+        statement: &Statement,
+        table: &Arc<Table>,
+        constraint: &TableConstraint,
+        not_valid: bool,
+    ) -> Result<Arc<Table>, SqlError> {
+        let mut builder = self.builder(table, statement);
+        match constraint {
+            TableConstraint::ForeignKey(key) => self.add_foreign_key(table, key, not_valid).await,
+            TableConstraint::Check(_) => {
+                builder.add_constraint(constraint).await?;
+                builder.verify()?;
+                builder.table.checks.last_mut().into_iter().for_each(|added| added.not_valid = not_valid);
+                let new = self.put_table(builder.table).await?;
+                if not_valid { Ok(new) } else { self.verify_rows(&new).await.map(|()| new) }
+            }
+            _ if not_valid => Err(SqlError::unsupported(format!("{constraint} NOT VALID"))),
+            TableConstraint::Unique(unique) => {
+                self.add_index(statement, table, IndexDefinition::of_unique(unique, &statement.annotations)?).await
+            }
+            _ => {
+                builder.add_constraint(constraint).await?;
+                self.rewrite(table, builder.table, BTreeMap::new()).await
+            }
+        }
+    }
+
+    pub(super) async fn validate_constraint(&mut self, table: &Arc<Table>, name: &str) -> Result<Arc<Table>, SqlError> {
+        let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+        let of_check = descriptor.checks.iter_mut().find(|check| check.id == id).map(|check| &mut check.not_valid);
+        let of_key = descriptor.foreign_keys.iter_mut().find(|key| key.id == id).map(|key| &mut key.not_valid);
+        let Some(not_valid) = of_check.or(of_key) else {
+            let message = format!(
+                "constraint \"{name}\" of relation \"{}\" is not a foreign key or check constraint",
+                table.name
+            );
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+        };
+        if !std::mem::take(not_valid) {
+            return Ok(table.clone());
+        }
+        let new = self.put_table(descriptor).await?;
+        match new.foreign_keys.iter().find(|key| key.id == id) {
+            Some(key) => {
+                self.use_tables(&[key.referenced_table]).await?;
+                self.verify_foreign_key(&new, key).await?;
+            }
+            None => self.verify_rows(&new).await?,
+        }
+        Ok(new)
+    }
+
+    pub(super) async fn rename_constraint(
+        &mut self,
+        table: &Table,
+        old: &str,
+        new: String,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (id, mut descriptor) = (named(table, old)?, table.descriptor().clone());
+        if table.all_indexes().any(|index| index.id == id)
+            && self.context().catalog.relation(table.schema_id, &new).is_some()
+        {
+            return Err(exists_already(&new));
+        }
+        check_constraint_name(table, &new)?;
+        let indexes = std::iter::once(&mut descriptor.primary).chain(&mut descriptor.indexes);
+        let names = indexes
+            .map(|index| (index.id, &mut index.name))
+            .chain(descriptor.checks.iter_mut().map(|check| (check.id, &mut check.name)))
+            .chain(descriptor.foreign_keys.iter_mut().map(|key| (key.id, &mut key.name)));
+        names.filter(|(own, _)| *own == id).for_each(|(_, name)| name.clone_from(&new));
+        self.put_table(descriptor).await
+    }
+
+    /// Drops the constraint of this OID. Without its primary key a table is written anew, under a hidden row ID.
+    pub(super) async fn drop_constraint(
+        &mut self,
+        table: &Table,
+        id: u32,
+        cascade: bool,
+    ) -> Result<Arc<Table>, SqlError> {
+        if let Some(index) = table.all_indexes().find(|index| index.id == id) {
+            let (what, on) =
+                (format!("constraint {} on table {}", index.name, table.name), format!("index {}", index.name));
+            let referring =
+                dependents::foreign_keys(&self.context().catalog, table, &on, |key| key.referenced_index == id);
+            self.drop_dependents(&what, referring, cascade).await?;
+        }
+        let table = self.table_to_change_by_id(table.id).await?;
+        if table.primary.id == id {
+            let nothing = Statement::empty();
+            let mut builder = self.builder(&table, &nothing);
+            builder.set_row_id().await?;
+            let new = self.rewrite(&table, builder.table, BTreeMap::new()).await?;
+            return self.verify_views(&new).map(|()| new);
+        }
+        let mut descriptor = table.descriptor().clone();
+        descriptor.checks.retain(|check| check.id != id);
+        descriptor.foreign_keys.retain(|key| key.id != id);
+        self.remove_index(&mut descriptor, id);
+        self.put_table(descriptor).await
+    }
+
+    /// A view may group by a primary key alone, and select what that determines.
+    fn verify_views(&mut self, table: &Table) -> Result<(), SqlError> {
+        let context = self.context();
+        for (view, definition) in
+            context.catalog.views_on(table.id).filter_map(|view| Some((view, view.view.as_ref()?)))
+        {
+            let bound = Binder::new(functions(&context), "", &[]).view_query(view.id, definition);
+            if bound.is_err_and(|error| error.code == code::GROUPING_ERROR) {
+                let message = format!(
+                    "cannot drop the primary key of table {} because view {} depends on it",
+                    table.name, view.name
+                );
+                return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message).hint("Drop the view first."));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The OID of a table's constraint.
+pub(super) fn named(table: &Table, name: &str) -> Result<u32, SqlError> {
+    let found = table.constraints().find(|(_, own, _)| is_named(own, name));
+    let message = || format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
+    found.map(|(id, ..)| id).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message()))
+}

@@ -1,0 +1,100 @@
+//! The expressions over a row that a table keeps as text: checks, generated columns, and those of indexes.
+
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use sql_bind::tree;
+use sql_bind::{Binder, normalize};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Table, TableDescriptor};
+use sql_error::SqlError;
+use sql_functions::FunctionContext;
+use sql_parser::{check_kept, parse_expression};
+use sqlparser::ast::{self, Expr, Ident};
+
+/// The text that is kept of an expression.
+///
+/// # Errors
+/// 54001 when it nests too deeply.
+pub(super) fn kept(expr: &Expr) -> Result<String, SqlError> {
+    check_kept(expr).map(|()| expr.to_string())
+}
+
+/// A table that is not written yet, to bind expressions to.
+pub(super) fn draft(table: &TableDescriptor) -> Arc<Table> {
+    Arc::new(Table::new(table.clone(), clock::Timestamp::MIN))
+}
+
+/// The same without its virtual columns, whose own expressions may not bind.
+pub(super) fn bare_draft(table: &TableDescriptor) -> Arc<Table> {
+    let mut table = table.clone();
+    table.columns.retain(|column| !column.is_virtual());
+    Arc::new(Table::new(table, clock::Timestamp::MIN))
+}
+
+/// What a binder is given.
+pub(super) fn functions(Context { catalog, session }: &Context) -> FunctionContext<'_> {
+    FunctionContext { catalog, session }
+}
+
+/// Whether an expression of a table cannot do without the column of this ID.
+pub(super) fn needs_column(table: &TableDescriptor, text: &str, column_id: u32, context: &Context) -> bool {
+    let mut without = table.clone();
+    without.columns.retain(|column| column.id != column_id);
+    bind(&without, text, context).is_err()
+}
+
+/// Gives a table and its columns the names that `rename` gives them, in its expressions too.
+///
+/// # Errors
+/// 0A000 where an expression would not mean the same afterwards.
+pub(super) fn renamed(
+    old: &TableDescriptor,
+    context: &Context,
+    rename: impl FnOnce(&mut TableDescriptor),
+) -> Result<TableDescriptor, SqlError> {
+    let mut new = old.clone();
+    rename(&mut new);
+    let (names, respelled) = (new.clone(), &mut new);
+    let respell = |name: &mut Ident| {
+        let column = old.column(&normalize(name)).and_then(|column| names.column_by_id(column.id));
+        if let Some(column) = column.filter(|column| column.name != normalize(name)) {
+            *name = Ident::new(sql_context::names::quote_identifier(&column.name));
+        }
+    };
+    let generated = respelled.columns.iter_mut().filter_map(|column| column.generated.as_mut());
+    for text in generated.chain(respelled.checks.iter_mut().map(|check| &mut check.expression)) {
+        let (mut expr, meant) = (parse_expression(text)?, bind(old, text, context)?);
+        for_each_part(&mut expr, |part| {
+            if let Expr::CompoundIdentifier(parts) = part
+                && let Some(name) = parts.pop()
+            {
+                *part = Expr::Identifier(name);
+            }
+            if let Expr::Identifier(name) = part {
+                respell(name);
+            }
+        });
+        *text = expr.to_string();
+        if !bind(&names, text, context).is_ok_and(|means| means == meant) {
+            return Err(SqlError::unsupported("a new name that an expression of the table cannot follow")
+                .hint("Drop the constraint or the index, and add it again afterwards."));
+        }
+    }
+    Ok(new)
+}
+
+fn bind(table: &TableDescriptor, text: &str, context: &Context) -> Result<tree::Expr, SqlError> {
+    let mut binder = Binder::new(functions(context), "", &[]);
+    binder.add_table(&bare_draft(table), &table.name)?;
+    binder.bind(&parse_expression(text)?)
+}
+
+/// Visits an expression and all that it is made of.
+pub(super) fn for_each_part(expr: &mut Expr, mut visit: impl FnMut(&mut Expr)) {
+    let ControlFlow::Continue(()) = ast::visit_expressions_mut(expr, |part| {
+        visit(part);
+        ControlFlow::<Infallible>::Continue(())
+    });
+}

@@ -1,0 +1,116 @@
+//! Temporary tables, views and sequences: ordinary ones in a schema that only their session sees, and that goes with it.
+//!
+//! ```text
+//!   the session ends ─▶ it drops its schema
+//!   that fails, or its node is killed ─▶ the node drops it, at the latest after its next start; any node does once that one is decommissioned
+//! ```
+//!
+//! Source: CockroachDB's temporary schemas.
+
+use std::sync::Arc;
+
+use sql_bind::name_parts;
+use sql_catalog::{Descriptor, OnCommit, SchemaDescriptor};
+use sql_error::{SqlError, code};
+use sqlparser::ast::ObjectName;
+
+use super::place;
+use crate::session::{Session, SessionParams};
+use crate::shared::Shared;
+
+impl Session {
+    /// The schema that a new table, view or sequence goes to, and its name. Makes the transaction one that changes the database.
+    pub(super) async fn place_relation(
+        &mut self,
+        name: &ObjectName,
+        is_temporary: bool,
+    ) -> Result<(u32, String), SqlError> {
+        self.begin_ddl().await?;
+        let ((_, catalog, view), mut parts) = (self.ddl(), name_parts(name)?);
+        let (own, schema) = (parts.pop().unwrap_or_default(), parts.pop());
+        match schema.map(|schema| schema == "pg_temp" || schema == view.temporary_schema) {
+            Some(false) if is_temporary => {
+                let message = "cannot create temporary relation in non-temporary schema";
+                return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+            }
+            Some(false) | None if !is_temporary => return place(&catalog, &view, name),
+            _ => self.has_temporary = true,
+        }
+        if let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) {
+            return Ok((schema.id, own));
+        }
+        let (id, name, owner) =
+            (self.shared.manager.allocate_id().await?, view.temporary_schema.clone(), view.user.clone());
+        self.put_descriptor(Descriptor::Schema(SchemaDescriptor { id, database_id: view.database_id, name, owner }))
+            .await?;
+        Ok((id, own))
+    }
+
+    /// Does what the session's tables say for ON COMMIT.
+    pub(in crate::session) async fn act_on_commit(&mut self) -> Result<(), SqlError> {
+        let is_read_only = self.is_read_only();
+        let (handle, catalog, view) = self.ddl();
+        let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) else { return Ok(()) };
+        let is_due = |table: &&Arc<sql_catalog::Table>| match table.on_commit {
+            Some(OnCommit::Drop) => true,
+            Some(OnCommit::DeleteRows) => {
+                let is_new = handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(&table.id));
+                is_new || (handle.pin.has_used(table.id) && !is_read_only && !handle.transaction.is_historical())
+            }
+            None => false,
+        };
+        let due: Vec<_> = catalog.tables().filter(|table| table.schema_id == schema.id).filter(is_due).collect();
+        for table in due {
+            if table.on_commit == Some(OnCommit::Drop) {
+                self.drop_with_dependents(table.id).await?;
+            } else {
+                let table = self.table_to_change_by_id(table.id).await?;
+                self.put_emptied(table.descriptor().clone()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops a temporary schema of the session's database, if it is there, in the open transaction.
+    pub(in crate::session) async fn drop_temporary_schema(&mut self, name: &str) -> Result<(), SqlError> {
+        self.begin_ddl().await?;
+        let (_, catalog, view) = self.ddl();
+        match catalog.schema(view.database_id, name) {
+            Some(schema) => self.drop_schema_with_contents(schema.id).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The same in a transaction of its own. If that fails, the schema is left to [`Session::sweep_temporary_schemas`].
+    pub(in crate::session) async fn drop_temporary_schema_alone(mut self, name: &str) {
+        let dropped = match self.drop_temporary_schema(name).await {
+            Ok(()) => self.commit().await.map(drop),
+            failed => failed,
+        };
+        if let Err(error) = dropped {
+            tracing::info!(%error, schema = name, "temporary tables are not dropped yet");
+            self.roll_back().await;
+        }
+    }
+
+    /// Has a node drop, for as long as it runs, the temporary schemas whose sessions are gone.
+    pub fn sweep_temporary_schemas(shared: &Arc<Shared>) {
+        let (node, pause) = (Arc::downgrade(shared), shared.sweep_interval);
+        shared.tasks.spawn("drop orphaned temporary tables", async move {
+            loop {
+                tokio::time::sleep(pause).await;
+                let Some(shared) = node.upgrade() else { return };
+                let catalog = shared.manager.current();
+                for schema in catalog.schemas().filter(|schema| shared.is_orphaned(&schema.name)) {
+                    let database = catalog.database_by_id(schema.database_id).map(|database| database.name.clone());
+                    let (user, database) = (schema.owner.clone(), database.unwrap_or_default());
+                    if let Ok(session) =
+                        Session::open(shared.clone(), SessionParams { user, database, ..Default::default() }).await
+                    {
+                        session.drop_temporary_schema_alone(&schema.name).await;
+                    }
+                }
+            }
+        });
+    }
+}

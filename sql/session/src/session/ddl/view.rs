@@ -1,0 +1,161 @@
+//! CREATE VIEW, CREATE MATERIALIZED VIEW, REFRESH MATERIALIZED VIEW.
+
+use std::sync::Arc;
+
+use sql_bind::{Binder, Output, Query, name_parts};
+use sql_catalog::{RelationRef, Table, TableDescriptor, ViewDefinition};
+use sql_error::stack::KEPT_LEVELS_MAX;
+use sql_error::{SqlError, code};
+use sql_execute::Running;
+use sql_execute::dml::insert::InsertPlan;
+use sql_execute::dml::modification::{Modification, WithSteps};
+use sql_parser::{KeptQuery, NewRelation, Statement};
+use sql_plan::QueryPlan;
+use sqlparser::ast::ObjectName;
+
+use super::build::TableBuilder;
+use super::create::add_columns_of_query;
+use super::kept::functions;
+use crate::session::{Outcome, Session, done};
+
+impl Session {
+    pub(super) async fn create_view(
+        &mut self,
+        statement: &Statement,
+        new: &NewRelation,
+        query: &KeptQuery,
+        or_replace: bool,
+    ) -> Result<Outcome, SqlError> {
+        self.begin_ddl().await?;
+        let (_, definition) = self.define_view(statement, 0, query)?;
+        let is_temporary = new.is_temporary || self.reads_temporary(&definition);
+        let (schema_id, name) = self.place_relation(&new.name, is_temporary).await?;
+        if is_temporary && !new.is_temporary {
+            self.notice(format!("view \"{name}\" will be a temporary view"));
+        }
+        let old = match self.context().catalog.relation(schema_id, &name) {
+            Some(RelationRef::Table(id)) if or_replace => Some(self.table_to_change_by_id(id).await?),
+            _ => None,
+        };
+        let blank = match &old {
+            Some(old) if !old.is_plain_view() => {
+                return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
+            }
+            Some(old) => TableDescriptor { columns: Vec::new(), next_column_id: 1, ..old.descriptor().clone() },
+            None => self.begin_relation(new, is_temporary).await?.ok_or_else(|| super::exists_already(&name))?,
+        };
+        let view = self.view_of(statement, &blank, new, query)?.table;
+        match old {
+            Some(old) => self.check_replacement(&old, &view)?,
+            None => self.mark_created(view.id),
+        }
+        self.put_table(view).await?;
+        done("CREATE VIEW")
+    }
+
+    pub(super) async fn create_materialized_view(
+        &mut self,
+        statement: &Statement,
+        new: &NewRelation,
+        query: &KeptQuery,
+        with_data: bool,
+    ) -> Result<Outcome, SqlError> {
+        let without_rows = || done("CREATE MATERIALIZED VIEW");
+        let Some(blank) = self.begin_relation(new, false).await? else { return without_rows() };
+        let mut builder = self.view_of(statement, &blank, new, query)?;
+        if let Some(view) = &mut builder.table.view {
+            (view.is_materialized, view.is_populated) = (true, with_data);
+            if self.reads_temporary(view) {
+                let message = "materialized views must not use temporary tables or views";
+                return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+        let table = self.put_new_table(builder).await?;
+        if with_data { done(format!("SELECT {}", self.populate(table).await?)) } else { without_rows() }
+    }
+
+    pub(super) async fn refresh(&mut self, name: &ObjectName, with_data: bool) -> Result<Outcome, SqlError> {
+        let mut table = self.table_to_change(&name_parts(name)?).await?.descriptor().clone();
+        let Some(view) = &mut table.view else {
+            let message = format!("\"{}\" is not a materialized view", table.name);
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        };
+        view.is_populated = with_data;
+        let table = self.put_emptied(table).await?;
+        if with_data {
+            self.populate(table).await?;
+        }
+        done("REFRESH MATERIALIZED VIEW")
+    }
+
+    /// Gives a materialized view the rows of its query. Returns how many.
+    async fn populate(&mut self, table: Arc<Table>) -> Result<u64, SqlError> {
+        let running = Running { levels: KEPT_LEVELS_MAX, ..self.running(Arc::from([])) };
+        let (source, used) = {
+            let mut binder = Binder::new(running.functions(), "", &[]);
+            let view = table.view.as_ref().ok_or_else(|| SqlError::internal("a table has no query"))?;
+            let Query { rel, outputs } = binder.view_query(table.id, view)?;
+            let outputs = outputs.into_iter().map(|output| output.expr).collect();
+            (QueryPlan::new(rel, outputs, binder.columns), Vec::from_iter(binder.tables))
+        };
+        self.use_tables(&used).await?;
+        let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
+        Ok(WithSteps::default().modify(running, &insert).await?.rows)
+    }
+
+    /// A blank descriptor with the columns and the definition that a query gives it.
+    fn view_of<'a>(
+        &mut self,
+        statement: &'a Statement,
+        blank: &TableDescriptor,
+        new: &NewRelation,
+        query: &KeptQuery,
+    ) -> Result<TableBuilder<'a>, SqlError> {
+        let ((outputs, definition), mut builder) =
+            (self.define_view(statement, blank.id, query)?, self.builder(blank, statement));
+        add_columns_of_query(
+            &mut builder,
+            &new.columns,
+            outputs.iter().map(|output| (&*output.name, &output.expr.ty)),
+        )?;
+        builder.table.view = Some(definition);
+        Ok(builder)
+    }
+
+    fn define_view(
+        &mut self,
+        statement: &Statement,
+        id: u32,
+        query: &KeptQuery,
+    ) -> Result<(Vec<Output>, ViewDefinition), SqlError> {
+        let context = self.context();
+        let (bound, definition) = Binder::of_statement(functions(&context), statement, &[]).define_view(id, query)?;
+        Ok((bound.outputs, definition))
+    }
+
+    fn reads_temporary(&mut self, view: &ViewDefinition) -> bool {
+        let catalog = self.context().catalog;
+        view.reads
+            .iter()
+            .filter_map(|read| catalog.table(read.table))
+            .any(|table| catalog.is_temporary(table.schema_id))
+    }
+
+    /// Whoever reads a view finds its columns as they were, and perhaps more behind them.
+    fn check_replacement(&self, old: &Table, new: &TableDescriptor) -> Result<(), SqlError> {
+        let refuse = |message: String| Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+        if new.columns.len() < old.columns.len() {
+            return refuse("cannot drop columns from view".to_owned());
+        }
+        for (old, new) in old.columns.iter().zip(&new.columns) {
+            if old.name != new.name {
+                return refuse(format!("cannot change name of view column \"{}\" to \"{}\"", old.name, new.name));
+            }
+            if old.full_type() != new.full_type() {
+                let [from, to] = [old, new].map(|of| self.view().types.type_name(of.full_type().declared(), of.typmod));
+                return refuse(format!("cannot change data type of view column \"{}\" from {from} to {to}", old.name));
+            }
+        }
+        Ok(())
+    }
+}
