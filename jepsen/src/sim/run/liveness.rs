@@ -104,7 +104,15 @@ async fn everybody_answers(cluster: &SimCluster, database: &dyn Database) -> Res
         run_anywhere(database, "CREATE TABLE IF NOT EXISTS alive (node int PRIMARY KEY)").await?;
         for index in (0..cluster.len()).filter(|index| cluster.standing(*index) != Standing::Lost) {
             let mut client = database.connect(index).await?;
-            client.run(&format!("INSERT INTO alive VALUES ({index})")).await?;
+            let insert = format!("INSERT INTO alive VALUES ({index})");
+            match client.run(&insert).await {
+                // A node learns that its disk has room again when it next looks.
+                Err(failure) if failure.code.as_deref() == Some("53100") => {
+                    tokio::time::sleep(Duration::from_millis(kv::Settings::default().disk_interval_ms)).await;
+                    client.run(&insert).await?
+                }
+                answer => answer?,
+            };
         }
         Ok::<_, crate::client::Failure>(())
     };
