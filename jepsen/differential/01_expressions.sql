@@ -71,7 +71,6 @@ SELECT 'it''s', E'a\nb', E'\x41\u00e9', U&'\0041', $$dollar$$, $tag$a$b$tag$;
 SELECT 'a' 'b';
 SELECT 'concat'
 'enated';
--- refused: there are no bit strings
 SELECT B'101', X'1F';
 SELECT -2 ^ 2, - 2 ^ 2, 2 ^ 3 ^ 2;
 SELECT 5 - - 3, +5, - -5;

@@ -126,7 +126,6 @@ SELECT sum(2147483647) FROM generate_series(1, 3);
 SELECT count(*) FROM p TABLESAMPLE BERNOULLI (100);
 -- refused: lock_timeout says how long to wait
 SELECT id FROM p FOR UPDATE NOWAIT;
--- refused: as CREATE TABLE AS
 SELECT 1 INTO newtable;
 -- refused: a transaction is serializable without it
 SELECT * FROM p WHERE id = 1 FOR SHARE;

@@ -50,9 +50,7 @@ DELETE FROM t USING (VALUES (200), (201)) d(i) WHERE t.id = d.i RETURNING t.id;
 DELETE FROM t WHERE id IN (SELECT id FROM t WHERE id = 202) RETURNING id, name, n, u;
 DELETE FROM t WHERE FALSE;
 DELETE FROM nothing;
--- refused: a statement changes rows at its top only
 WITH gone AS (DELETE FROM t WHERE id = 100 RETURNING id) SELECT * FROM gone;
--- differs: of what the refused statement deletes on the other side
 DELETE FROM t WHERE id = 100;
 SELECT id, name, n, u FROM t ORDER BY id;
 SELECT count(*) FROM t;
@@ -69,7 +67,6 @@ INSERT INTO i (c) VALUES (1), (2) RETURNING *;
 INSERT INTO i (a, c) VALUES (5, 1);
 INSERT INTO i (a, c) OVERRIDING SYSTEM VALUE VALUES (5, 1) RETURNING *;
 INSERT INTO i (b, c) VALUES (99, 1) RETURNING *;
--- refused: not written yet
 CREATE TABLE g (a int, b int GENERATED ALWAYS AS (a * 2) STORED);
 BEGIN;
 INSERT INTO t (id, name) VALUES (500, 'in');
@@ -79,9 +76,7 @@ ROLLBACK TO s;
 INSERT INTO t (id, name) VALUES (501, 'more');
 COMMIT;
 SELECT id, name FROM t WHERE id >= 500 ORDER BY id;
--- refused: not written yet
 MERGE INTO t USING (VALUES (500)) s(i) ON t.id = s.i WHEN MATCHED THEN DELETE;
--- differs: of what the refused statement deletes on the other side
 DELETE FROM t WHERE id = 500;
 SELECT count(*) FROM t;
 COPY t TO STDOUT WITH (FORMAT xml);

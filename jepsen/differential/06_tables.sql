@@ -42,7 +42,6 @@ ALTER TABLE a DROP COLUMN d;
 ALTER TABLE a DROP COLUMN d;
 ALTER TABLE a DROP COLUMN IF EXISTS d;
 CREATE TABLE key (id int PRIMARY KEY, x int);
--- refused: rows lie by the primary key
 ALTER TABLE key DROP COLUMN id;
 DROP TABLE key;
 SELECT * FROM a ORDER BY b;
@@ -67,15 +66,10 @@ ALTER TABLE k ADD PRIMARY KEY (y);
 INSERT INTO k VALUES (1, 1);
 INSERT INTO k VALUES (1, 2);
 INSERT INTO k VALUES (NULL, 2);
--- refused: not written yet
 CREATE TABLE l (LIKE k INCLUDING ALL);
--- refused: not written yet
 CREATE TABLE q AS SELECT 1 AS x;
--- refused: there are no views
 CREATE VIEW v AS SELECT * FROM k;
--- refused: there are no foreign keys
 CREATE TABLE f (x int REFERENCES k (x));
--- refused: there are no temporary tables
 CREATE TEMP TABLE tt (x int);
 CREATE SEQUENCE s START 5 INCREMENT 2 MAXVALUE 9;
 SELECT nextval('s'), nextval('s'), nextval('s');
@@ -90,7 +84,6 @@ DROP SCHEMA inner_schema;
 DROP SCHEMA inner_schema CASCADE;
 SELECT * FROM inner_schema.t;
 SELECT column_name, data_type, is_nullable, column_default, character_maximum_length, numeric_precision FROM information_schema.columns WHERE table_schema = 'differential' AND table_name = 'b' ORDER BY ordinal_position;
--- differs: of the refused tables
 SELECT table_name, table_type FROM information_schema.tables WHERE table_schema = 'differential' ORDER BY 1;
 SELECT constraint_name, constraint_type FROM information_schema.table_constraints WHERE table_schema = 'differential' AND table_name = 'b' AND constraint_type <> 'CHECK' ORDER BY 1;
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'b'::regclass ORDER BY conname;

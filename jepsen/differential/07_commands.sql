@@ -24,9 +24,7 @@ CREATE AGGREGATE agg (int) (sfunc = int4pl, stype = int);
 CREATE CAST (text AS date) WITH INOUT;
 -- refused: users define tables, indexes and sequences only
 CREATE COLLATION coll FROM "C";
--- refused: there are no views
 CREATE MATERIALIZED VIEW mv AS SELECT 1 AS x;
--- refused: there are no views
 REFRESH MATERIALIZED VIEW mv;
 -- refused: users define tables, indexes and sequences only
 CREATE POLICY pol ON rt USING (true);
@@ -60,29 +58,21 @@ CREATE TABLE part (x int) PARTITION BY RANGE (x);
 CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (1) TO (2);
 -- refused: tables split by themselves
 CREATE TABLE child (y int) INHERITS (rt);
--- refused: not written yet
 CREATE TABLE ex (x int, EXCLUDE USING btree (x WITH =));
--- refused: not written yet
 CREATE TABLE like1 (LIKE rt);
 CREATE TABLE st (x int) WITH (fillfactor = 70);
 CREATE TABLE tsp (x int) TABLESPACE pg_default;
 CREATE UNLOGGED TABLE ul (x int);
--- refused: there are no temporary tables
 CREATE TABLE oc (x int) ON COMMIT DROP;
--- refused: not written yet
 CREATE TABLE gen (x int, y int GENERATED ALWAYS AS (x + 1) STORED);
 CREATE TABLE coltab (x text COLLATE "C");
 CREATE TABLE deft (x int, y int DEFAULT 1 + 1, z timestamptz DEFAULT CURRENT_TIMESTAMP);
--- refused: constraints are checked as each statement writes
 CREATE TABLE defer (x int UNIQUE DEFERRABLE INITIALLY DEFERRED);
--- refused: not written yet
 CREATE TABLE nn (x int UNIQUE NULLS NOT DISTINCT);
 CREATE INDEX CONCURRENTLY ic ON rt (n);
 -- refused: rows are kept otherwise than PostgreSQL keeps them
 CREATE INDEX ih ON rt USING hash (n);
--- refused: not written yet
 CREATE INDEX ip ON rt (n) WHERE n > 0;
--- refused: not written yet
 CREATE INDEX ie ON rt ((n + 1));
 -- refused: not written yet
 CREATE INDEX ii ON rt (n) INCLUDE (id);
@@ -96,9 +86,8 @@ ALTER TABLE rt ALTER COLUMN n SET STORAGE plain;
 ALTER TABLE rt ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY;
 ALTER TABLE rt ADD CONSTRAINT c1 CHECK (n > 0) NOT VALID;
 ALTER TABLE rt VALIDATE CONSTRAINT c1;
--- refused: there are no foreign keys
 ALTER TABLE rt ADD FOREIGN KEY (n) REFERENCES rt (id);
--- refused: not written yet
+ALTER TABLE rt DROP CONSTRAINT rt_n_fkey;
 ALTER TABLE rt RENAME CONSTRAINT c1 TO c2;
 -- refused: users define tables, indexes and sequences only
 ALTER TABLE rt ENABLE ROW LEVEL SECURITY;
@@ -121,12 +110,10 @@ ALTER SEQUENCE sq RESTART WITH 5;
 ALTER SEQUENCE sq INCREMENT BY 2;
 -- refused: not written yet
 ALTER SEQUENCE sq OWNED BY NONE;
--- refused: there are no views
 ALTER VIEW v RENAME TO v2;
 ALTER TYPE comp ADD ATTRIBUTE c int;
 -- refused: every role may do everything, and nothing is noted beside tables
 COMMENT ON COLUMN rt.n IS 'x';
--- refused: not written yet
 SET CONSTRAINTS ALL DEFERRED;
 SHOW TIME ZONE;
 DISCARD PLANS;
@@ -153,7 +140,6 @@ GRANT ALL ON SCHEMA public TO public;
 -- refused: every role may do everything, and nothing is noted beside tables
 REVOKE ALL ON rt FROM public;
 TRUNCATE rt CASCADE;
--- refused: a transaction is serializable without it
 SELECT * FROM rt FOR NO KEY UPDATE;
 -- refused: a transaction is serializable without it
 SELECT * FROM rt FOR KEY SHARE;
@@ -162,7 +148,6 @@ SELECT * FROM rt FOR UPDATE SKIP LOCKED;
 SELECT * FROM ONLY rt;
 SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x;
 SELECT * FROM generate_series(1, 2) WITH ORDINALITY;
--- refused: there are no composite values
 SELECT * FROM json_to_recordset('[{"a":1}]') AS x(a int);
 SELECT DISTINCT ON (n) n, id FROM rt ORDER BY n, id;
 SELECT n FROM rt GROUP BY ROLLUP (n);
@@ -213,12 +198,10 @@ WITH RECURSIVE t(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM t WHERE n < 3) SE
 WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 3) SEARCH DEPTH FIRST BY n SET o SELECT * FROM t;
 WITH x AS MATERIALIZED (SELECT 1 AS a) SELECT * FROM x;
 WITH x AS NOT MATERIALIZED (SELECT 1 AS a) SELECT * FROM x;
--- refused: not written yet
 WITH x AS (INSERT INTO rt VALUES (50, 50) RETURNING id) SELECT * FROM x;
 INSERT INTO rt AS r (id, n) VALUES (60, 1) ON CONFLICT (id) DO UPDATE SET n = r.n + 1 RETURNING r.n;
 INSERT INTO rt VALUES (61, DEFAULT);
 INSERT INTO rt (id) SELECT 62 ON CONFLICT DO NOTHING;
--- refused: not written yet
 INSERT INTO rt (id, n) VALUES (63, 1) ON CONFLICT (id) WHERE n > 0 DO NOTHING;
 UPDATE ONLY rt SET n = 5 WHERE id = 60;
 UPDATE rt SET (n) = ROW(6) WHERE id = 60;

@@ -169,3 +169,25 @@ fn a_table_whose_past_is_read_is_not_cleared_under_its_reader() {
         assert_eq!(error.code, "55000");
     });
 }
+
+#[test]
+fn a_temporary_table_is_its_sessions_alone_and_goes_with_it() {
+    in_runtime(async {
+        let (one, two) = nodes().await;
+        let (mut a, mut b, mut c) = (session(&one).await, session(&two).await, session(&one).await);
+        run(&mut a, "CREATE TEMP TABLE t AS SELECT 1").await.expect("created");
+        run(&mut b, "CREATE TEMP TABLE t AS SELECT 2").await.expect("the name is free");
+        assert_eq!(run(&mut a, "TABLE t").await.expect("read")[0][0], Datum::Int4(1));
+        assert_eq!(run(&mut b, "TABLE t").await.expect("read")[0][0], Datum::Int4(2));
+        assert_eq!(run(&mut c, "TABLE t").await.expect_err("it has none").code, "42P01");
+        run(&mut a, "CREATE TABLE u (); CREATE TEMP VIEW v AS TABLE u").await.expect("created");
+        assert_eq!(run(&mut c, "DROP TABLE u").await.expect_err("the view needs it").code, "2BP01");
+        drop(a);
+        let mut looks = 0..1_000;
+        while run(&mut c, "DROP TABLE u").await.is_err() {
+            looks.next().expect("the view goes in the end");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        assert_eq!(run(&mut b, "TABLE t").await.expect("the other stays")[0][0], Datum::Int4(2));
+    });
+}

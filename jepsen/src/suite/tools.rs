@@ -24,6 +24,7 @@ async fn psql(port: u16, script: &str) -> Result<Output> {
 pub(super) async fn describe(cluster: &mut Cluster) -> Result<String> {
     let script = "DROP TABLE IF EXISTS described
 CREATE TABLE described (id serial PRIMARY KEY, name varchar(20) NOT NULL DEFAULT 'x', amount numeric(8,2) CHECK (amount > 0))
+ALTER TABLE described ADD COLUMN parent int REFERENCES described
 CREATE UNIQUE INDEX described_name ON described (name)
 INSERT INTO described (name, amount) VALUES ('a', 1.5), ('b', 2)
 \\d described
@@ -44,6 +45,7 @@ SELECT name, amount FROM described ORDER BY id";
         "\"described_pkey\" PRIMARY KEY, btree (id)",
         "\"described_name\" UNIQUE, btree (name)",
         "CHECK (",
+        "Referenced by:",
         "defaultdb",
         "2.00",
     ] {

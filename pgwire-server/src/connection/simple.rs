@@ -90,7 +90,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 }
                 tag.render(count)
             }
-            Outcome::CopyIn(copy) => Box::pin(self.copy_in(*copy, cancel)).await?,
+            Outcome::CopyIn(copy) => {
+                let tag = Box::pin(self.copy_in(*copy, cancel)).await?;
+                if is_last {
+                    self.session.sync().await?;
+                }
+                tag
+            }
             Outcome::CopyOut { columns, data } => Box::pin(self.copy_out(columns, data, cancel)).await?,
         };
         self.send_notices();

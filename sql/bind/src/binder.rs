@@ -61,6 +61,8 @@ pub struct Binder<'a> {
     pub columns: Vec<ColumnInfo>,
     /// The tables that were named, by ID.
     pub tables: BTreeSet<u32>,
+    /// The sequences that were named in calls, by ID.
+    pub sequences: BTreeSet<u32>,
     /// A function that was called and moves sequences.
     pub moves_sequences: Option<&'static str>,
     /// Whether a query says FOR UPDATE.
@@ -91,6 +93,7 @@ impl<'a> Binder<'a> {
             params: ParamTypes::given(given),
             columns: Vec::new(),
             tables: BTreeSet::new(),
+            sequences: BTreeSet::new(),
             moves_sequences: None,
             locks_rows: false,
             has_steps: false,

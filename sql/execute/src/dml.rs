@@ -20,7 +20,6 @@
 pub mod change;
 pub mod clauses;
 pub mod constraints;
-pub mod deferred;
 pub mod exclusion;
 pub mod foreign_key;
 pub mod insert;

@@ -11,6 +11,7 @@ pub mod check_table;
 pub mod codec;
 mod columns;
 pub mod copy;
+pub mod deferred;
 pub mod dml;
 mod engine;
 pub mod executor;

@@ -12,7 +12,7 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Transaction;
 
-use crate::dml::deferred::DeferredChecks;
+use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
 use crate::{KeptRows, SessionSequences};
 

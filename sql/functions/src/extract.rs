@@ -11,7 +11,7 @@ use sql_types::datetime::{
 use sql_types::interval::{DAY, Unit};
 use sql_types::{Datum, Interval, Numeric, PgType, TimeZone};
 
-use super::registry::{Call, Registry};
+use super::registry::{Body, Call, Registry};
 
 const MINUTE: i64 = 60_000_000;
 
@@ -54,8 +54,13 @@ impl Field {
 
 pub(super) fn register(r: &mut Registry) {
     for ty in [Date, Timestamp, TimestampTz, Time, PgType::Interval] {
-        r.strict("extract", &[Text, ty], PgType::Numeric, |call, a| extract(call, text(&a[0]), &a[1])).stable();
-        r.strict("date_part", &[Text, ty], Float8, date_part).stable();
+        let extract: Body<Datum> = |call, a| extract(call, text(&a[0]), &a[1]);
+        for (name, result, body) in [("extract", PgType::Numeric, extract), ("date_part", Float8, date_part)] {
+            let overload = r.strict(name, &[Text, ty], result, body);
+            if ty == TimestampTz {
+                overload.stable();
+            }
+        }
     }
     for ty in [Timestamp, PgType::Interval] {
         r.strict("date_trunc", &[Text, ty], ty, |_, a| date_trunc(text(&a[0]), &a[1], &TimeZone::UTC));

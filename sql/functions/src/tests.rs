@@ -16,6 +16,7 @@ fn functions_give_what_postgres_gives() {
         database: "postgres".into(),
         database_id: 5,
         search_path: Vec::new(),
+        temporary_schema: String::new(),
         timezone: TimeZone::UTC,
         activity: Arc::default(),
         settings: [].into(),

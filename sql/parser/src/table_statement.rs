@@ -77,7 +77,6 @@ pub struct ExclusionConstraint {
 
 /// One of what ALTER TABLE does.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "they are few, and short-lived")]
 pub enum TableChange {
     /// What sqlparser has a tree for.
     Sql(AlterTableOperation),

@@ -34,7 +34,7 @@ use sql_context::activity::{Activity, Phase, PreparedStatement};
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
 use sql_execute::SessionSequences;
-use sql_execute::dml::deferred::DeferredChecks;
+use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
 
 use crate::shared::Shared;

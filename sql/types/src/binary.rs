@@ -8,37 +8,13 @@ use sql_error::SqlError;
 use super::datetime::{
     MAX_DATE, MIN_DATE, POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS, round_micros, round_timestamp, timestamp,
 };
+use super::input::{fixed, insufficient, invalid, take_word, utf8};
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, pad};
 use super::{
     ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, TsVector, TypeSettings, UserKind, bits, json,
     parse_text,
 };
-
-fn insufficient() -> SqlError {
-    SqlError::new("08P01", "insufficient data left in message")
-}
-
-fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N], SqlError> {
-    match bytes.len().cmp(&N) {
-        std::cmp::Ordering::Equal => Ok(bytes.try_into().expect("the length was compared")),
-        std::cmp::Ordering::Less => Err(insufficient()),
-        std::cmp::Ordering::Greater => Err(SqlError::new("22P03", "incorrect binary data format")),
-    }
-}
-
-/// Bytes from a client as text.
-///
-/// # Errors
-/// 22021 unless they are UTF-8 without a NUL.
-pub fn utf8(bytes: &[u8]) -> Result<&str, SqlError> {
-    let text = std::str::from_utf8(bytes)
-        .map_err(|_| SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\""))?;
-    match text.contains('\0') {
-        true => Err(SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\": 0x00")),
-        false => Ok(text),
-    }
-}
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
 pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
@@ -242,14 +218,6 @@ fn decode_array(
         return Err(invalid(format!("invalid {ty} data")));
     }
     Datum::shaped_array(element, values, &dimensions)
-}
-
-pub(super) fn take_word(input: &mut &[u8]) -> Result<i32, SqlError> {
-    fixed(input.split_off(..4).ok_or_else(insufficient)?).map(i32::from_be_bytes)
-}
-
-pub(super) fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new("22P03", message)
 }
 
 /// A parameter as it comes from a client: by its format code, 0 for text and 1 for binary.

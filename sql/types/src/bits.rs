@@ -4,11 +4,8 @@
 
 use sql_error::SqlError;
 
-use super::binary::{invalid, take_word};
+use super::input::{invalid, take_word};
 use super::{Datum, PgType, format_type};
-
-/// The longest that a type may be declared.
-pub(super) const LENGTH_MAX: u64 = 83_886_080;
 
 /// Reads binary digits, perhaps behind a `b`, or hexadecimal ones behind an `x`.
 ///

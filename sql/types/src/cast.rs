@@ -246,18 +246,11 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
     match to {
         PgType::Int2 | PgType::Int4 | PgType::Int8 => {
             let whole = match datum {
-                Datum::Numeric(value) => match value {
-                    Numeric::Finite { .. } => value.to_i64(),
-                    Numeric::NaN => {
-                        return Err(SqlError::new("0A000", format!("cannot convert NaN to {}", format_type(to, -1))));
-                    }
-                    _ => {
-                        return Err(SqlError::new(
-                            "0A000",
-                            format!("cannot convert infinity to {}", format_type(to, -1)),
-                        ));
-                    }
-                },
+                Datum::Numeric(value @ Numeric::Finite { .. }) => value.to_i64(),
+                Datum::Numeric(value) => {
+                    let what = if matches!(value, Numeric::NaN) { "NaN" } else { "infinity" };
+                    return Err(SqlError::new("0A000", format!("cannot convert {what} to {}", format_type(to, -1))));
+                }
                 Datum::Float4(value) => float_to_integer(f64::from(*value)),
                 Datum::Float8(value) => float_to_integer(*value),
                 other => Some(other.as_i64().ok_or_else(mismatch)?),
@@ -270,12 +263,10 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
             }
         }
         // By way of their text, as PostgreSQL goes.
-        PgType::Float8 if matches!(datum, Datum::Numeric(Numeric::Finite { .. })) => {
-            let Datum::Numeric(value) = datum else { return Err(mismatch()) };
+        PgType::Float8 if let Datum::Numeric(value @ Numeric::Finite { .. }) = datum => {
             parse_f64(&value.to_string()).map(Datum::Float8)
         }
-        PgType::Float4 if matches!(datum, Datum::Numeric(Numeric::Finite { .. })) => {
-            let Datum::Numeric(value) = datum else { return Err(mismatch()) };
+        PgType::Float4 if let Datum::Numeric(value @ Numeric::Finite { .. }) = datum => {
             parse_f32(&value.to_string()).map(Datum::Float4)
         }
         PgType::Float4 | PgType::Float8 => {

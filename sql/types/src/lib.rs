@@ -29,6 +29,7 @@ mod datum;
 mod full_type;
 #[cfg(test)]
 mod golden;
+mod input;
 pub mod interval;
 pub mod json;
 mod network;
@@ -45,12 +46,13 @@ mod user;
 pub use arithmetic::{
     BinaryOperator, add_interval, add_interval_in_zone, arithmetic, arithmetic_in_zone, negate, result_type,
 };
-pub use binary::{decode, decode_binary, encode_binary, utf8};
+pub use binary::{decode, decode_binary, encode_binary};
 pub use cast::{CastContext, cast, cast_context, common_type};
 pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::row_bytes;
 pub use datum::{ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span};
 pub use full_type::{Domain, Field, Type};
+pub use input::utf8;
 pub use network::Network;
 pub use numeric::Numeric;
 pub use pg_type::{PgType, UserKind};

@@ -16,7 +16,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use sql_error::SqlError;
 
 use super::PgType;
-use super::binary::invalid;
+use super::input::invalid;
 
 /// The numbers of the two families in the binary form.
 const FAMILY_V4: u8 = 2;

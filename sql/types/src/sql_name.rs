@@ -5,7 +5,10 @@ use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInf
 
 use super::interval::Qualifier;
 use super::numeric::{numeric_typmod, precision_and_scale};
-use super::{PgType, TypeSettings, bits};
+use super::{PgType, TypeSettings};
+
+/// The longest that a bit string may be declared.
+const BITS_MAX: u64 = 83_886_080;
 
 /// With an OID behind it, stands for the name of a type where no catalog is at hand.
 const PLACEHOLDER: &str = "type#";
@@ -201,8 +204,8 @@ fn length_modifier(length: Option<i64>, name: &str) -> Result<i32, SqlError> {
 fn bits_modifier(length: u64, ty: PgType) -> Result<i32, SqlError> {
     let demand = match length {
         0 => "must be at least 1".to_owned(),
-        1..=bits::LENGTH_MAX => return Ok(length as i32),
-        _ => format!("cannot exceed {}", bits::LENGTH_MAX),
+        1..=BITS_MAX => return Ok(length as i32),
+        _ => format!("cannot exceed {}", BITS_MAX),
     };
     Err(SqlError::new("22023", format!("length for type {} {demand}", ty.typname())))
 }

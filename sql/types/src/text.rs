@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 
 use sql_error::SqlError;
 
+use super::input::invalid_syntax;
 use super::{
     Datum, Network, Numeric, PgType, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval, json,
 };
@@ -113,11 +114,6 @@ pub fn to_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettings) 
     let mut out = String::new();
     format_text(datum, ty, typmod, settings, &mut out);
     out
-}
-
-/// `invalid input syntax for type …`.
-pub fn invalid_syntax(type_name: &str, text: &str) -> SqlError {
-    SqlError::new("22P02", format!("invalid input syntax for type {type_name}: \"{text}\""))
 }
 
 /// A string made to fit `varchar(n)` or `char(n)`; bpchar loses its trailing blanks. `cut` is the explicit cast's way with what is

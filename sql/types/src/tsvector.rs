@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use sql_error::SqlError;
 
-use super::binary::{invalid, take_word, utf8};
+use super::input::{invalid, take_word, utf8};
 
 /// Later positions count as this one.
 const POSITION_MAX: u16 = (1 << 14) - 1;

@@ -185,6 +185,9 @@ impl Binder<'_> {
             let id = catalog.sequence_named(session.database_id, &session.search_path, sequence)?.id;
             args[0] = Expr::constant(Datum::Oid(id), PgType::Regclass);
         }
+        if let Some(Datum::Oid(id)) = args.first().and_then(Expr::as_const) {
+            self.sequences.insert(*id);
+        }
         if matches!(effect, Effect::NextVal | Effect::SetVal) {
             self.moves_sequences = Some(name);
         }

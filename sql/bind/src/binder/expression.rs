@@ -6,7 +6,7 @@ use sql_types::{CastContext, Datum, PgType, Type};
 use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
 use super::literal::interval_literal;
-use super::{Binder, Output, Result, check_collation, fail, find_type, name_parts, normalize};
+use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
 use crate::tree::{Expr, Op, SubqueryKind};
 
 impl Binder<'_> {
@@ -117,7 +117,7 @@ impl Binder<'_> {
     }
 
     fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
-        let to = find_type(self.context.catalog, self.context.session, to)?;
+        let to = self.named_type(to)?;
         let value = match (unnested(expr), to.base.element()) {
             (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
             _ => self.bind(expr)?,

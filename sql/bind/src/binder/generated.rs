@@ -121,9 +121,9 @@ pub(super) fn depends_on_time_zone(expr: &Expr) -> bool {
             Op::Cast(_) => !all().all(is_zoned),
             Op::Arithmetic(operator) => *operator != BinaryOperator::Subtract || is_zoned(&expr.ty),
             Op::Call(function) => {
-                !matches!(function.name, "timezone" | "greatest" | "least" | "isfinite")
-                    && !all().any(|ty| ty.base.range().is_some())
-                    && !(function.name == "to_timestamp" && expr.args.len() == 1)
+                !(matches!(function.name, "timezone" | "greatest" | "least" | "isfinite" | "date_bin")
+                    || all().any(|ty| ty.base.range().is_some())
+                    || (function.name == "to_timestamp" && expr.args.len() == 1))
             }
             _ => false,
         }

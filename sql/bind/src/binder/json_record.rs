@@ -12,7 +12,7 @@ use sqlparser::ast;
 
 use super::coerce::can_cast;
 use super::scope::Item;
-use super::{Binder, Result, fail, find_type, normalize};
+use super::{Binder, Result, fail, normalize};
 use crate::tree::{Expr, Rel};
 
 /// Whether a function needs a column definition list.
@@ -57,7 +57,7 @@ impl Binder<'_> {
             if fields.iter().any(|field| field.name == name) {
                 return fail(code::DUPLICATE_COLUMN, format!("column name \"{name}\" specified more than once"));
             }
-            fields.push(Field { name, ty: find_type(self.context.catalog, self.context.session, data_type)? });
+            fields.push(Field { name, ty: self.named_type(data_type)? });
         }
         Ok(fields.into())
     }

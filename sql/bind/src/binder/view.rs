@@ -15,6 +15,7 @@ use sqlparser::ast;
 
 use super::lock::Lockable;
 use super::scope::{Item, Scope};
+use super::type_name::find_type;
 use super::{Binder, Query, Result, fail};
 use crate::tree::{Columns, Expr, Rel};
 
@@ -91,6 +92,7 @@ impl Binder<'_> {
         let bound = with_room(statement.levels(), || inner.resolved_query(query));
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
+        self.sequences.append(&mut inner.sequences);
         self.moves_sequences = self.moves_sequences.or(inner.moves_sequences);
         self.locks_rows |= inner.locks_rows;
         self.view_levels = self.view_levels.max(inner.view_levels);
@@ -154,6 +156,26 @@ impl Binder<'_> {
         if let Some(uses) = &self.views.uses {
             uses.borrow_mut().columns.extend(expr.columns());
         }
+    }
+
+    /// The type of this name. Within a view, one that it does not depend on is passed over.
+    pub(super) fn named_type(&self, name: &ast::DataType) -> Result<Type> {
+        let FunctionContext { catalog, session } = self.context;
+        let is_passed = |ty: &Type| {
+            self.views.definition.zip(ty.declared().user_oid()).is_some_and(|(view, oid)| !view.types.contains(&oid))
+        };
+        let mut ty = find_type(catalog, session, name)?;
+        for passed in 1..session.search_path.len() {
+            if is_passed(&ty) {
+                let base = SessionBase {
+                    search_path: session.search_path[passed..].to_vec(),
+                    ..SessionBase::clone(&session.base)
+                };
+                ty = find_type(catalog, &SessionView { base: Arc::new(base), types: session.types.clone() }, name)?;
+            }
+        }
+        self.note_type(&ty);
+        Ok(ty)
     }
 
     /// A value is cast to a type.

@@ -23,15 +23,18 @@ enum Rows {
     Bound(Arc<Cte>),
     /// Those of the step at this place.
     Step(usize),
-    /// It changes rows and returns none.
-    Nothing,
+    /// It is the change at this place among the steps, and nothing has read it so far.
+    Unread {
+        place: usize,
+        is_returning: bool,
+    },
     /// It is being bound, and may name itself once here. The column counts its rounds.
     WorkTable(ColumnId),
     /// It is being bound, and must not name itself here: in what way, in words.
     Forbidden(&'static str),
 }
 
-/// The WITH queries that are executed before their statement, in order, each once and to its end: those that change rows, and those
+/// The WITH queries that are executed apart from their statement, each once and to its end: those that change rows, and those
 /// beside them that must give the same to all who read them.
 pub trait Steps {
     /// Adds an INSERT, an UPDATE or a DELETE. Answers its place, and the columns that it returns if it has RETURNING.
@@ -44,6 +47,9 @@ pub trait Steps {
 
     /// Adds a query. Answers its place.
     fn add_query(&mut self, name: &str, query: Query, binder: &Binder<'_>) -> usize;
+
+    /// Nothing reads the rows of the change at this place.
+    fn leave_unread(&mut self, place: usize);
 }
 
 impl Binder<'_> {
@@ -66,17 +72,21 @@ impl Binder<'_> {
     fn with_any<T>(
         &mut self,
         with: Option<&ast::With>,
-        steps: Option<&mut dyn Steps>,
+        mut steps: Option<&mut dyn Steps>,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         let Some(with) = with else { return bind(self) };
         let before = self.named.len();
-        let bound = self.name_queries(with, steps).and_then(|()| bind(self));
-        self.named.truncate(before);
+        let bound = self.name_queries(with, &mut steps).and_then(|()| bind(self));
+        for named in self.named.drain(before..) {
+            if let (Rows::Unread { place, .. }, Some(steps)) = (named.rows, &mut steps) {
+                steps.leave_unread(place);
+            }
+        }
         bound
     }
 
-    fn name_queries(&mut self, with: &ast::With, mut steps: Option<&mut dyn Steps>) -> Result<()> {
+    fn name_queries(&mut self, with: &ast::With, steps: &mut Option<&mut dyn Steps>) -> Result<()> {
         let before = self.named.len();
         let mut todo: Vec<&ast::Cte> = with.cte_tables.iter().collect();
         while !todo.is_empty() {
@@ -85,16 +95,16 @@ impl Binder<'_> {
             if self.named[before..].iter().any(|known| known.name == name) {
                 return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
             }
-            if let (Some(change), Some(steps)) = (change_of(&cte.query), &mut steps) {
+            if let (Some(change), Some(steps)) = (change_of(&cte.query), &mut *steps) {
                 let add = |binder: &mut Self| binder.nested(|binder| steps.add_change(&name, change, binder));
                 let (place, returned) = self.with(cte.query.with.as_ref(), add)?;
-                let rows = if returned.is_some() { Rows::Step(place) } else { Rows::Nothing };
+                let rows = Rows::Unread { place, is_returning: returned.is_some() };
                 let columns = returned.into_iter().flatten().map(|Field { name, ty }| (name, ty)).collect();
                 self.named.push(Named { name, columns: renamed(columns, cte)?, rows });
                 continue;
             }
             let query = if with.recursive { self.recursive(cte, &name)? } else { self.resolved_query(&cte.query)? };
-            if let Some(steps) = &mut steps
+            if let Some(steps) = steps
                 && (query.rel.traits().has(Traits::VOLATILE) || query.outputs.iter().any(|out| out.expr.is_volatile()))
             {
                 let (columns, rows) = (columns_of(&query, cte)?, Rows::Step(steps.add_query(&name, query, self)));
@@ -119,7 +129,11 @@ impl Binder<'_> {
         let node = match &self.named[place].rows {
             Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
             Rows::Step(place) => Node::Step(*place, name.to_owned(), ids),
-            Rows::Nothing => {
+            &Rows::Unread { place: step, is_returning: true } => {
+                self.named[place].rows = Rows::Step(step);
+                Node::Step(step, name.to_owned(), ids)
+            }
+            Rows::Unread { .. } => {
                 let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
                 return fail(code::FEATURE_NOT_SUPPORTED, message);
             }

@@ -34,7 +34,7 @@ fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) ->
         owner: "postgres".into(),
         next_column_id: columns.len() as u32 + 1,
         columns,
-        primary: index(id + 1, &format!("{name}_pkey"), &[(1, false, false)]),
+        primary: IndexDescriptor { constraint: true, ..index(id + 1, &format!("{name}_pkey"), &[(1, false, false)]) },
         has_primary_key: true,
         ..TableDescriptor::default()
     }

@@ -10,12 +10,13 @@ use txn::LockStrength;
 
 use super::exclusion::ExclusionCheck;
 use super::foreign_key::ForeignKey;
-use super::pending::{Check, Pending, Subject};
+use super::pending::Pending;
 use super::referential_action::act;
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
 use crate::Running;
 use crate::codec::decode_row;
+use crate::deferred::{Check, Subject};
 
 /// Does what a statement has left to be done, or puts it off where its constraint is deferred.
 pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {

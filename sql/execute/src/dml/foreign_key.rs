@@ -19,10 +19,11 @@ use sql_storage::{KeyColumn, encode_key};
 use sql_types::{Datum, PgType, compare};
 use txn::{LockStrength, OwnWrites};
 
-use super::pending::{Check, Pending, Removal, Subject};
+use super::pending::{Pending, Removal};
 use super::search::{first_found, key_in_words, search, values_at};
 use crate::Running;
 use crate::codec::{is_possible, key_prefix};
+use crate::deferred::{Check, Subject};
 
 /// A foreign key with the two tables that it joins. Its keys are values in the order of its columns.
 pub struct ForeignKey<'c> {

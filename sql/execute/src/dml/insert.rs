@@ -20,6 +20,7 @@ use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::OnConflict;
 use super::writer::Writer;
 use crate::Running;
+use crate::codec::row_key;
 use crate::executor::{Projection, execute};
 
 /// A planned INSERT.
@@ -133,7 +134,13 @@ impl InsertPlan {
             for given in given.chunks_mut(BATCH_ROWS) {
                 let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
-                    None => Writer::new(running, rules, pending).insert(&rows).await?,
+                    None => {
+                        // Only another part of the statement can come upon these rows.
+                        for row in rows.iter().filter(|_| !running.steps.is_empty()) {
+                            pending.touch(&row_key(&self.table, row)?)?;
+                        }
+                        Writer::new(running, rules, pending).insert(&rows).await?
+                    }
                     Some(conflict) => {
                         for row in std::mem::take(&mut rows) {
                             rows.extend(Box::pin(conflict.upsert(running, rules, row, pending)).await?);

@@ -1,10 +1,12 @@
-//! A whole statement that changes rows, and the WITH queries that are executed before a statement.
+//! A whole statement that changes rows, and the WITH queries that are executed apart from a statement.
 //!
 //! All parts of a statement read the rows as they were before it, whatever the others have written. Constraints between rows are checked
-//! when the last part has ended.
+//! when the last part has ended. Of two parts that change one row the first wins, and the order is PostgreSQL's: the WITH queries whose
+//! rows are read, the statement itself, and the others from the last one back.
 
 use std::sync::Arc;
 
+use crate::KeptRows;
 use sql_bind::{Binder, Query, Steps};
 use sql_catalog::Table;
 use sql_error::SqlError;
@@ -24,7 +26,6 @@ use crate::report::{PlanNode, modifying};
 
 /// A planned statement that changes rows.
 #[allow(missing_docs, reason = "each is what its plan says")]
-#[expect(clippy::large_enum_variant, reason = "each lies behind a pointer of its own")]
 pub enum Modification {
     Insert(InsertPlan),
     Change(ChangePlan),
@@ -80,9 +81,13 @@ impl Modification {
     }
 }
 
-/// The WITH queries that are executed before a statement, by name. Most statements have none.
+/// The WITH queries that are executed apart from their statement, by name. Most statements have none.
 #[derive(Default)]
-pub struct WithSteps(Vec<(String, Step)>);
+pub struct WithSteps {
+    steps: Vec<(String, Step)>,
+    /// The places of the changes whose rows nothing reads.
+    unread: Vec<usize>,
+}
 
 enum Step {
     Query(Arc<QueryPlan>),
@@ -98,47 +103,65 @@ impl Steps for WithSteps {
     ) -> Result<(usize, Option<Vec<Field>>), SqlError> {
         let change = Modification::bind(change, binder)?.ok_or_else(|| SqlError::internal("it changes no rows"))?;
         let fields = change.returning().map(|returning| returning.fields.clone());
-        self.0.push((name.to_owned(), Step::Change(Box::new(change))));
-        Ok((self.0.len() - 1, fields))
+        self.steps.push((name.to_owned(), Step::Change(Box::new(change))));
+        Ok((self.steps.len() - 1, fields))
     }
 
     fn add_query(&mut self, name: &str, Query { rel, outputs }: Query, binder: &Binder<'_>) -> usize {
         let outputs = outputs.into_iter().map(|output| output.expr).collect();
-        self.0.push((name.to_owned(), Step::Query(QueryPlan::new(rel, outputs, binder.columns.clone()))));
-        self.0.len() - 1
+        self.steps.push((name.to_owned(), Step::Query(QueryPlan::new(rel, outputs, binder.columns.clone()))));
+        self.steps.len() - 1
+    }
+
+    fn leave_unread(&mut self, place: usize) {
+        self.unread.push(place);
     }
 }
 
 impl WithSteps {
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.steps.is_empty()
     }
 
     /// Executes them before a query, which finds their rows in `running` then. After an error the caller takes back what was written.
     pub async fn before_query(&self, running: &mut Running) -> Result<(), SqlError> {
         let mut pending = Pending::new(&running.memory);
-        self.execute(running, &mut pending).await?;
+        self.execute_read(running, &mut pending).await?;
+        self.execute_unread(running, &mut pending).await?;
         end_statement(running, pending).await
     }
 
-    /// Executes them, and then a statement that changes rows. After an error the caller takes back what was written.
+    /// Executes them with a statement that changes rows. After an error the caller takes back what was written.
     pub async fn modify(&self, mut running: Running, modification: &Modification) -> Result<Changed, SqlError> {
         let mut pending = Pending::new(&running.memory);
         if !self.is_empty() {
-            Box::pin(self.execute(&mut running, &mut pending)).await?;
+            Box::pin(self.execute_read(&mut running, &mut pending)).await?;
         }
         let changed = modification.execute(&running, &mut pending).await?;
+        if !self.unread.is_empty() {
+            Box::pin(self.execute_unread(&running, &mut pending)).await?;
+        }
         end_statement(&running, pending).await.map(|()| changed)
     }
 
-    async fn execute(&self, running: &mut Running, pending: &mut Pending) -> Result<(), SqlError> {
-        for (_, step) in &self.0 {
+    async fn execute_read(&self, running: &mut Running, pending: &mut Pending) -> Result<(), SqlError> {
+        running.steps = self.steps.iter().map(|_| Arc::new(KeptRows::new(&running.memory))).collect();
+        for (place, (_, step)) in self.steps.iter().enumerate().filter(|(place, _)| !self.unread.contains(place)) {
             let rows = match step {
                 Step::Query(plan) => execute(plan, running).await?.keep(&running.memory).await?,
                 Step::Change(change) => change.execute(running, pending).await?.returned,
             };
-            running.steps.push(Arc::new(rows));
+            running.steps[place] = Arc::new(rows);
+        }
+        Ok(())
+    }
+
+    async fn execute_unread(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        for place in self.unread.iter().rev() {
+            if let (_, Step::Change(change)) = &self.steps[*place] {
+                change.execute(running, pending).await?;
+            }
         }
         Ok(())
     }
@@ -157,6 +180,6 @@ impl WithSteps {
             (nodes[0].subplan_name, nodes[0].relationship) = (Some(format!("CTE {name}")), "InitPlan");
             nodes
         };
-        self.0.iter().flat_map(nodes).collect()
+        self.steps.iter().flat_map(nodes).collect()
     }
 }

@@ -8,6 +8,8 @@ use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
+use crate::deferred::Subject;
+
 /// What a key takes in a set besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 64;
 
@@ -22,7 +24,7 @@ pub struct Pending {
     held: Hold,
 }
 
-/// What is to be checked, each with the values that its [`Check`] says.
+/// What is to be checked, each with the values that its subject says.
 pub(super) type Checks = BTreeMap<Subject, Vec<Row>>;
 
 /// A foreign key whose referenced rows were changed.
@@ -32,26 +34,6 @@ pub(super) struct Removal {
     pub table: u32,
     pub constraint: u32,
     pub is_update: bool,
-}
-
-/// A constraint that may be broken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subject {
-    /// The table that has it, and its OID.
-    pub table: u32,
-    pub constraint: u32,
-    pub check: Check,
-}
-
-/// Why it may be. Each is judged by the rows as they are then, so that one whose cause was undone does no harm.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Check {
-    /// A row was written that refers to this key, which was not there.
-    Reference,
-    /// This key went.
-    Removal,
-    /// The row with this key, a bytea, was written.
-    Exclusion,
 }
 
 impl Pending {

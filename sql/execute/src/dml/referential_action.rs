@@ -11,10 +11,11 @@ use sql_types::{Datum, PgType};
 
 use super::clauses::Assignments;
 use super::foreign_key::{ForeignKey, by_key};
-use super::pending::{Check, Pending, Removal, Subject};
+use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::{Rules, default_of};
 use crate::Running;
+use crate::deferred::{Check, Subject};
 use crate::executor::Projection;
 
 /// What a found row takes besides its key's bytes.

@@ -11,6 +11,8 @@ use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sql_types::{Datum, PgType, to_text};
 
+use crate::codec::is_indexed;
+
 /// What a table computes of each row, and what it demands of it.
 #[derive(Debug)]
 pub struct Rules {
@@ -18,7 +20,8 @@ pub struct Rules {
     pub table: Arc<Table>,
     /// By position.
     generated: Vec<(usize, Expr)>,
-    virtual_columns: Vec<(usize, Expr)>,
+    predicates: Vec<(usize, Expr)>,
+    index_expressions: Vec<(usize, Expr)>,
     checks: Vec<(String, Expr)>,
 }
 
@@ -38,22 +41,31 @@ impl Rules {
         context: FunctionContext<'_>,
         is_wanted: impl Fn(&CheckDescriptor) -> bool,
     ) -> Result<Rules, SqlError> {
-        let mut rules =
-            Rules { table: table.clone(), generated: Vec::new(), virtual_columns: Vec::new(), checks: Vec::new() };
+        let mut rules = Rules {
+            table: table.clone(),
+            generated: Vec::new(),
+            predicates: Vec::new(),
+            index_expressions: Vec::new(),
+            checks: Vec::new(),
+        };
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
         }
         let mut binder = Binder::new(context, "", &[]);
         let Node::Scan(scan) = binder.add_table(table, &table.name)?.node else { unreachable!("a table is scanned") };
+        let mut virtual_columns = Vec::new();
         for (position, column) in table.columns.iter().enumerate() {
             match (scan.virtual_column(column.id), &column.generated) {
-                (Some(value), _) => rules.virtual_columns.push((position, value.clone())),
+                (Some(value), _) => virtual_columns.push((position, value.clone())),
                 (_, Some(text)) => {
                     rules.generated.push((position, binder.bind_assigned(&parse_expression(text)?, column)?))
                 }
                 _ => {}
             }
         }
+        let is_predicate = |at: usize| table.indexes.iter().any(|index| index.predicate == Some(table.columns[at].id));
+        (rules.predicates, rules.index_expressions) =
+            virtual_columns.into_iter().partition(|(at, _)| is_predicate(*at));
         for check in table.checks.iter().filter(|check| is_wanted(check)) {
             let expr = parse_expression(&check.expression)?;
             let condition =
@@ -76,9 +88,19 @@ impl Rules {
         self.compute_virtual(row, context)
     }
 
-    /// Gives a stored row the values that its entries in indexes were made of.
+    /// Gives a stored row the values that its entries in indexes were made of. An expression is left NULL where no index that
+    /// has it covers the row: a predicate may be there to keep it from rows for which it fails.
     pub fn compute_virtual(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
-        compute(&self.virtual_columns, row, context)
+        compute(&self.predicates, row, context)?;
+        for (position, value) in &self.index_expressions {
+            let (table, id) = (&self.table, self.table.columns[*position].id);
+            let mut having = table.indexes.iter().filter(|index| index.column_ids().any(|own| own == id));
+            row[*position] = match having.any(|index| is_indexed(table, index, row)) {
+                true => value.eval(&EvalContext { row, ..EvalContext::new(context) })?,
+                false => Datum::Null,
+            };
+        }
+        Ok(())
     }
 
     /// Verifies a row.

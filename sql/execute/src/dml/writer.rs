@@ -12,10 +12,11 @@ use txn::LockStrength;
 
 use super::exclusion::unique_violation;
 use super::foreign_key::{check_references, note_removal};
-use super::pending::{Check, Pending, Subject};
+use super::pending::Pending;
 use super::rules::Rules;
 use crate::Running;
 use crate::codec::{Entry, index_entry, row_key, row_value};
+use crate::deferred::{Check, Subject};
 
 /// Writes rows of one table for one statement. New rows are those that its rules have admitted.
 pub struct Writer<'a> {

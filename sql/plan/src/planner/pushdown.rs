@@ -2,7 +2,7 @@
 
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Probe, Rel, Scan, SetKind, Traits};
 use sql_error::stack::level;
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 
 use super::{access, joins};
 
@@ -78,6 +78,7 @@ pub(super) fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     let defined = rel.defined();
     let is_correlated = |expr: &Expr| expr.uses(|id| !defined.contains(&id));
     let local = take(&mut conditions, |condition| !is_correlated(condition));
+    guard_keys(&mut conditions, &defined);
     let lookup = (scan_below(&rel).is_some() && !rel.traits().has(Traits::VOLATILE)).then(|| {
         let helps =
             |condition: &&Expr| !condition.traits.has(Traits::SUBQUERY) || key_side(condition, &defined).is_some();
@@ -96,6 +97,26 @@ pub(super) fn probe(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
         probed.inputs.extend(lookup);
     }
     filtered(probed, conditions)
+}
+
+/// A key is computed before any condition is tested. This keeps it from outer rows that a condition on those alone rules out, for which
+/// it may fail: `x <> 0 AND id = 2 / x`.
+fn guard_keys(conditions: &mut [Expr], defined: &Columns) {
+    let is_outer = |expr: &Expr| !expr.uses(|id| defined.contains(&id));
+    let is_guard =
+        |condition: &&Expr| is_outer(condition) && !condition.traits.has(Traits::SUBQUERY) && !condition.is_volatile();
+    let guards: Vec<Expr> = conditions.iter().filter(is_guard).cloned().collect();
+    for condition in conditions.iter_mut().filter(|condition| !guards.is_empty() && !is_outer(condition)) {
+        if let (Op::Compare(_), 2) = (&condition.op, condition.args.len()) {
+            let may_fail = |side: &&mut Expr| is_outer(side) && !side.is_leaf() && side.ty.base != PgType::Record;
+            for key in condition.args.iter_mut().filter(may_fail) {
+                let (guard, null) =
+                    (Expr::connect(Op::And, guards.clone()), Expr::constant(Datum::Null, key.ty.clone()));
+                *key = Expr::new(Op::Case, vec![guard, key.clone(), null], key.ty.clone());
+            }
+            *condition = Expr::test(condition.op.clone(), std::mem::take(&mut condition.args));
+        }
+    }
 }
 
 /// A probe of planned rows, by those conditions that are equalities with outer columns. It takes them.

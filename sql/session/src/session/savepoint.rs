@@ -13,7 +13,7 @@
 use sql_bind::normalize;
 use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
-use sql_execute::dml::deferred::ConstraintModes;
+use sql_execute::deferred::ConstraintModes;
 use sqlparser::ast;
 
 use super::settings::SettingsMark;

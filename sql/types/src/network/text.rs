@@ -7,7 +7,7 @@ use sql_error::SqlError;
 
 use super::Network;
 use crate::PgType;
-use crate::text::invalid_syntax;
+use crate::input::invalid_syntax;
 
 impl Network {
     /// Reads an inet or a cidr.

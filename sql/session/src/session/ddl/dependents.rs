@@ -1,17 +1,31 @@
-//! What cannot stay when a table, a view, a column or an index goes: it is refused then, or dropped too by CASCADE.
+//! What cannot stay when a table, a view, a column, an index or a sequence goes: it is refused then, or dropped too by CASCADE.
 
-use sql_catalog::{Catalog, ForeignKeyDescriptor, Table};
+use sql_bind::Binder;
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Catalog, ColumnDescriptor, ForeignKeyDescriptor, Table};
+use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code};
+use sql_execute::dml::rules::default_of;
 
+use super::kept::functions;
 use crate::session::Session;
 
 /// Something that depends on what is dropped.
 pub(super) struct Dependent {
-    /// The OID of the view, or of the table that has the foreign key; and that of the foreign key.
+    /// The OID of the view or the table that it is, or is a part of.
     pub table: u32,
-    foreign_key: Option<u32>,
+    part: Part,
     /// What it is, and what it depends on, in words.
     words: [String; 2],
+}
+
+#[derive(PartialEq)]
+enum Part {
+    Whole,
+    /// By OID.
+    ForeignKey(u32),
+    /// Of the column of this ID.
+    Default(u32),
 }
 
 /// The views that read a relation, or its column of this ID.
@@ -24,7 +38,7 @@ pub(super) fn views(catalog: &Catalog, table: &Table, column_id: Option<u32>, on
     catalog
         .views_on(table.id)
         .filter(uses)
-        .map(|view| Dependent { table: view.id, foreign_key: None, words: words(view) })
+        .map(|view| Dependent { table: view.id, part: Part::Whole, words: words(view) })
         .collect()
 }
 
@@ -37,18 +51,67 @@ pub(super) fn foreign_keys(
 ) -> Vec<Dependent> {
     let dependent = |(of, key): (&std::sync::Arc<Table>, &ForeignKeyDescriptor)| Dependent {
         table: of.id,
-        foreign_key: Some(key.id),
+        part: Part::ForeignKey(key.id),
         words: [format!("constraint {} on table {}", key.name, of.name), on.to_owned()],
     };
     catalog.references_to(table.id).filter(|(_, key)| is_such(key)).map(dependent).collect()
 }
 
-/// All that depends on a whole table or view.
-pub(super) fn of_relation(catalog: &Catalog, table: &Table) -> Vec<Dependent> {
-    let on = format!("{} {}", table.kind(), table.name);
-    let others =
-        foreign_keys(catalog, table, &on, |_| true).into_iter().filter(|dependent| dependent.table != table.id);
-    others.chain(views(catalog, table, None, &on)).collect()
+/// The defaults and views that name a sequence.
+pub(super) fn of_sequence(context: &Context, id: u32) -> Vec<Dependent> {
+    let (Some(sequence), mut all) = (context.catalog.sequence(id), Vec::new()) else { return Vec::new() };
+    // Both are kept as text, and only one that spells the name is worth binding.
+    let word =
+        sequence.name.to_lowercase().split(['"', '\'']).max_by_key(|word| word.len()).unwrap_or_default().to_owned();
+    let spells = |text: &String| text.to_lowercase().contains(&word);
+    let draws = |column: &&ColumnDescriptor| {
+        let mut draws = column.sequence_id == Some(id);
+        if column.default.as_ref().is_some_and(spells)
+            && let Ok(default) = default_of(column, &context.catalog, &context.session)
+        {
+            default.walk(&mut |part| draws |= part.drawn_sequence() == Some(id));
+        }
+        draws
+    };
+    // In other databases the names stand for other sequences.
+    for table in context.catalog.tables_of(context.session.database_id) {
+        let mut add = |part, what| {
+            all.push(Dependent { table: table.id, part, words: [what, format!("sequence {}", sequence.name)] })
+        };
+        for column in table.columns.iter().filter(draws) {
+            add(Part::Default(column.id), format!("default value for column {} of table {}", column.name, table.name));
+        }
+        if let Some(view) = table.view.as_ref().filter(|view| spells(&view.query)) {
+            let mut binder = Binder::new(functions(context), "", &[]);
+            if with_room(KEPT_LEVELS_MAX, || binder.view_query(table.id, view).is_ok())
+                && binder.sequences.contains(&id)
+            {
+                add(Part::Whole, format!("{} {}", table.kind(), table.name));
+            }
+        }
+    }
+    all
+}
+
+/// All else that depends on a whole table or view, or on a sequence that goes with it.
+pub(super) fn of_relation(context: &Context, table: &Table) -> Vec<Dependent> {
+    let (catalog, on) = (&context.catalog, format!("{} {}", table.kind(), table.name));
+    let mut all = foreign_keys(catalog, table, &on, |_| true);
+    all.extend(views(catalog, table, None, &on));
+    all.extend(owned_sequences(catalog, table.id).flat_map(|id| of_sequence(context, id)));
+    all.retain(|dependent| dependent.table != table.id);
+    all
+}
+
+/// All else that depends on the sequence that goes with a column.
+pub(super) fn of_counter(context: &Context, table: &Table, column: &ColumnDescriptor) -> Vec<Dependent> {
+    let all = column.sequence_id.into_iter().flat_map(|id| of_sequence(context, id));
+    all.filter(|dependent| (dependent.table, &dependent.part) != (table.id, &Part::Default(column.id))).collect()
+}
+
+fn owned_sequences(catalog: &Catalog, table: u32) -> impl Iterator<Item = u32> {
+    let owned = catalog.sequences().filter(move |sequence| sequence.owned_by.is_some_and(|(owner, _)| owner == table));
+    owned.map(|sequence| sequence.id)
 }
 
 /// 2BP01 for dropping `what`, with what depends on it.
@@ -76,10 +139,10 @@ impl Session {
             _ => self.notice(format!("drop cascades to {} other objects", all.len())),
         }
         for dependent in all {
-            if dependent.foreign_key.is_none() {
+            if dependent.part == Part::Whole {
                 self.drop_with_dependents(dependent.table).await?;
             }
-            self.drop_foreign_key(&dependent).await?;
+            self.drop_part(&dependent).await?;
         }
         Ok(())
     }
@@ -91,15 +154,13 @@ impl Session {
             if self.table_by_id(id).is_none() {
                 continue;
             }
-            let (table, catalog) = (self.table_to_change_by_id(id).await?, self.context().catalog);
-            for dependent in of_relation(&catalog, &table) {
-                todo.extend(dependent.foreign_key.is_none().then_some(dependent.table));
-                self.drop_foreign_key(&dependent).await?;
+            let (table, context) = (self.table_to_change_by_id(id).await?, self.context());
+            for dependent in of_relation(&context, &table) {
+                todo.extend((dependent.part == Part::Whole).then_some(dependent.table));
+                self.drop_part(&dependent).await?;
             }
-            for sequence in
-                catalog.sequences().filter(|sequence| sequence.owned_by.is_some_and(|(owner, _)| owner == id))
-            {
-                self.delete_descriptor(sequence.id).await?;
+            for sequence in Vec::from_iter(owned_sequences(&context.catalog, id)) {
+                self.delete_descriptor(sequence).await?;
             }
             for index in table.all_indexes().filter(|_| !table.is_plain_view()) {
                 self.mark_stale(id, index.index_id);
@@ -109,10 +170,15 @@ impl Session {
         Ok(())
     }
 
-    async fn drop_foreign_key(&mut self, dependent: &Dependent) -> Result<(), SqlError> {
-        let Some(id) = dependent.foreign_key else { return Ok(()) };
+    async fn drop_part(&mut self, dependent: &Dependent) -> Result<(), SqlError> {
+        if dependent.part == Part::Whole || self.table_by_id(dependent.table).is_none() {
+            return Ok(());
+        }
         let mut table = self.table_to_change_by_id(dependent.table).await?.descriptor().clone();
-        table.foreign_keys.retain(|key| key.id != id);
+        table.foreign_keys.retain(|key| dependent.part != Part::ForeignKey(key.id));
+        for column in table.columns.iter_mut().filter(|column| dependent.part == Part::Default(column.id)) {
+            (column.sequence_id, column.default, column.identity) = (None, None, None);
+        }
         self.put_table(table).await.map(drop)
     }
 

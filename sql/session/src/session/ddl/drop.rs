@@ -1,12 +1,8 @@
 //! DROP.
 
-use std::sync::Arc;
-
 use sql_bind::name_parts;
-use sql_catalog::{Catalog, CatalogPart, ColumnDescriptor, RelationRef, Table};
-use sql_context::SessionView;
+use sql_catalog::{CatalogPart, RelationRef};
 use sql_error::{SqlError, code};
-use sql_execute::dml::rules::default_of;
 use sqlparser::ast::{self, ObjectName, ObjectType};
 
 use super::{dependents, resolve};
@@ -73,9 +69,9 @@ impl Session {
 
     /// Drops locked tables or views, which may depend on each other.
     async fn drop_tables(&mut self, ids: &[u32], cascade: bool) -> Result<(), SqlError> {
-        let catalog = self.context().catalog;
-        let tables: Vec<_> = ids.iter().filter_map(|id| catalog.table(*id)).collect();
-        let all = tables.iter().flat_map(|table| dependents::of_relation(&catalog, table));
+        let context = self.context();
+        let tables: Vec<_> = ids.iter().filter_map(|id| context.catalog.table(*id)).collect();
+        let all = tables.iter().flat_map(|table| dependents::of_relation(&context, table));
         let others = all.filter(|dependent| !ids.contains(&dependent.table)).collect();
         let what = if let [only] = tables[..] {
             format!("{} {}", only.kind(), only.name)
@@ -114,29 +110,8 @@ impl Session {
             Some(_) => return Err(wrong_kind(name, "sequence")),
         };
         self.begin_ddl().await?;
-        let (_, catalog, view) = self.ddl();
-        // In other databases the names in defaults stand for other sequences.
-        let users: Vec<Arc<Table>> = catalog
-            .tables_of(view.database_id)
-            .filter(|table| table.columns.iter().any(|column| draws_from(id, column, &catalog, &view)))
-            .cloned()
-            .collect();
-        for table in users {
-            if !cascade {
-                let detail = format!("A column of table {} takes its default from it.", table.name);
-                return Err(dependents::still_needed(&format!("sequence {name}"), detail));
-            }
-            let table = self.table_to_change_by_id(table.id).await?;
-            let mut descriptor = table.descriptor().clone();
-            for column in &mut descriptor.columns {
-                if draws_from(id, column, &catalog, &view) {
-                    column.sequence_id = None;
-                    column.default = None;
-                    column.identity = None;
-                }
-            }
-            self.put_table(descriptor).await?;
-        }
+        let users = dependents::of_sequence(&self.context(), id);
+        self.drop_dependents(&format!("sequence {name}"), users, cascade).await?;
         self.delete_descriptor(id).await?;
         Ok(true)
     }
@@ -159,12 +134,20 @@ impl Session {
     }
 
     /// REQUIRES: `begin_ddl`.
-    pub(super) async fn drop_schema_with_contents(&mut self, id: u32) -> Result<(), SqlError> {
+    pub(super) async fn drop_schema_with_contents(&mut self, schema_id: u32) -> Result<(), SqlError> {
         let catalog = self.context().catalog;
-        let relations: Vec<RelationRef> = catalog.relations_in(id).map(|(_, relation)| relation).collect();
+        let relations: Vec<RelationRef> = catalog.relations_in(schema_id).map(|(_, relation)| relation).collect();
+        for relation in &relations {
+            if let RelationRef::Sequence(id) = relation {
+                let is_outside = |table| catalog.table(table).is_some_and(|table| table.schema_id != schema_id);
+                let mut users = dependents::of_sequence(&self.context(), *id);
+                users.retain(|user| is_outside(user.table));
+                self.drop_dependents("a sequence", users, true).await?;
+            }
+        }
         self.drop_relations(&relations).await?;
-        self.drop_types(catalog.types().filter(|ty| ty.schema_id == id).map(|ty| ty.id).collect()).await?;
-        self.delete_descriptor(id).await
+        self.drop_types(catalog.types().filter(|ty| ty.schema_id == schema_id).map(|ty| ty.id).collect()).await?;
+        self.delete_descriptor(schema_id).await
     }
 
     async fn drop_relations(&mut self, relations: &[RelationRef]) -> Result<(), SqlError> {
@@ -204,15 +187,6 @@ impl Session {
         self.delete_descriptor(database.id).await?;
         Ok(true)
     }
-}
-
-/// Whether a column takes its default from a sequence.
-fn draws_from(sequence: u32, column: &ColumnDescriptor, catalog: &Arc<Catalog>, view: &Arc<SessionView>) -> bool {
-    let mut draws = column.sequence_id == Some(sequence);
-    if let Ok(default) = default_of(column, catalog, view) {
-        default.walk(&mut |part| draws |= part.drawn_sequence() == Some(sequence));
-    }
-    draws
 }
 
 fn wrong_kind(name: &ObjectName, kind: &str) -> SqlError {

@@ -48,14 +48,13 @@ impl Session {
 
     /// Does what the session's tables say for ON COMMIT.
     pub(in crate::session) async fn act_on_commit(&mut self) -> Result<(), SqlError> {
-        let is_read_only = self.is_read_only();
         let (handle, catalog, view) = self.ddl();
         let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) else { return Ok(()) };
         let is_due = |table: &&Arc<sql_catalog::Table>| match table.on_commit {
             Some(OnCommit::Drop) => true,
             Some(OnCommit::DeleteRows) => {
                 let is_new = handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(&table.id));
-                is_new || (handle.pin.has_used(table.id) && !is_read_only && !handle.transaction.is_historical())
+                is_new || (handle.pin.has_used(table.id) && !handle.transaction.is_historical())
             }
             None => false,
         };

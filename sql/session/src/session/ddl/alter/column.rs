@@ -110,6 +110,7 @@ impl Session {
             key.referenced_columns.contains(&id) && !is_own(key)
         });
         all.append(&mut dependents::views(&catalog, &table, Some(id), &what));
+        all.append(&mut dependents::of_counter(&self.context(), &table, &column));
         self.drop_dependents(&what, all, cascade).await?;
         table = self.table_to_change_by_id(table.id).await?;
         if table.primary.column_ids().any(|own| own == id) {
@@ -254,6 +255,10 @@ fn new_value(
         SqlError::new(code::DATATYPE_MISMATCH, message)
     };
     let value = match using {
+        Some(_) if column.generated.is_some() => {
+            let message = "cannot specify USING when altering type of generated column";
+            return Err(SqlError::new(code::INVALID_COLUMN_DEFINITION, message));
+        }
         Some(using) => {
             check_kept(using)?;
             binder.in_clause(Clause::Plain("transform expression"), |binder| binder.bind(using))?

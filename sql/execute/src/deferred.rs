@@ -10,7 +10,26 @@ use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
-use super::pending::Subject;
+/// A constraint that may be broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Subject {
+    /// The table that has it, and its OID.
+    pub table: u32,
+    pub constraint: u32,
+    pub check: Check,
+}
+
+/// Why it may be. Each is judged by the rows as they are then, so that one whose cause was undone does no harm, unless an
+/// older row breaks a NOT VALID foreign key with the same key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Check {
+    /// A row was written that refers to this key, which was not there.
+    Reference,
+    /// This key went.
+    Removal,
+    /// The row with this key, a bytea, was written.
+    Exclusion,
+}
 
 /// What the open transaction of a session has put off. Nothing is taken out before its end, not even what SET CONSTRAINTS has had checked:
 /// the transaction may go back to a savepoint at which it did not hold.
@@ -25,7 +44,7 @@ struct State {
 
 /// What one statement has put off of one constraint.
 #[derive(Debug)]
-pub(super) struct Deferred {
+pub(crate) struct Deferred {
     pub subject: Subject,
     pub values: Vec<Row>,
     _held: Hold,
@@ -68,19 +87,19 @@ impl DeferredChecks {
         self.0.lock().modes = modes;
     }
 
-    pub(super) fn is_deferred(&self, constraint: u32, declared: Deferrability) -> bool {
+    pub(crate) fn is_deferred(&self, constraint: u32, declared: Deferrability) -> bool {
         let modes = &self.0.lock().modes;
         let said = modes.named.get(&constraint).copied().or(modes.all);
         !declared.is_immediate() && said.unwrap_or(declared == Deferrability::InitiallyDeferred)
     }
 
-    pub(super) fn add(&self, subject: Subject, values: Vec<Row>, memory: &ClientMemory) -> Result<(), SqlError> {
+    pub(crate) fn add(&self, subject: Subject, values: Vec<Row>, memory: &ClientMemory) -> Result<(), SqlError> {
         let held = memory.hold(size_of::<Deferred>() + values.iter().map(|row| row_bytes(row)).sum::<usize>())?;
         self.0.lock().checks.push(Arc::new(Deferred { subject, values, _held: held }));
         Ok(())
     }
 
-    pub(super) fn all(&self) -> Vec<Arc<Deferred>> {
+    pub(crate) fn all(&self) -> Vec<Arc<Deferred>> {
         self.0.lock().checks.clone()
     }
 }
