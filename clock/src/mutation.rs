@@ -122,6 +122,22 @@ mutants! {
     CommitOutlivesLease = "commit-outlives-lease",
     /// ALTER within a transaction reads the table as of its lock, without what those whom it waited for have committed since.
     AlterAtOldSnapshot = "alter-at-old-snapshot",
+    /// A parallel commit is acknowledged at its record's timestamp although one of its writes was pushed above it.
+    StagedBelowWrite = "staged-below-write",
+    /// Recovery commits a staging transaction without looking for its writes.
+    RecoveryAlwaysCommits = "recovery-always-commits",
+    /// Recovery aborts a staging transaction although all its writes are there.
+    RecoveryAlwaysAborts = "recovery-always-aborts",
+    /// A coordinator whose parallel commit met an error goes on, or fails, without taking its record out of STAGING.
+    StagingNotWithdrawn = "staging-not-withdrawn",
+    /// FOR UPDATE's locks live in the leaseholder's memory alone.
+    LocksNotReplicated = "locks-not-replicated",
+    /// Below SERIALIZABLE, a write does not look whether its key was written since it was read.
+    OverwriteUnchecked = "overwrite-unchecked",
+    /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.
+    ChecksNotVerified = "checks-not-verified",
+    /// At READ COMMITTED, a statement that meets a newer version goes on with what it has read, instead of being executed again.
+    StatementNotRepeated = "statement-not-repeated",
 }
 
 /// Whether this process is the mutant.

@@ -12,20 +12,21 @@
 //! encoding, and a request to a range on the same node is passed as it is.
 //!
 //! A batch is evaluated atomically when it falls into one range. The router refuses to split a
-//! batch that contains [`EndTxn`] together with writes of more than one range: the coordinator sends those
-//! separately.
+//! batch that contains [`EndTxn`] together with writes of more than one range, unless it only stages the commit.
 
 mod error;
+mod locking;
 mod mvcc_stats;
 mod requests;
 mod responses;
 mod txn_meta;
 
 pub use error::{KvError, RetryReason, WireError, error_detail};
+pub use locking::{AcquireLock, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;
 pub use requests::*;
 pub use responses::*;
-pub use txn_meta::{LockStrength, SequenceSpan, TxnId, TxnMeta, TxnStatus};
+pub use txn_meta::{Isolation, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 
 use async_trait::async_trait;
 

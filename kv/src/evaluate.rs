@@ -13,14 +13,17 @@
 //!   otherwise the coordinator is told to refresh.
 //!
 //! Invariant: `read_protected` (checked for each write). Evaluation changes nothing but the timestamp cache, and that only
-//! for what must be remembered without being written (a push of a transaction without a record). It waits for
+//! for what must be remembered without being written (a push of a transaction without a record, a write that is prevented, a lock that is
+//! released). It waits for
 //! nothing, and knows nothing of latches, leases or proposals.
 
 mod declare;
 mod end_txn;
+mod locks;
 mod reads;
 mod records;
 mod spans;
+mod staging;
 mod writes;
 
 use bytes::Bytes;
@@ -33,12 +36,13 @@ pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 
 use crate::api::*;
 use crate::command::{Command, Trigger};
-use crate::concurrency::timestamp_cache::TimestampCache;
+use crate::concurrency::lock_table::Holding;
+use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader};
-use crate::mvcc::{FoundIntent, MvccStats, ReadAt};
+use crate::mvcc::{FoundIntent, MvccStats, ReadAt, ReplicatedLock};
 use crate::settings::Settings;
 
 /// From how many requests on a batch is worth a look at whether it writes to where nothing is.
@@ -67,6 +71,8 @@ pub(crate) struct Input<'a> {
 pub(crate) enum Refusal {
     /// Other transactions' intents are in the way.
     Intents(Vec<FoundIntent>),
+    /// Their replicated locks on this key are.
+    Locks(Bytes, Vec<ReplicatedLock>),
     /// The timestamp must be at least this; resolved inside when the batch may move.
     Later { key: Bytes, at: Timestamp, cause: LaterCause },
     /// It fails.
@@ -102,8 +108,10 @@ pub(crate) struct Evaluated {
     /// The effects, if there are any. Proposal and lease sequence are filled in by whoever proposes.
     pub command: Option<Command>,
     pub reads: Vec<ServedRead>,
-    /// Keys to lock, unreplicated, for the batch's transaction.
-    pub locks: Vec<Bytes>,
+    /// What the lock table is to grant the batch's transaction.
+    pub locks: Vec<(Bytes, Holding)>,
+    /// A key that it locks was written since its snapshot: it gets the locks, unreplicated, and `WriteTooOld` for an answer.
+    pub too_old: Option<error_detail::Conflict>,
     pub lock_updates: Vec<LockUpdate>,
     /// What is left to do of a batch that was cut into pieces: evaluated once this piece applied.
     pub rest: Option<BatchRequest>,
@@ -268,8 +276,13 @@ impl<'a> Evaluation<'a> {
             RequestKind::Put(put) if put.invisible => {
                 self.write_invisible(&put.key, Some(put.value.clone())).map(|()| done())
             }
-            RequestKind::Put(put) => self.write(&put.key, Some(put.value.clone()), put.sequence).map(|()| done()),
-            RequestKind::Delete(delete) => self.write(&delete.key, None, delete.sequence).map(|()| done()),
+            RequestKind::Put(put) => {
+                self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at).map(|()| done())
+            }
+            RequestKind::Delete(delete) => {
+                self.write(&delete.key, None, delete.sequence, delete.read_at).map(|()| done())
+            }
+            RequestKind::AcquireLock(lock) => self.acquire_lock(lock).map(|()| done()),
             RequestKind::Increment(increment) => self.increment(increment),
             RequestKind::EnterRange(enter) => self.enter_range(enter).map(|()| done()),
             RequestKind::EndTxn(end) => self.end_txn(end),
@@ -283,9 +296,8 @@ impl<'a> Evaluation<'a> {
                 Ok(done())
             }
             RequestKind::ClearSpan(clear) => self.clear_span(clear).map(|()| done()),
-            RequestKind::QueryIntent(_) | RequestKind::RecoverTxn(_) => {
-                Err(Refusal::Error(KvError::invalid("parallel commit is not supported yet: send EndTxn last")))
-            }
+            RequestKind::QueryIntent(query) => self.query_intent(query),
+            RequestKind::RecoverTxn(recover) => self.recover_txn(recover),
             RequestKind::SplitRange(_)
             | RequestKind::UnsplitRange(_)
             | RequestKind::DecideMerge(_)
@@ -324,12 +336,25 @@ impl<'a> Evaluation<'a> {
         }
     }
 
+    /// Keeps later writes of a key above a timestamp, whoever makes them. The lease must cover it, so that the next one begins above.
+    fn keep_writes_above(&mut self, key: &[u8], timestamp: Timestamp) {
+        self.input.cache.add_key(&Bytes::copy_from_slice(key), ReadMark { timestamp, owner: None });
+        self.out.final_timestamp = self.out.final_timestamp.max(timestamp);
+    }
+
     fn txn_id(&self) -> Option<TxnId> {
         self.txn.map(|txn| txn.id)
     }
 
     fn finish(self, responses: Vec<Response>) -> Evaluated {
         let mut out = self.out;
+        if out.too_old.is_some() {
+            for (_, holding) in &mut out.locks {
+                *holding = Holding { unreplicated: holding.unreplicated.max(holding.replicated), ..Holding::default() };
+            }
+            let (locks, too_old) = (out.locks, out.too_old);
+            return Evaluated { locks, too_old, final_timestamp: self.stand.read, ..Evaluated::default() };
+        }
         let write_timestamp = self.stand.write;
         out.response = BatchResponse {
             responses,
@@ -338,7 +363,7 @@ impl<'a> Evaluation<'a> {
             ranges: vec![self.input.descriptor.range_id],
             read_timestamp: self.stand.read,
         };
-        out.final_timestamp = self.stand.read.max(write_timestamp);
+        out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
         if !self.overlay.is_empty() || self.trigger.is_some() {
             let stats_delta = (self.stats != MvccStats::default()).then_some(self.stats);
             out.command = Some(Command {

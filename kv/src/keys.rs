@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   \x01 i <range id> <what>         by range ID: applied state, lease, threshold, statistics     plain engine keys
-//!   \x01 k <key> <what> …            by key: range descriptor, records of transactions and merges  plain engine keys
+//!   \x01 k <key> <what> …            by key: descriptor, transaction and merge records, locks      plain engine keys
 //!   \x02 <end key>                   directory: end key of a range → its descriptor               versioned
 //!   \x03 <kind> …                    system: liveness, nodes, counters, settings, zones, jobs,    versioned
 //!                                    ranges by their IDs
@@ -115,6 +115,19 @@ pub fn txn_record(anchor: &[u8], txn: TxnId) -> Bytes {
     key.push(b't');
     key.extend_from_slice(&txn.to_bytes());
     key.into()
+}
+
+/// Where the replicated locks on a key are kept.
+pub fn replicated_locks(key: &[u8]) -> Bytes {
+    let mut out = key_local_prefix(key);
+    out.push(b'l');
+    out.into()
+}
+
+/// The key that is locked, of one made by [`replicated_locks`].
+pub fn decode_replicated_locks(key: &[u8]) -> Option<Vec<u8>> {
+    let mut rest = key.strip_prefix(&[LOCAL, b'k'])?;
+    encoding::take_bytes_raw(&mut rest).ok().filter(|_| rest == b"l")
 }
 
 /// The anchor and transaction of a key made by [`txn_record`].

@@ -21,7 +21,7 @@
 //! - `versions_rise`: a version is only ever added above the newest.
 //! - `stats_exact`: the statistics kept by deltas equal those recomputed ([`compute_stats`]).
 //!
-//! The module knows nothing of latches, locks, leases, ranges or transaction records. It trusts its caller to have
+//! The module knows nothing of latches, the lock table, leases, ranges or transaction records. It trusts its caller to have
 //! checked the garbage collection threshold. The layout follows CockroachDB's `storage/mvcc.go`, save that the provisional
 //! value lives in the intent itself, so that only committed versions ever stand among the versions.
 
@@ -29,6 +29,7 @@ mod clear;
 mod gc;
 mod get;
 pub mod key;
+mod lock;
 mod refresh;
 mod resolve;
 mod scan;
@@ -47,7 +48,8 @@ use crate::api::TxnMeta;
 pub use clear::clear_span;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};
-pub use refresh::{RefreshOutcome, refresh};
+pub use lock::{ReplicatedLock, acquire_lock, find_locked_keys, locks_on, resolve_locks};
+pub use refresh::{Changes, RefreshOutcome, refresh};
 pub use resolve::{Resolution, ResolveOutcome, find_intent, find_intents, resolve_key, resolve_span};
 pub use scan::{ScanLimits, ScanOutcome, scan};
 pub use split::find_split_key;

@@ -353,6 +353,17 @@ impl Node {
         &self.shared.store
     }
 
+    /// The locks at this node's leaseholders, each key's holders before those who wait, in order: all at the keys where somebody
+    /// waits, and some ten thousand of the rest.
+    pub fn locks(&self) -> Vec<crate::api::LockInfo> {
+        const LISTED_MAX: usize = 10_000;
+        let mut locks = Vec::new();
+        for (_, held) in self.shared.store.awake().into_iter().filter(|(_, held)| held.replica.is_leaseholder()) {
+            locks.extend(held.replica.locks(LISTED_MAX.saturating_sub(locks.len())));
+        }
+        locks
+    }
+
     /// Says that it is about to stop, and hands its leases to others, as far as that is done within a second and a half.
     pub async fn drain(&self) {
         let shared = &self.shared;

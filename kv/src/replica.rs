@@ -35,6 +35,7 @@ mod local;
 mod merge;
 mod propose;
 mod proposer;
+mod recover;
 mod resolve;
 mod send;
 pub mod state;
@@ -316,6 +317,12 @@ impl Replica {
     /// Whether nothing would be lost with its lease: no request is under way, and no lock is held or waited for.
     pub fn is_idle(&self) -> bool {
         !self.is_leaseholder() && self.concurrency.is_idle()
+    }
+
+    /// The locks that are held and waited for here: all at the keys where somebody waits, and up to `max` of the rest. A replicated
+    /// one that was taken under an earlier lease shows once a request has met it.
+    pub fn locks(&self, max: usize) -> Vec<crate::api::LockInfo> {
+        self.concurrency.list_locks(Timestamp::new(self.hlc.interval().latest_ns, 0), max)
     }
 
     /// A consistent view of the data with the state that belongs to it: for checksums.

@@ -18,6 +18,7 @@ use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use clock::Timestamp;
 use kv::api::{Delete, KeyValue, Put, Request, RequestKind};
 
 /// Buffered writes; see the module.
@@ -39,6 +40,8 @@ type Layer = BTreeMap<Bytes, Option<Write>>;
 struct Write {
     value: Option<Bytes>,
     sequence: u32,
+    /// See [`Put::read_at`]: that of the first of the writes that this one stands for.
+    read_at: Option<Timestamp>,
 }
 
 /// What a write costs besides its key and value.
@@ -68,7 +71,7 @@ impl WriteBuffer {
     }
 
     /// Keys in order.
-    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+    pub fn keys(&self) -> impl ExactSizeIterator<Item = &Bytes> {
         self.entries.keys()
     }
 
@@ -81,15 +84,17 @@ impl WriteBuffer {
     }
 
     /// Buffers a write, in place of an older one of the same key.
-    pub fn write(&mut self, key: Bytes, value: Option<Bytes>, sequence: u32) {
-        let write = Write { value, sequence };
+    pub fn write(&mut self, key: Bytes, value: Option<Bytes>, sequence: u32, read_at: Option<Timestamp>) {
+        let write = Write { value, sequence, read_at };
         self.bytes += cost(&key, &write);
         let former = match self.entries.entry(key.clone()) {
             Entry::Vacant(place) => {
                 place.insert(write);
                 None
             }
-            Entry::Occupied(mut place) => Some(place.insert(write)),
+            Entry::Occupied(mut place) => {
+                Some(place.insert(Write { read_at: place.get().read_at.or(read_at), ..write }))
+            }
         };
         if let Some(former) = &former {
             self.bytes -= cost(&key, former);
@@ -266,10 +271,10 @@ fn batches<'a>(writes: impl Iterator<Item = (&'a Bytes, &'a Write)>, batch_bytes
 }
 
 fn to_request(key: &Bytes, write: &Write) -> Request {
-    let (key, sequence) = (key.clone(), write.sequence);
+    let (key, sequence, read_at) = (key.clone(), write.sequence, write.read_at);
     match &write.value {
-        Some(value) => RequestKind::Put(Put { key, value: value.clone(), sequence, ..Put::default() }).into(),
-        None => RequestKind::Delete(Delete { key, sequence, ..Delete::default() }).into(),
+        Some(value) => RequestKind::Put(Put { key, value: value.clone(), sequence, read_at, ..Put::default() }).into(),
+        None => RequestKind::Delete(Delete { key, sequence, read_at, ..Delete::default() }).into(),
     }
 }
 

@@ -18,6 +18,8 @@ pub(crate) struct Leftovers {
     pub meta: TxnMeta,
     /// Where intents may be.
     pub intents: Vec<Span>,
+    /// Where replicated locks may be.
+    pub replicated_locks: Vec<Span>,
     /// Where unreplicated locks may be.
     pub locks: Vec<Span>,
     /// Whether it may have a record that must be ended first.
@@ -29,6 +31,9 @@ pub(crate) struct Leftovers {
 pub(crate) enum Ending {
     /// Its record says committed, at this timestamp.
     Committed(Timestamp),
+    /// It has committed at this timestamp, and its record is STAGING still. Until that is committed no intent may be resolved:
+    /// recovery would miss it.
+    Staged(Timestamp),
     /// It is to be rolled back.
     RollBack,
 }
@@ -41,7 +46,8 @@ const BATCH_REQUESTS: usize = 1_000;
 
 /// Cleans up beside the caller. Nothing is started when nothing was left.
 pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending) {
-    let nothing_left = leftovers.intents.is_empty() && leftovers.locks.is_empty();
+    let nothing_left =
+        leftovers.intents.is_empty() && leftovers.replicated_locks.is_empty() && leftovers.locks.is_empty();
     if nothing_left && (matches!(ending, Ending::Committed(_)) || !leftovers.has_record) {
         return;
     }
@@ -51,19 +57,19 @@ pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending
 }
 
 async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending) {
-    let Leftovers { meta, intents, locks, has_record } = leftovers;
-    let (status, timestamp) = match ending {
-        Ending::Committed(timestamp) => (TxnStatus::Committed, timestamp),
-        Ending::RollBack if has_record => match end_record(gateway, &meta, &intents).await {
-            Ok(ended) => ended,
-            Err(error) => {
-                // It may be committed: whoever meets its intents asks its record.
-                tracing::debug!(txn = %meta.id, %error, "a rollback was not recorded");
-                return;
-            }
-        },
-        Ending::RollBack => (TxnStatus::Aborted, meta.write_timestamp),
+    let recorded = match ending {
+        Ending::Committed(timestamp) => Ok((TxnStatus::Committed, timestamp)),
+        Ending::Staged(timestamp) => commit_record(gateway, &leftovers, timestamp).await,
+        Ending::RollBack if leftovers.has_record => abort_record(gateway, &leftovers).await,
+        Ending::RollBack => Ok((TxnStatus::Aborted, leftovers.meta.write_timestamp)),
     };
+    let Leftovers { meta, mut intents, replicated_locks, locks, .. } = leftovers;
+    let (status, timestamp) = match recorded {
+        Ok(ended) => ended,
+        // Whoever meets its intents asks its record.
+        Err(error) => return tracing::debug!(txn = %meta.id, %error, "the end of a transaction was not recorded"),
+    };
+    intents.extend(replicated_locks);
     // What a span holds may be too much for one command. The range cuts it into pieces then, if it stands alone.
     let (points, spans): (Vec<Span>, Vec<Span>) = intents.into_iter().partition(|span| span.end.is_empty());
     let resolve = |span: Span| {
@@ -98,10 +104,26 @@ async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending) {
     }
 }
 
+impl Leftovers {
+    fn end(&self, commit: bool) -> Request {
+        let (intents, locks) = (self.intents.clone(), self.replicated_locks.clone());
+        RequestKind::EndTxn(EndTxn { commit, intents, locks, ..EndTxn::default() }).into()
+    }
+}
+
+/// Makes an implicit commit explicit.
+async fn commit_record(gateway: &Gateway, left: &Leftovers, at: Timestamp) -> Result<(TxnStatus, Timestamp), KvError> {
+    let meta = TxnMeta { read_timestamp: at, write_timestamp: at, ..left.meta.clone() };
+    match send_with_patience(gateway, Some(&meta), &[left.end(true)]).await {
+        Ok(_) | Err(KvError::AlreadyCommitted(_)) => Ok((TxnStatus::Committed, at)),
+        Err(error) => Err(error),
+    }
+}
+
 /// Rolls the record back, and answers what the transaction came to, which may be committed.
-async fn end_record(gateway: &Gateway, meta: &TxnMeta, intents: &[Span]) -> Result<(TxnStatus, Timestamp), KvError> {
-    let end = EndTxn { intents: intents.to_vec(), ..EndTxn::default() };
-    match send_with_patience(gateway, Some(meta), &[RequestKind::EndTxn(end).into()]).await {
+async fn abort_record(gateway: &Gateway, left: &Leftovers) -> Result<(TxnStatus, Timestamp), KvError> {
+    let meta = &left.meta;
+    match send_with_patience(gateway, Some(meta), &[left.end(false)]).await {
         Err(KvError::AlreadyCommitted(detail)) => Ok((TxnStatus::Committed, detail.actual)),
         // One that is forgotten has nothing left, if it committed, and cannot commit any more, if it did not.
         Ok(_) | Err(KvError::TxnAborted(_) | KvError::Forgotten(_)) => Ok((TxnStatus::Aborted, meta.write_timestamp)),

@@ -61,6 +61,7 @@ impl Database {
             gateway: self.gateway.node_id,
             ignored: Vec::new(),
             held_since: None,
+            isolation: options.isolation as i32,
         };
         if options.as_of.is_none() {
             audit::began(&meta);

@@ -18,7 +18,7 @@ pub enum Error {
     /// The transaction must be tried again from its beginning (40001). It can only be rolled back.
     #[error("restart transaction: {0}")]
     Retry(Box<Conflict>),
-    /// The transaction was chosen to break a deadlock (40P01). It can only be rolled back.
+    /// The transaction was chosen to break a deadlock (40P01). It can only be rolled back, unless it asked for a replicated lock.
     #[error("deadlock detected: {0}")]
     Deadlock(Box<Conflict>),
     /// A lock was not to be had in time (55P03).
@@ -149,6 +149,7 @@ impl Conflict {
             RetryReason::Deadlock => "it waited in a circle",
             RetryReason::LockLost => "another took a lock that it had held until the range's lease or bounds changed",
             RetryReason::LeaseExpired => "its node's lease ran out, and a definition that it used has changed",
+            RetryReason::CheckOutdated => "another has written what it had checked a constraint by",
             RetryReason::Outdated => "its snapshot is older than what is kept of the past",
         };
         if self.message.is_empty() { what.to_owned() } else { format!("{what} ({})", self.message) }
@@ -200,7 +201,7 @@ impl From<KvError> for Error {
     fn from(error: KvError) -> Self {
         let retry = |reason, detail| Error::Retry(Box::new(Conflict::new(reason, detail)));
         match error {
-            KvError::WriteTooOld(detail) => retry(RetryReason::WriteTooOld, detail),
+            KvError::WriteTooOld(detail) | KvError::Overwritten(detail) => retry(RetryReason::WriteTooOld, detail),
             KvError::LockLost(detail) => retry(RetryReason::LockLost, detail),
             KvError::Uncertain(detail) => retry(RetryReason::Uncertain, detail),
             KvError::RefreshFailed(detail) | KvError::CommitPushed(detail) => retry(RetryReason::CommitPushed, detail),

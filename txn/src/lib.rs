@@ -3,14 +3,16 @@
 //! ```text
 //!   Database::begin ─▶ Transaction ─┬─ get, get_many, scan ─▶ own writes over what the ranges answer ─▶ read spans
 //!                                   ├─ put, delete ─▶ write buffer ──(over 4 MiB)──▶ intents
+//!                                   ├─ lock ─▶ replicated locks
 //!                                   ├─ statement / rewind      re-execute one statement
-//!                                   └─ commit ─▶ one phase, or intents ▶ record ▶ resolve ─▶ commit wait
+//!                                   └─ commit ─▶ one phase, or intents beside the record ─▶ commit wait
 //! ```
 //!
 //! It talks to ranges through [`Sender`] alone, and knows nothing of SQL and nothing of Raft.
 
 mod audit;
 mod buffer;
+mod checks;
 mod cleanup;
 mod database;
 mod error;
@@ -30,10 +32,10 @@ pub use database::Database;
 pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
-    COMMIT_WINDOW, CommitOutcome, Expiration, LeasedReads, OwnWrites, Page, ReadOn, Savepoint, ScanRequest,
-    StatementMark, StillHeld, Transaction, TxnOptions,
+    COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeasedReads, OwnWrites, Page, ReadKind, ReadOn,
+    Savepoint, ScanRequest, StatementMark, StillHeld, Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.
 pub use clock::Timestamp;
-pub use kv::api::{KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};
+pub use kv::api::{Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};

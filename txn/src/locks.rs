@@ -9,10 +9,10 @@
 //!
 //! What was released stays known until the end: a request that was under way, or its copy, may have locked there since.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kv::api::{Request, RequestKind, Span};
+use kv::api::{LockStrength, Request, RequestKind, Span};
 
 use crate::spans::{SpanSet, subtract};
 
@@ -75,22 +75,28 @@ const GRANTED_MAX: usize = 256;
 
 /// Keys whose locks were granted for certain, where [`LockSpans`] has all that may have been.
 #[derive(Debug, Default)]
-pub(crate) struct GrantedLocks(BTreeSet<Bytes>);
+pub(crate) struct GrantedLocks(BTreeMap<Bytes, LockStrength>);
 
 impl GrantedLocks {
     /// Locking reads of these keys were answered.
-    pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>) {
-        // Copied: a key of an answer would keep all of the answer.
-        let room = GRANTED_MAX - self.0.len();
-        self.0.extend(keys.into_iter().take(room).map(|key| Bytes::copy_from_slice(key)));
+    pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>, strength: LockStrength) {
+        for key in keys.into_iter().take(GRANTED_MAX - self.0.len()) {
+            // Copied: a key of an answer would keep all of the answer.
+            let granted = self.0.entry(Bytes::copy_from_slice(key)).or_default();
+            *granted = strength.max(*granted);
+        }
+    }
+
+    fn allow(&self, key: &Bytes, deletes: bool) -> bool {
+        self.0.get(key).is_some_and(|granted| *granted >= LockStrength::of_write(deletes))
     }
 
     /// Says of each write whether it is to find its key locked by its own transaction.
     pub fn mark(&self, requests: &mut [Request]) {
         for request in requests {
             match &mut request.kind {
-                Some(RequestKind::Put(put)) => put.expects_lock = self.0.contains(&put.key),
-                Some(RequestKind::Delete(delete)) => delete.expects_lock = self.0.contains(&delete.key),
+                Some(RequestKind::Put(put)) => put.expects_lock = self.allow(&put.key, false),
+                Some(RequestKind::Delete(delete)) => delete.expects_lock = self.allow(&delete.key, true),
                 _ => {}
             }
         }

@@ -9,6 +9,8 @@ pub struct Settings {
     pub write_buffer_bytes: usize,
     /// Bytes of one batch of writes, be it spilled, committed or loaded.
     pub write_batch_bytes: usize,
+    /// Keys up to which a commit over several ranges is a parallel one: its record lists them all.
+    pub parallel_commit_keys: usize,
     /// Batches of a bulk load on their way at once.
     pub bulk_batches_in_flight: usize,
     /// Bytes of one key with its value; more is refused.
@@ -30,6 +32,7 @@ impl Default for Settings {
         Settings {
             write_buffer_bytes: 4 << 20,
             write_batch_bytes: 1 << 20,
+            parallel_commit_keys: 256,
             bulk_batches_in_flight: 2,
             max_write_bytes: 32 << 20,
             read_span_bytes: 256 << 10,

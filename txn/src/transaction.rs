@@ -11,7 +11,8 @@
 //! Invariants:
 //! - Every span in `reads` holds at `read_timestamp`: it was read there, or refreshed to there. An answer that was read at a
 //!   former snapshot is never recorded: the request is sent again.
-//! - It commits at or above `read_timestamp`, with its reads valid there; so it is serializable at its commit timestamp.
+//! - It commits at or above `read_timestamp`, with its reads valid there; so it is serializable at its commit timestamp. For the
+//!   weaker levels, see [`isolation`].
 //! - After [`Error::StatementRetry`] nothing is accepted but a rewind or a rollback; after a fatal error, nothing but a rollback.
 //! - What was written above a savepoint that was rolled back to does not count, in the buffer or in intents (`meta.ignored`). What
 //!   was read there does: it stays among the spans. Its locks go.
@@ -24,7 +25,9 @@
 
 mod bulk;
 mod commit;
+mod isolation;
 mod leased;
+mod lock;
 mod read;
 mod refresh;
 mod rollback;
@@ -37,15 +40,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{BatchHeader, BatchResponse, KvError, LockStrength, Request, Span, TxnId, TxnMeta};
+use kv::api::{BatchHeader, BatchResponse, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta};
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
-pub use read::{OwnWrites, Page, ScanRequest};
+pub use lock::{HeldLocks, WaitPolicy};
+pub use read::{GetOptions, OwnWrites, Page, ReadKind, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
 use crate::buffer::WriteBuffer;
+use crate::checks::Checks;
 use crate::gateway::Gateway;
 use crate::heartbeat::KeptAlive;
 use crate::locks::{GrantedLocks, LockSpans};
@@ -64,6 +69,8 @@ pub struct TxnOptions {
     pub lock_timeout: Option<Duration>,
     /// The higher one wins a conflict or a deadlock. Raise it with each automatic retry.
     pub priority: u32,
+    /// What it is promised about the others.
+    pub isolation: Isolation,
 }
 
 /// A transaction. All methods take `&self`; reads may run side by side, writes and statements one after the other.
@@ -98,6 +105,10 @@ struct State {
     reads: SpanSet,
     /// What the statement in hand has read.
     statement_reads: SpanSet,
+    /// What the checks of constraints have read, below SERIALIZABLE.
+    checks: Checks,
+    /// See [`Transaction::set_companion`].
+    companion: Option<Box<TxnMeta>>,
     /// What it took from a cache.
     leased: Option<LeasedReads>,
     /// Earlier statements that may still read; see [`ReadOn`].
@@ -110,7 +121,9 @@ struct State {
     statement_spilled: bool,
     /// The statement in hand has loaded rows in bulk, which a rewind cannot undo.
     statement_loaded: bool,
+    /// The unreplicated ones.
     locks: LockSpans,
+    replicated_locks: LockSpans,
     granted: GrantedLocks,
     /// The ranges that answered locking reads, in order.
     lock_ranges: Vec<u64>,
@@ -173,6 +186,8 @@ impl Transaction {
             spills: 0,
             reads: SpanSet::default(),
             statement_reads: SpanSet::default(),
+            checks: Checks::default(),
+            companion: None,
             leased: None,
             reading_on: 0,
             statement: 0,
@@ -180,6 +195,7 @@ impl Transaction {
             statement_spilled: false,
             statement_loaded: false,
             locks: LockSpans::default(),
+            replicated_locks: LockSpans::default(),
             granted: GrantedLocks::default(),
             lock_ranges: Vec::new(),
             lock_requests_open: 0,
@@ -261,11 +277,14 @@ impl Transaction {
         state.observed = state.observed.max(version_timestamp);
     }
 
-    /// Starts a statement. What was written before stays when the statement is executed again.
+    /// Starts a statement, at READ COMMITTED with a snapshot of its own. What was written before stays when the statement is executed again.
     pub fn statement(&self) -> StatementMark {
         let cap_bytes = self.gateway.settings.read_span_bytes;
         let mut state = self.state.lock();
         state.buffer.mark();
+        if state.meta.isolation() == Isolation::ReadCommitted {
+            self.renew_snapshot(&mut state);
+        }
         state.begin_statement(cap_bytes)
     }
 
@@ -337,6 +356,7 @@ impl Transaction {
     /// The header of a batch that may wait for locks.
     fn header(&self, state: &State) -> BatchHeader {
         let mut header = self.gateway.header(Some(state.meta.clone()));
+        header.companion = state.companion.clone();
         if let Some(limit) = state.lock_timeout {
             header.lock_timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX).max(1);
         }

@@ -9,7 +9,7 @@ use super::TxnId;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WireError {
     /// Which one.
-    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
+    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20")]
     pub kind: Option<KvError>,
 }
 
@@ -93,6 +93,10 @@ pub enum KvError {
     #[error("the lock was lost to another transaction")]
     #[prost(message, tag = "19")]
     LockLost(error_detail::Conflict),
+    /// The key was written since the snapshot that this write was decided at: the first committer has won.
+    #[error("the key was written since it was read, at {}", .0.actual)]
+    #[prost(message, tag = "20")]
+    Overwritten(error_detail::Conflict),
 }
 
 impl KvError {
@@ -146,6 +150,8 @@ pub enum RetryReason {
     LockLost,
     /// It outlived the lease on something that it took from a cache, and that has changed.
     LeaseExpired,
+    /// What it has read to check a constraint was written before it could commit.
+    CheckOutdated,
 }
 
 /// The contents of the variants of [`KvError`].

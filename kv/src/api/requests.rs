@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{LockStrength, MvccStats, SequenceSpan, TxnId, TxnMeta, TxnStatus};
+use super::{AcquireLock, LockStrength, MvccStats, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 use crate::descriptor::RangeDescriptor;
 
 /// Several requests, evaluated in order at one timestamp.
@@ -49,13 +49,19 @@ pub struct BatchHeader {
     /// Fail with `KvError` `LockUnavailable` after waiting that long for one lock, in milliseconds. 0: as long as for all else.
     #[prost(uint64, tag = "10")]
     pub lock_timeout_ms: u64,
+    /// Another transaction of the same client, which cannot go on while this batch waits: a deadlock may run through its locks.
+    #[prost(message, optional, boxed, tag = "11")]
+    pub companion: Option<Box<TxnMeta>>,
 }
 
 /// One request.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Request {
     /// Which one. `None` comes only from a newer or broken peer, and is refused.
-    #[prost(oneof = "RequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
+    #[prost(
+        oneof = "RequestKind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+    )]
     pub kind: Option<RequestKind>,
 }
 
@@ -89,7 +95,7 @@ pub enum RequestKind {
     /// Reads a transaction's record.
     #[prost(message, tag = "9")]
     QueryTxn(QueryTxn),
-    /// Replaces the intents of a finished transaction by what they came to.
+    /// Replaces the intents of a finished transaction by what they came to, and releases its replicated locks.
     #[prost(message, tag = "10")]
     ResolveIntents(ResolveIntents),
     /// Asks whether a write in flight is present, and prevents it when it is not.
@@ -125,6 +131,9 @@ pub enum RequestKind {
     /// Lets a range that was split off by hand be merged again.
     #[prost(message, tag = "21")]
     UnsplitRange(UnsplitRange),
+    /// Takes a replicated lock, which stays until it is resolved like an intent.
+    #[prost(message, tag = "22")]
+    AcquireLock(AcquireLock),
 }
 
 impl From<RequestKind> for Request {
@@ -139,7 +148,8 @@ pub struct Get {
     /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// What to lock besides.
+    /// The unreplicated lock to take besides. It is taken also when the answer is `WriteTooOld`, so that the next attempt is not
+    /// overtaken again.
     #[prost(enumeration = "LockStrength", tag = "2")]
     pub lock: i32,
 }
@@ -180,6 +190,9 @@ pub struct Put {
     /// The transaction was granted the lock on the key: `KvError` `LockLost` if it would have to wait for it.
     #[prost(bool, tag = "5")]
     pub expects_lock: bool,
+    /// The snapshot that the write was decided at, if no refresh will vouch for it: `KvError` `Overwritten` if the key was written since.
+    #[prost(message, optional, tag = "6")]
+    pub read_at: Option<Timestamp>,
 }
 
 /// See [`RequestKind::Delete`].
@@ -194,6 +207,9 @@ pub struct Delete {
     /// As [`Put::expects_lock`].
     #[prost(bool, tag = "3")]
     pub expects_lock: bool,
+    /// As [`Put::read_at`].
+    #[prost(message, optional, tag = "4")]
+    pub read_at: Option<Timestamp>,
 }
 
 /// See [`RequestKind::EndTxn`]. The last request of its batch.
@@ -218,6 +234,13 @@ pub struct EndTxn {
     /// The highest timestamp at which it may commit; above it the answer is `CommitPushed`.
     #[prost(message, optional, tag = "6")]
     pub deadline: Option<Timestamp>,
+    /// Every key on which the transaction may hold a replicated lock.
+    #[prost(message, repeated, tag = "7")]
+    pub locks: Vec<Span>,
+    /// A parallel commit: `intents` are single keys, all that the transaction writes, and may still be on their way. The record
+    /// becomes STAGING; or PENDING, for good, where the transaction cannot commit at the timestamp that it has come to.
+    #[prost(bool, tag = "8")]
+    pub stage: bool,
 }
 
 /// A key span `[start, end)`; an empty `end` means the one key `start`.
@@ -241,6 +264,9 @@ pub struct Refresh {
     #[prost(message, required, tag = "2")]
     pub from: Timestamp,
     // The upper end, inclusive, is the read timestamp of the batch's transaction.
+    /// All that was read is that keys exist: only deletions count.
+    #[prost(bool, tag = "3")]
+    pub only_deletions: bool,
 }
 
 /// See [`RequestKind::HeartbeatTxn`]. Creates the record when there is none yet and none ended before.
@@ -249,6 +275,9 @@ pub struct HeartbeatTxn {
     /// The coordinator's clock.
     #[prost(message, required, tag = "1")]
     pub now: Timestamp,
+    /// Gives up a parallel commit: a record that has not ended is PENDING afterwards, and never becomes STAGING again.
+    #[prost(bool, tag = "2")]
+    pub withdraw: bool,
 }
 
 /// See [`RequestKind::PushTxn`]. Addressed to the anchor of the pushee.
@@ -326,7 +355,7 @@ pub struct QueryIntent {
     /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The transaction whose write is looked for, at its epoch, sequence and write timestamp.
+    /// The transaction whose write is looked for, at its epoch, and at or below its write timestamp.
     #[prost(message, required, tag = "2")]
     pub txn: TxnMeta,
 }

@@ -115,7 +115,7 @@ pub struct KeyValue {
 /// A transaction has ended.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Ended {
-    /// Committed or aborted.
+    /// Committed or aborted; for a parallel commit also staging, or pending where it was not staged.
     #[prost(enumeration = "TxnStatus", tag = "1")]
     pub status: i32,
     /// The commit timestamp.
@@ -124,6 +124,9 @@ pub struct Ended {
     /// Whether it took one phase.
     #[prost(bool, tag = "3")]
     pub one_phase: bool,
+    /// None of the intents and replicated locks that it named is left to be resolved.
+    #[prost(bool, tag = "4")]
+    pub is_resolved: bool,
 }
 
 /// A transaction's record, as it is or would be.
@@ -150,6 +153,9 @@ pub struct TxnRecord {
     /// When it was presumed aborted, for want of a record; one of a commit, its intents resolved, might have been forgotten.
     #[prost(message, optional, tag = "7")]
     pub presumed_at: Option<Timestamp>,
+    /// It is STAGING, and its coordinator has been silent for too long.
+    #[prost(bool, tag = "8")]
+    pub needs_recovery: bool,
 }
 
 /// Whether a write in flight was found.

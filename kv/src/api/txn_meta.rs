@@ -82,6 +82,9 @@ pub struct TxnMeta {
     /// nothing, and in intents, which need not say so.
     #[prost(message, optional, tag = "13")]
     pub held_since: Option<Timestamp>,
+    /// Below `Serializable` a later commit timestamp costs it little, so readers move it instead of waiting.
+    #[prost(enumeration = "Isolation", tag = "14")]
+    pub isolation: i32,
 }
 
 /// Sequence numbers of writes, of one transaction in one epoch.
@@ -116,12 +119,14 @@ pub enum TxnStatus {
     Aborted = 3,
 }
 
-/// What a read takes besides the value.
+/// What a transaction is promised about the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-pub enum LockStrength {
-    /// Nothing.
-    None = 0,
-    /// An unreplicated exclusive lock, held at the leaseholder until the transaction ends.
-    Exclusive = 1,
+pub enum Isolation {
+    /// All that it has read holds at its commit timestamp.
+    Serializable = 0,
+    /// It reads one snapshot, and of two that write a key the first to commit wins.
+    RepeatableRead = 1,
+    /// Each of its statements reads a snapshot of its own.
+    ReadCommitted = 2,
 }

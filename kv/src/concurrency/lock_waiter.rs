@@ -15,6 +15,7 @@
 //!
 //! Source: CockroachDB's exclusion check of buffered writes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,7 +72,7 @@ impl LockWaiter<'_> {
         if expects_lock(batch, &blocked.key) {
             return Err(KvError::LockLost(blocked.conflict()));
         }
-        let mut edge = EdgeGuard { waiter: self, txn: None, wait: self.random.next_u64() };
+        let mut edge = EdgeGuard { waiter: self, noted_at: BTreeMap::new(), wait: self.random.next_u64() };
         let limit_ms = batch.header.lock_timeout_ms;
         if limit_ms == 0 {
             return self.wait_in_rounds(blocked, batch, &mut edge).await;
@@ -108,7 +109,10 @@ impl LockWaiter<'_> {
             if blocked.pushes && self.push_holder(&blocked).await == Pushed::Cleared {
                 return Ok(());
             }
-            let next = self.look_for_deadlock(&blocked, edge).await?;
+            let mut next = None;
+            for waiter in self.queued.request.txn.iter().chain(batch.header.companion.as_deref()) {
+                next = next.or(self.look_for_deadlock(waiter, &blocked, edge).await?);
+            }
             if let Some(waits) = next {
                 if seen_cycle.as_ref() == Some(&waits) {
                     return Err(KvError::Deadlock(blocked.conflict()));
@@ -124,18 +128,20 @@ impl LockWaiter<'_> {
 
     /// For a request that does not wait: only what is left over from the dead is cleared away.
     async fn push_once(&self, blocked: &Blocked) -> Result<(), KvError> {
-        if blocked.holder.is_some() && self.push_holder(blocked).await == Pushed::Cleared {
+        if self.push_holder(blocked).await == Pushed::Cleared {
             return Ok(());
         }
         Err(KvError::LockUnavailable(blocked.conflict()))
     }
 
     async fn push_holder(&self, blocked: &Blocked) -> Pushed {
-        let Some(holder) = &blocked.holder else { return Pushed::StillThere };
+        let Some(holder) = blocked.holders.first() else { return Pushed::StillThere };
         let push_to = push_target(&self.queued.request, holder);
+        // A lock that a client has asked for by name is not taken from it by whoever has the higher priority.
+        let may_outrank = !push_to.is_min() || holder.holding.replicated == LockStrength::None;
         let push = PushTxn {
             pushee: holder.txn.clone(),
-            pusher: self.queued.request.txn.clone(),
+            pusher: self.queued.request.txn.clone().filter(|_| may_outrank),
             push_to,
             force: false,
             last_active: holder.last_active,
@@ -149,18 +155,18 @@ impl LockWaiter<'_> {
             status = TxnStatus::Aborted;
         }
         let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
-        let moved = !push_to.is_min() && record.txn.write_timestamp > push_to;
+        let moved = status == TxnStatus::Pending && !push_to.is_min() && record.txn.write_timestamp > push_to;
         if !ended && !moved {
             return Pushed::StillThere;
         }
-        if !holder.replicated {
+        if !holder.holding.is_replicated() {
             self.queued.locks.update(&blocked.key, holder.txn.id, ended, record.txn.write_timestamp);
             return Pushed::Cleared;
         }
         self.resolve_met_intents(blocked, holder, status, &record.txn).await
     }
 
-    /// Resolves the intents of a holder that were met in this range, the one in the way first.
+    /// Resolves the intents and replicated locks of a holder that were met in this range, the one in the way first.
     async fn resolve_met_intents(
         &self,
         blocked: &Blocked,
@@ -173,7 +179,12 @@ impl LockWaiter<'_> {
         let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
         if ended {
             keys.extend(
-                self.queued.locks.intents_of(holder.txn.id).into_iter().filter(|key| *key != blocked.key).take(256),
+                self.queued
+                    .locks
+                    .replicated_keys_of(holder.txn.id)
+                    .into_iter()
+                    .filter(|key| *key != blocked.key)
+                    .take(256),
             );
         }
         let resolve = |key| {
@@ -199,23 +210,25 @@ impl LockWaiter<'_> {
         }
     }
 
-    /// Notes whom the request waits for, and walks the edges; the waits of a cycle whose victim it is.
+    /// Notes whom a transaction waits for by this request, and walks the edges; the waits of a cycle whose victim it is.
     async fn look_for_deadlock(
         &self,
+        waiter: &TxnMeta,
         blocked: &Blocked,
         edge: &mut EdgeGuard<'_>,
     ) -> Result<Option<Vec<u64>>, KvError> {
-        let Some(waiter) = self.queued.request.txn.as_ref().filter(|txn| !txn.anchor.is_empty()) else {
+        let blockers = blocked.holders.iter().map(|holder| &holder.txn).chain(&blocked.ahead);
+        let blockers: Vec<TxnMeta> = blockers.filter(|blocker| blocker.id != waiter.id).cloned().collect();
+        let Some(other) = blockers.first().map(|blocker| blocker.id).filter(|_| !waiter.anchor.is_empty()) else {
             return Ok(None);
         };
-        let blocker = blocked.holder.as_ref().map(|holder| &holder.txn).or(blocked.ahead.as_ref());
-        let Some(blocker) = blocker.filter(|blocker| blocker.id != waiter.id) else { return Ok(None) };
-        edge.txn = Some((waiter.id, waiter.anchor.clone()));
-        let noted = WaitEdge { wait: edge.wait, blockers: vec![blocker.clone()] };
+        edge.noted_at.insert(waiter.id, waiter.anchor.clone());
+        let noted = WaitEdge { wait: edge.wait, blockers };
         let Some(own) = self.ask_waits(waiter, Some(noted)).await else { return Ok(None) };
-        if own.status == TxnStatus::Aborted as i32 {
+        let is_sender = self.queued.request.txn.as_ref().is_some_and(|txn| txn.id == waiter.id);
+        if is_sender && own.status() == TxnStatus::Aborted {
             let message = "another transaction ended it while it waited for a lock".to_owned();
-            let ended = error_detail::Ended { message, other: Some(blocker.id) };
+            let ended = error_detail::Ended { message, other: Some(other) };
             let is_certain = own.presumed_at.is_none();
             return Err(if is_certain { KvError::TxnAborted(ended) } else { KvError::Forgotten(ended) });
         }
@@ -232,7 +245,7 @@ impl LockWaiter<'_> {
                 continue;
             }
             if let Some(answer) = self.ask_waits(&next, None).await
-                && answer.status == TxnStatus::Pending as i32
+                && matches!(answer.status(), TxnStatus::Pending | TxnStatus::Staging)
             {
                 frontier.extend(walk.follow(next.id, &answer.waits));
             }
@@ -276,7 +289,7 @@ fn push_target(request: &LockRequest, holder: &LockHolder) -> Timestamp {
     let reads = request.spans.iter().map(|span| match span.access {
         LockAccess::Read { read, uncertainty_limit } if holder.txn.relaxed => Some(read.max(uncertainty_limit)),
         LockAccess::Read { read, .. } => Some(read),
-        LockAccess::Write => None,
+        LockAccess::Lock(_) => None,
     });
     reads.collect::<Option<Vec<_>>>().and_then(|reads| reads.into_iter().max()).unwrap_or(Timestamp::MIN)
 }
@@ -284,17 +297,19 @@ fn push_target(request: &LockRequest, holder: &LockHolder) -> Timestamp {
 /// Takes the noted wait back when it is over, however it ends.
 struct EdgeGuard<'a> {
     waiter: &'a LockWaiter<'a>,
-    txn: Option<(TxnId, bytes::Bytes)>,
+    /// The transactions that it was noted of, with their anchors.
+    noted_at: BTreeMap<TxnId, bytes::Bytes>,
     wait: u64,
 }
 
 impl Drop for EdgeGuard<'_> {
     fn drop(&mut self) {
-        let Some((id, anchor)) = self.txn.take() else { return };
-        let note = Some(WaitEdge { wait: self.wait, blockers: Vec::new() });
-        let (sender, range_id) = (self.waiter.sender.clone(), self.waiter.range_id);
-        self.waiter.tasks.spawn("wait over", async move {
-            ask_record(&*sender, range_id, RequestKind::QueryTxn(QueryTxn { id, anchor, note })).await;
-        });
+        for (id, anchor) in std::mem::take(&mut self.noted_at) {
+            let note = Some(WaitEdge { wait: self.wait, blockers: Vec::new() });
+            let (sender, range_id) = (self.waiter.sender.clone(), self.waiter.range_id);
+            self.waiter.tasks.spawn("wait over", async move {
+                ask_record(&*sender, range_id, RequestKind::QueryTxn(QueryTxn { id, anchor, note })).await;
+            });
+        }
     }
 }

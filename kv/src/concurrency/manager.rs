@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   latch ─▶ arrive, check ─┬─ free ─▶ (evaluate) ─┬─ served ─▶ note_reads, acquire_locks ─▶ (apply) ─▶ update_locks
-//!     ▲                     │                      └─ met intents ─▶ discover_intent ─┐
+//!     ▲                     │                      └─ met a holder ─▶ discover ───────┐
 //!     │                     └─ blocked ─▶ LockWaiter ─┐                               │
 //!     └───────────────────────────────────────────────┴───────────────────────────────┘
 //! ```
@@ -16,10 +16,10 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::latches::{LatchGuard, LatchSpan, Latches};
-use super::lock_table::{Blocked, LockRequest, LockSpan, LockTable};
+use super::lock_table::{Blocked, Holding, LockRequest, LockSpan, LockTable};
 use super::timestamp_cache::{ReadMark, TimestampCache};
 use super::wait_for_graph::WaitForGraph;
-use crate::api::{TxnId, TxnMeta};
+use crate::api::{LockInfo, TxnId, TxnMeta};
 
 /// The latches, the lock table, the timestamp cache and the wait-for graph of one replica.
 #[derive(Debug)]
@@ -46,8 +46,8 @@ pub enum LockUpdate {
     Key { key: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
     /// The same of a span.
     Span { start: Bytes, end: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
-    /// It has no intent on the key any more, and goes on.
-    Intent { key: Bytes, txn: TxnId },
+    /// It has gone back over some of what it had on the key in the engine, and goes on.
+    Left { key: Bytes, txn: TxnId, left: Holding },
     /// Its unreplicated locks in the span are released.
     Release { start: Bytes, end: Bytes, txn: TxnId },
 }
@@ -86,9 +86,9 @@ impl ConcurrencyManager {
         QueuedRequest { locks: &self.locks, request: self.locks.arrive(txn, Vec::new()) }
     }
 
-    /// Enters an intent that evaluation met, so that the request queues for it in its next round.
-    pub fn discover_intent(&self, key: &Bytes, holder: &TxnMeta, now: Timestamp) {
-        self.locks.discover(key, holder, now);
+    /// Enters an intent or a replicated lock that evaluation met, so that the request queues for it in its next round.
+    pub fn discover(&self, key: &Bytes, holder: &TxnMeta, holding: Holding, now: Timestamp) {
+        self.locks.discover(key, holder, holding, now);
     }
 
     /// Keeps later writes above these reads (`read_protected`). REQUIRES: the latches that they were served under.
@@ -101,9 +101,14 @@ impl ConcurrencyManager {
         }
     }
 
-    /// Takes unreplicated locks. REQUIRES: write latches on the keys, under which [`QueuedRequest::check`] found nothing.
-    pub fn acquire_locks(&self, keys: &[Bytes], txn: &TxnMeta, now: Timestamp) {
-        keys.iter().for_each(|key| self.locks.acquire(key, txn, now));
+    /// Grants locks. REQUIRES: write latches on the keys, under which [`QueuedRequest::check`] found nothing.
+    pub fn acquire_locks(&self, locks: &[(Bytes, Holding)], txn: &TxnMeta, now: Timestamp) {
+        locks.iter().for_each(|(key, holding)| self.locks.acquire(key, txn, *holding, now));
+    }
+
+    /// See [`LockTable::list`].
+    pub fn list_locks(&self, now: Timestamp, max: usize) -> Vec<LockInfo> {
+        self.locks.list(now, max)
     }
 
     /// Releases or moves locks as a request that took effect says, and wakes those who can go on.
@@ -115,7 +120,7 @@ impl ConcurrencyManager {
                 LockUpdate::Span { start, end, txn, ended, timestamp } => {
                     self.locks.update_span(start, end, *txn, *ended, *timestamp);
                 }
-                LockUpdate::Intent { key, txn } => self.locks.release_replicated(key, *txn),
+                LockUpdate::Left { key, txn, left } => self.locks.release_replicated(key, *txn, *left),
                 LockUpdate::Release { start, end, txn } => self.locks.release_unreplicated(start, end, *txn),
             }
         }

@@ -28,6 +28,7 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::Scan(scan) => (&scan.start, Some(&scan.end)),
         RequestKind::Put(put) => (&put.key, None),
         RequestKind::Delete(delete) => (&delete.key, None),
+        RequestKind::AcquireLock(lock) => (&lock.key, None),
         RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_) => (&[], None),
         RequestKind::Refresh(refresh) => of(&refresh.span),
         RequestKind::PushTxn(push) => (&push.pushee.anchor, None),
@@ -68,12 +69,19 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
     let anchored = batch.header.txn.as_ref().is_some_and(|txn| !txn.anchor.is_empty());
     for (at, request) in batch.requests.iter().enumerate() {
         let Some(kind) = &request.kind else { return refuse("a request of an unknown kind: the sender is newer") };
-        let locking = |lock: i32| lock != LockStrength::None as i32;
         let needs_txn = match kind {
             RequestKind::EndTxn(_) if at != last => return refuse("EndTxn is the last request of its batch"),
+            RequestKind::EndTxn(end) if end.stage && (!end.commit || end.one_phase) => {
+                return refuse("only a commit in two phases is staged");
+            }
+            RequestKind::Get(Get { lock, .. })
+            | RequestKind::Scan(Scan { lock, .. })
+            | RequestKind::AcquireLock(AcquireLock { strength: lock, .. }) => match LockStrength::try_from(*lock) {
+                Ok(LockStrength::None) if !matches!(kind, RequestKind::AcquireLock(_)) => false,
+                Ok(LockStrength::None) | Err(_) => return refuse("a lock of an unknown strength"),
+                Ok(_) => true,
+            },
             RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_) => true,
-            RequestKind::Get(get) => locking(get.lock),
-            RequestKind::Scan(scan) => locking(scan.lock),
             RequestKind::Increment(_) | RequestKind::EnterRange(_) if batch.header.txn.is_some() => {
                 return refuse("counters and the directory are not part of a transaction");
             }
@@ -103,22 +111,25 @@ pub(crate) fn declare(
     for kind in batch.requests.iter().filter_map(|request| request.kind.as_ref()) {
         match kind {
             RequestKind::Get(get) => {
-                out.read(get.key.clone(), None, get.lock, read, reading);
+                out.read(get.key.clone(), None, get.lock(), read, reading);
             }
             RequestKind::Scan(scan) => {
-                out.read(scan.start.clone(), Some(scan.end.clone()), scan.lock, read, reading);
+                out.read(scan.start.clone(), Some(scan.end.clone()), scan.lock(), read, reading);
             }
             RequestKind::Refresh(refresh) => {
                 let end = (!refresh.span.end.is_empty()).then(|| refresh.span.end.clone());
-                out.read(refresh.span.start.clone(), end, LockStrength::None as i32, read, reading);
+                out.read(refresh.span.start.clone(), end, LockStrength::None, read, reading);
             }
             RequestKind::Put(put) if put.invisible => out.latch(&put.key, None, LatchAccess::Write(write)),
-            RequestKind::Put(put) => out.write(&put.key, write),
-            RequestKind::Delete(delete) => out.write(&delete.key, write),
-            RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN),
+            RequestKind::Put(put) => out.write(&put.key, write, LockStrength::of_write(false)),
+            RequestKind::Delete(delete) => out.write(&delete.key, write, LockStrength::of_write(true)),
+            RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN, LockStrength::Exclusive),
+            // It is in no reader's way.
+            RequestKind::AcquireLock(lock) => out.write(&lock.key, Timestamp::MAX, lock.strength()),
             RequestKind::EndTxn(end) => {
                 out.record(batch.header.txn.as_ref(), LatchAccess::Write(Timestamp::MIN));
-                let points = end.intents.iter().filter(|span| span.end.is_empty() && is_span_within(span, range));
+                let resolved = end.intents.iter().chain(&end.locks).filter(|_| !end.stage);
+                let points = resolved.filter(|span| span.end.is_empty() && is_span_within(span, range));
                 points.for_each(|point| out.latch(&point.start, None, LatchAccess::Write(Timestamp::MIN)));
             }
             RequestKind::HeartbeatTxn(_) => {
@@ -161,21 +172,21 @@ impl Declared {
         self.latches.push(LatchSpan { start: start.clone(), end, access });
     }
 
-    fn read(&mut self, start: Bytes, end: Option<Bytes>, lock: i32, read: Timestamp, reading: LockAccess) {
-        if lock == LockStrength::None as i32 {
+    fn read(&mut self, start: Bytes, end: Option<Bytes>, lock: LockStrength, read: Timestamp, reading: LockAccess) {
+        if lock == LockStrength::None {
             self.latches.push(LatchSpan { start: start.clone(), end: end.clone(), access: LatchAccess::Read(read) });
             self.locks.push(LockSpan { start, end, access: reading });
         } else {
             // Locking excludes writers and other lockers, but no reader.
             let access = LatchAccess::Write(Timestamp::MAX);
             self.latches.push(LatchSpan { start: start.clone(), end: end.clone(), access });
-            self.locks.push(LockSpan { start, end, access: LockAccess::Write });
+            self.locks.push(LockSpan { start, end, access: LockAccess::Lock(lock) });
         }
     }
 
-    fn write(&mut self, key: &Bytes, write: Timestamp) {
+    fn write(&mut self, key: &Bytes, write: Timestamp, lock: LockStrength) {
         self.latch(key, None, LatchAccess::Write(write));
-        self.locks.push(LockSpan { start: key.clone(), end: None, access: LockAccess::Write });
+        self.locks.push(LockSpan { start: key.clone(), end: None, access: LockAccess::Lock(lock) });
     }
 
     fn record(&mut self, txn: Option<&TxnMeta>, access: LatchAccess) {

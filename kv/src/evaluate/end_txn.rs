@@ -5,6 +5,7 @@
 //!   two phases:  intents, here and elsewhere, in earlier batches; then EndTxn:
 //!                COMMITTED record ⧺ intents of this range resolved, where it knows the keys   one command
 //!                the coordinator resolves the others, named in the record, behind
+//!   in parallel: the same, with a STAGING record beside the intents: see `staging`
 //! ```
 //!
 //! Every commit, one-phase too, leaves its record in its batch. Looking at it first is what makes a retry idempotent:
@@ -71,12 +72,9 @@ impl Evaluation<'_> {
                 let message = "another transaction ended it, or its coordinator was silent for too long".to_owned();
                 Err(Refusal::Error(KvError::TxnAborted(error_detail::Ended { message, other: None })))
             }
-            (Some(TxnStatus::Staging), _) => {
-                Err(Refusal::Error(KvError::invalid("parallel commit is not supported yet: the record is STAGING")))
-            }
             (_, true) => self.rise_to_commit(txn, end),
             // It may have committed, and that be forgotten: nothing may say otherwise.
-            (None, false) => self.check_remembered(txn, !end.intents.is_empty()),
+            (None, false) => self.check_remembered(txn, !end.intents.is_empty() || !end.locks.is_empty()),
             (Some(_), false) => Ok(()),
         }
     }
@@ -106,13 +104,25 @@ impl Evaluation<'_> {
         let commit_timestamp = self.stand.write;
         let is_unrefreshed = commit_timestamp > self.stand.read && !end.can_forward_timestamp;
         let is_late = end.deadline.is_some_and(|deadline| commit_timestamp > deadline);
+        if end.stage {
+            return Ok(self.stage(txn, end, !is_unrefreshed && !is_late));
+        }
         if end.commit && (is_unrefreshed || is_late) {
             let conflict = error_detail::Conflict { key: txn.anchor.clone(), actual: commit_timestamp, other: None };
             return Err(Refusal::Error(KvError::CommitPushed(conflict)));
         }
         let status = if end.commit { TxnStatus::Committed } else { TxnStatus::Aborted };
-        let intents =
-            if self.stand.direct { Vec::new() } else { self.resolve_own(txn, end, status, commit_timestamp)? };
+        let (timestamp, ignored) = (commit_timestamp, txn.ignored.clone());
+        let resolution = Resolution { txn: txn.id, epoch: txn.epoch, status, timestamp, ignored };
+        let mut intents = if self.stand.direct { Vec::new() } else { self.resolve_own(end, &resolution)? };
+        for (at, span) in end.locks.iter().enumerate() {
+            if at < RESOLVED_AT_ONCE && span.end.is_empty() && is_span_within(span, self.input.descriptor) {
+                self.resolve_locks(&span.start, &resolution)?;
+            } else {
+                intents.push(span.clone());
+            }
+        }
+        let is_resolved = intents.is_empty();
         let record = StoredRecord {
             status: status as i32,
             epoch: txn.epoch,
@@ -124,23 +134,21 @@ impl Evaluation<'_> {
         };
         self.put_record(&txn.anchor, txn.id, &record);
         self.out.lock_updates.push(LockUpdate::Txn { txn: txn.id });
-        Ok(ResponseKind::Ended(Ended { status: status as i32, commit_timestamp, one_phase: self.stand.direct }))
+        Ok(ResponseKind::Ended(Ended {
+            status: status as i32,
+            commit_timestamp,
+            one_phase: self.stand.direct,
+            is_resolved,
+        }))
     }
 
     /// Resolves the intents that lie in this range, in the same batch; returns the spans that are left.
-    fn resolve_own(
-        &mut self,
-        txn: &TxnMeta,
-        end: &EndTxn,
-        status: TxnStatus,
-        timestamp: Timestamp,
-    ) -> Result<Vec<Span>, Refusal> {
-        let resolution = Resolution { txn: txn.id, epoch: txn.epoch, status, timestamp, ignored: txn.ignored.clone() };
+    fn resolve_own(&mut self, end: &EndTxn, resolution: &Resolution) -> Result<Vec<Span>, Refusal> {
         let mut left = Vec::new();
         let mut budget = RESOLVED_AT_ONCE;
         let written = std::mem::take(&mut self.written);
         for key in &written {
-            mvcc::resolve_key(&mut self.overlay, &mut self.stats, key, &resolution)?;
+            mvcc::resolve_key(&mut self.overlay, &mut self.stats, key, resolution)?;
         }
         for span in &end.intents {
             // A span is wide, and may hold few of them: walking over it is not what a commit should wait for.
@@ -149,7 +157,7 @@ impl Evaluation<'_> {
             if is_enough || !is_point || !is_span_within(span, self.input.descriptor) {
                 left.push(span.clone());
             } else {
-                let found = mvcc::resolve_key(&mut self.overlay, &mut self.stats, &span.start, &resolution)?;
+                let found = mvcc::resolve_key(&mut self.overlay, &mut self.stats, &span.start, resolution)?;
                 if !found && end.commit && end.all_written && !written.contains(&span.start) {
                     return Err(self.intent_gone(&span.start));
                 }

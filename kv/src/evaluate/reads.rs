@@ -7,7 +7,7 @@ use super::{Evaluation, LaterCause, Refusal, ServedRead};
 use crate::api::*;
 use crate::concurrency::timestamp_cache::ReadMark;
 use crate::keys;
-use crate::mvcc::{self, RefreshOutcome, ScanLimits};
+use crate::mvcc::{self, Changes, RefreshOutcome, ScanLimits};
 
 /// Values that one batch may read without a limit of its own: an answer is one message, which is no larger than 64 MiB.
 const ANSWER_BYTES: u64 = 24 << 20;
@@ -24,9 +24,7 @@ impl Evaluation<'_> {
         if let Some(at) = found.uncertain {
             return Err(Refusal::Later { key: get.key.clone(), at, cause: LaterCause::Uncertain });
         }
-        if get.lock != LockStrength::None as i32 {
-            self.lock(&get.key)?;
-        }
+        self.lock(&get.key, get.lock())?;
         self.observed = self.observed.max(found.observed);
         self.rows += u64::from(found.value.is_some());
         self.bytes += found.value.as_ref().map_or(0, |value| (get.key.len() + value.len()) as u64);
@@ -52,10 +50,8 @@ impl Evaluation<'_> {
         if let Some((key, at)) = found.uncertain {
             return Err(Refusal::Later { key, at, cause: LaterCause::Uncertain });
         }
-        if scan.lock != LockStrength::None as i32 {
-            for row in &found.rows {
-                self.lock(&row.key)?;
-            }
+        if scan.lock() != LockStrength::None {
+            found.rows.iter().try_for_each(|row| self.lock(&row.key, scan.lock()))?;
         }
         self.observed = self.observed.max(found.observed);
         self.rows += found.rows.len() as u64;
@@ -77,7 +73,8 @@ impl Evaluation<'_> {
             let conflict = error_detail::Conflict { key: start, actual, other: None };
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }
-        match mvcc::refresh(&self.overlay, &start, &end, refresh.from, self.stand.read, self.txn_id())? {
+        let changes = if refresh.only_deletions { Changes::Deletions } else { Changes::Any };
+        match mvcc::refresh(&self.overlay, &start, &end, refresh.from, self.stand.read, self.txn_id(), changes)? {
             RefreshOutcome::Unchanged => {
                 let end = (!refresh.span.end.is_empty()).then_some(end);
                 self.served(start, end);
@@ -89,26 +86,6 @@ impl Evaluation<'_> {
             }
             RefreshOutcome::Blocked(intents) => Err(Refusal::Intents(intents)),
         }
-    }
-
-    /// Takes an unreplicated lock on a key that was read: nobody may have written it since the snapshot.
-    fn lock(&mut self, key: &Bytes) -> Result<(), Refusal> {
-        if mutation::is(Mutant::LocksNotTaken) {
-            return Ok(());
-        }
-        if let Some(intent) =
-            mvcc::find_intent(&self.overlay, key)?.filter(|intent| Some(intent.txn.id) != self.txn_id())
-        {
-            return Err(Refusal::Intents(vec![mvcc::FoundIntent { key: key.clone(), txn: intent.txn }]));
-        }
-        let newest = mvcc::newest_version(&self.overlay, key)?;
-        if let Some(actual) = newest.filter(|newest| *newest > self.stand.read) {
-            // Above it, not at it: what is read under a lock is mostly written next.
-            let conflict = error_detail::Conflict { key: key.clone(), actual: actual.next(), other: None };
-            return Err(Refusal::Error(KvError::WriteTooOld(conflict)));
-        }
-        self.out.locks.push(key.clone());
-        Ok(())
     }
 
     fn served(&mut self, start: Bytes, end: Option<Bytes>) {

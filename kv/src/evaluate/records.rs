@@ -7,6 +7,8 @@
 //!             └──push of a silent one───────────────▶ ABORTED
 //! ```
 //!
+//! For STAGING, see `staging`.
+//!
 //! A record is created only by its coordinator, or as a tombstone by a pusher. A coordinator creates none once somebody may have
 //! ended its transaction, and that may have been forgotten since:
 //!
@@ -60,10 +62,10 @@ pub(crate) struct StoredRecord {
     /// The commit timestamp, or where its writes stand, pushes included.
     #[prost(message, required, tag = "3")]
     pub write_timestamp: Timestamp,
-    /// When its coordinator was last heard of; pending records only.
+    /// When its coordinator was last heard of; until it has ended.
     #[prost(message, optional, tag = "4")]
     pub heartbeat: Option<Timestamp>,
-    /// Where intents may be left, once it ended.
+    /// Where intents and replicated locks may be left, once it ended; while it is staging, the keys that it writes.
     #[prost(message, repeated, tag = "5")]
     pub intents: Vec<Span>,
     /// What it was begun with.
@@ -78,6 +80,25 @@ pub(crate) struct StoredRecord {
     /// It was aborted by a pusher that found no record, after so long that one of a commit might have been forgotten.
     #[prost(bool, tag = "9")]
     pub presumed: bool,
+    /// Where it has replicated locks, from when it was to be staged until it ends.
+    #[prost(message, repeated, tag = "10")]
+    pub locks: Vec<Span>,
+    /// It does not become STAGING any more.
+    #[prost(bool, tag = "11")]
+    pub withdrawn: bool,
+}
+
+impl StoredRecord {
+    /// Whether it is committed or aborted, for good.
+    fn is_final(&self) -> bool {
+        matches!(self.status(), TxnStatus::Committed | TxnStatus::Aborted)
+    }
+
+    /// Ends it, for somebody who is not its coordinator.
+    pub(super) fn end(&mut self, status: TxnStatus, now: Timestamp) {
+        (self.status, self.heartbeat, self.ended) = (status as i32, None, Some(now));
+        self.intents.append(&mut self.locks);
+    }
 }
 
 /// Access to records by key.
@@ -131,9 +152,9 @@ impl Evaluation<'_> {
     pub(super) fn heartbeat_txn(&mut self, heartbeat: &HeartbeatTxn) -> Result<ResponseKind, Refusal> {
         let txn = self.txn.expect("the shape of the batch was checked");
         let now = heartbeat.now.min(self.input.now).max(txn.begin_timestamp);
-        let record = match TxnRecordStore::load(&self.overlay, &txn.anchor, txn.id)? {
-            Some(record) if record.status() != TxnStatus::Pending => {
-                return Ok(self.answer(txn, &record, true));
+        let mut record = match TxnRecordStore::load(&self.overlay, &txn.anchor, txn.id)? {
+            Some(record) if record.is_final() => {
+                return Ok(answer(txn, &record, true));
             }
             Some(record) => StoredRecord {
                 heartbeat: record.heartbeat.max(Some(now)),
@@ -150,8 +171,11 @@ impl Evaluation<'_> {
                 ..StoredRecord::default()
             },
         };
+        if heartbeat.withdraw {
+            (record.status, record.withdrawn) = (TxnStatus::Pending as i32, true);
+        }
         self.put_record(&txn.anchor, txn.id, &record);
-        Ok(self.answer(txn, &record, true))
+        Ok(answer(txn, &record, true))
     }
 
     pub(super) fn query_txn(&mut self, query: &QueryTxn) -> Result<ResponseKind, Refusal> {
@@ -163,10 +187,8 @@ impl Evaluation<'_> {
         let record = TxnRecordStore::load(&self.overlay, &query.anchor, query.id)?;
         let exists = record.is_some();
         let txn = TxnMeta { id: query.id, anchor: query.anchor.clone(), ..TxnMeta::default() };
-        let answer = self.answer(&txn, &record.unwrap_or_default(), exists);
-        let ResponseKind::Record(mut answer) = answer else { return Ok(answer) };
-        answer.waits = self.input.waits.of(query.id, now);
-        Ok(ResponseKind::Record(answer))
+        let waits = self.input.waits.of(query.id, now);
+        Ok(ResponseKind::Record(TxnRecord { waits, ..told(&txn, &record.unwrap_or_default(), exists) }))
     }
 
     pub(super) fn push_txn(&mut self, push: &PushTxn) -> Result<ResponseKind, Refusal> {
@@ -175,44 +197,42 @@ impl Evaluation<'_> {
             return Err(Refusal::Error(KvError::invalid("a pushed transaction has an anchor")));
         }
         let found = TxnRecordStore::load(&self.overlay, &pushee.anchor, pushee.id)?;
-        if let Some(record) = found.as_ref().filter(|record| record.status() != TxnStatus::Pending) {
-            return Ok(self.answer(pushee, record, true));
+        if let Some(record) = found.as_ref().filter(|record| record.is_final()) {
+            return Ok(answer(pushee, record, true));
         }
         let heard = found.as_ref().and_then(|record| record.heartbeat).unwrap_or(Timestamp::MIN);
         let heard = heard.max(pushee.begin_timestamp).max(push.last_active);
         let patience = Duration::from_millis(self.input.settings.txn_heartbeat_ms * MISSED_HEARTBEATS);
         let silent = heard.plus(patience) < self.input.now;
+        if let Some(record) = found.as_ref().filter(|record| record.status() == TxnStatus::Staging) {
+            return Ok(ResponseKind::Record(TxnRecord { needs_recovery: silent, ..told(pushee, record, true) }));
+        }
         let outranked = push.pusher.as_ref().is_some_and(|pusher| pusher.priority > pushee.priority);
-        let wants_end = push.push_to.is_min();
-        if push.force || silent || (outranked && wants_end) {
+        // Below SERIALIZABLE it is moved at no cost, and its client is not prepared for it to be aborted.
+        let (wants_end, is_serializable) = (push.push_to.is_min(), pushee.isolation() == Isolation::Serializable);
+        if push.force || silent || (outranked && wants_end && is_serializable) {
             return Ok(self.abort_pushee(pushee, found));
         }
         // Not to ahead of the clock, where the end of a reader's uncertainty may lie: the next lease would begin below, and nobody may
         // commit there yet. The pusher comes again.
-        if outranked && push.push_to <= self.stand.write {
+        if !wants_end && (outranked || !is_serializable) && push.push_to <= self.stand.write {
             return Ok(self.move_pushee(pushee, found, push.push_to));
         }
         let exists = found.is_some();
         let record = found.unwrap_or_else(|| self.record_to_be(pushee));
-        Ok(self.answer(pushee, &record, exists))
+        Ok(answer(pushee, &record, exists))
     }
 
     fn abort_pushee(&mut self, pushee: &TxnMeta, found: Option<StoredRecord>) -> ResponseKind {
         let retention = Duration::from_millis(self.input.settings.record_retention_ms);
         let presumed = found.is_none() && pushee.begin_timestamp.plus(retention) < self.input.now;
         let former = found.unwrap_or_else(|| self.record_to_be(pushee));
-        let record = StoredRecord {
-            status: TxnStatus::Aborted as i32,
-            heartbeat: None,
-            ended: Some(self.input.now),
-            epoch: former.epoch.max(pushee.epoch),
-            presumed,
-            ..former
-        };
+        let mut record = StoredRecord { epoch: former.epoch.max(pushee.epoch), presumed, ..former };
+        record.end(TxnStatus::Aborted, self.input.now);
         if !mutation::is(Mutant::AbortWithoutTombstone) {
             self.put_record(&pushee.anchor, pushee.id, &record);
         }
-        self.answer(pushee, &record, true)
+        answer(pushee, &record, true)
     }
 
     fn move_pushee(&mut self, pushee: &TxnMeta, found: Option<StoredRecord>, push_to: Timestamp) -> ResponseKind {
@@ -221,7 +241,7 @@ impl Evaluation<'_> {
             Some(record) => {
                 let record = StoredRecord { write_timestamp: record.write_timestamp.max(to), ..record };
                 self.put_record(&pushee.anchor, pushee.id, &record);
-                self.answer(pushee, &record, true)
+                answer(pushee, &record, true)
             }
             None => {
                 let record_key = keys::txn_record(&pushee.anchor, pushee.id);
@@ -230,7 +250,7 @@ impl Evaluation<'_> {
                 }
                 let record = self.record_to_be(pushee);
                 let record = StoredRecord { write_timestamp: record.write_timestamp.max(to), ..record };
-                self.answer(pushee, &record, false)
+                answer(pushee, &record, false)
             }
         }
     }
@@ -244,24 +264,29 @@ impl Evaluation<'_> {
             ..StoredRecord::default()
         }
     }
+}
 
-    pub(super) fn answer(&self, txn: &TxnMeta, record: &StoredRecord, exists: bool) -> ResponseKind {
-        let txn = TxnMeta {
-            epoch: record.epoch.max(txn.epoch),
-            write_timestamp: record.write_timestamp,
-            priority: txn.priority.max(record.priority),
-            ignored: record.ignored.clone(),
-            ..txn.clone()
-        };
-        ResponseKind::Record(TxnRecord {
-            txn,
-            status: record.status,
-            heartbeat: record.heartbeat.unwrap_or(Timestamp::MIN),
-            intents: record.intents.clone(),
-            exists,
-            waits: Vec::new(),
-            presumed_at: record.ended.filter(|_| record.presumed),
-        })
+pub(super) fn answer(txn: &TxnMeta, record: &StoredRecord, exists: bool) -> ResponseKind {
+    ResponseKind::Record(told(txn, record, exists))
+}
+
+fn told(txn: &TxnMeta, record: &StoredRecord, exists: bool) -> TxnRecord {
+    let txn = TxnMeta {
+        epoch: record.epoch.max(txn.epoch),
+        write_timestamp: record.write_timestamp,
+        priority: txn.priority.max(record.priority),
+        ignored: record.ignored.clone(),
+        ..txn.clone()
+    };
+    TxnRecord {
+        txn,
+        status: record.status,
+        heartbeat: record.heartbeat.unwrap_or(Timestamp::MIN),
+        intents: record.intents.clone(),
+        exists,
+        waits: Vec::new(),
+        presumed_at: record.ended.filter(|_| record.presumed),
+        needs_recovery: false,
     }
 }
 

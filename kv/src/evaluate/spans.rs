@@ -4,6 +4,7 @@
 
 use super::{Evaluation, LockUpdate, Refusal};
 use crate::api::*;
+use crate::concurrency::lock_table::Holding;
 use crate::keys;
 use crate::mvcc::{self, Resolution};
 
@@ -30,24 +31,27 @@ impl Evaluation<'_> {
         if resolve.span.end.is_empty() {
             let key = resolve.span.start.clone();
             mvcc::resolve_key(&mut self.overlay, &mut self.stats, &key, &resolution)?;
+            let replicated = self.resolve_locks(&key, &resolution)?;
             let bytes = self.overlay.put_bytes();
             if bytes > PIECE_BYTES && self.input.batch.requests.len() > 1 {
                 // One of them may be larger than that; several are sent in smaller batches.
                 return Err(Refusal::Error(KvError::too_large(bytes, PIECE_BYTES)));
             }
-            let may_be_gone = !ended && !resolve.ignored.is_empty();
-            let stays = |intent: mvcc::Intent| intent.txn.id == txn;
-            let is_gone = may_be_gone && !mvcc::find_intent(&self.overlay, &key)?.is_some_and(stays);
-            self.out.lock_updates.push(match is_gone {
-                true => LockUpdate::Intent { key, txn },
-                false => LockUpdate::Key { key, txn, ended, timestamp },
-            });
+            if !ended && !resolve.ignored.is_empty() {
+                let intent = mvcc::find_intent(&self.overlay, &key)?.is_some_and(|intent| intent.txn.id == txn);
+                let left = Holding { intent, replicated, ..Holding::default() };
+                self.out.lock_updates.push(LockUpdate::Left { key: key.clone(), txn, left });
+            }
+            self.out.lock_updates.push(LockUpdate::Key { key, txn, ended, timestamp });
             return Ok(());
         }
         let (start, end) = keys::bounds(&resolve.span);
         let (overlay, stats) = (&mut self.overlay, &mut self.stats);
         let outcome = mvcc::resolve_span(overlay, stats, &start, &end, &resolution, INTENTS_A_PIECE, PIECE_BYTES)?;
         let done_to = outcome.resume.as_ref().map_or(end, |rest| rest.start.clone());
+        for key in mvcc::find_locked_keys(&self.overlay, &start, &done_to, txn, usize::MAX, usize::MAX)?.0 {
+            self.resolve_locks(&key, &resolution)?;
+        }
         self.out.lock_updates.push(LockUpdate::Span { start, end: done_to, txn, ended, timestamp });
         self.rest(outcome.resume.map(|span| ResolveIntents { span, ..resolve.clone() }.into_kind()))
     }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
+use clock::mutation::{self, Mutant};
 use prost::Message;
 
 use super::{Evaluation, LaterCause, Refusal, Stand};
@@ -11,8 +12,30 @@ use crate::keys;
 use crate::mvcc::{self, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 
 impl Evaluation<'_> {
-    pub(super) fn write(&mut self, key: &Bytes, value: Option<Bytes>, sequence: u32) -> Result<(), Refusal> {
+    pub(super) fn write(
+        &mut self,
+        key: &Bytes,
+        value: Option<Bytes>,
+        sequence: u32,
+        read_at: Option<Timestamp>,
+    ) -> Result<(), Refusal> {
+        self.heed_locks(key, LockStrength::of_write(value.is_none()))?;
+        if let Some(read_at) = read_at.filter(|_| !mutation::is(Mutant::OverwriteUnchecked)) {
+            self.check_unwritten_since(key, read_at)?;
+        }
         if self.stand.direct { self.write_direct(key, value) } else { self.write_intent(key, value, sequence) }
+    }
+
+    /// The first committer wins. Below the threshold a deletion may have left no trace.
+    fn check_unwritten_since(&self, key: &Bytes, read_at: Timestamp) -> Result<(), Refusal> {
+        let conflict = |actual| error_detail::Conflict { key: key.clone(), actual, other: None };
+        if read_at < self.input.gc_threshold {
+            return Err(KvError::BelowGcThreshold(conflict(self.input.gc_threshold)).into());
+        }
+        match mvcc::newest_version(&self.overlay, key)?.filter(|newest| *newest > read_at) {
+            Some(newest) => Err(KvError::Overwritten(conflict(newest)).into()),
+            None => Ok(()),
+        }
     }
 
     fn write_direct(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<(), Refusal> {

@@ -74,11 +74,16 @@ fn kind_words(kind: &RequestKind) -> String {
         RequestKind::Put(put) => format!("put {}", put.key.escape_ascii()),
         RequestKind::Delete(delete) => format!("delete {}", delete.key.escape_ascii()),
         RequestKind::EndTxn(end) => {
-            let what = if end.commit { "commit" } else { "roll back" };
+            let what = match (end.commit, end.stage) {
+                (true, true) => "stage",
+                (true, false) => "commit",
+                (false, _) => "roll back",
+            };
             format!("{what}{} with {} spans", if end.one_phase { " in one phase" } else { "" }, end.intents.len())
         }
         RequestKind::Refresh(refresh) => format!("{} from {}", span("refresh", &refresh.span), refresh.from),
-        RequestKind::HeartbeatTxn(_) => "heartbeat".to_owned(),
+        RequestKind::HeartbeatTxn(heartbeat) => if heartbeat.withdraw { "withdraw" } else { "heartbeat" }.to_owned(),
+        RequestKind::AcquireLock(lock) => format!("lock {} {:?}", lock.key.escape_ascii(), lock.strength()),
         RequestKind::PushTxn(push) => {
             let what = if push.push_to.is_min() { "end".to_owned() } else { format!("above {}", push.push_to) };
             format!("push {:08x} {what}", push.pushee.id.high >> 32)

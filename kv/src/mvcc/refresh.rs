@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::stats::walk;
-use super::value::Intent;
+use super::value::{Intent, VersionRef};
 use super::{FoundIntent, key};
 use crate::api::TxnId;
 use crate::engine::{EngineError, Reader};
@@ -28,6 +28,21 @@ pub enum RefreshOutcome {
     Blocked(Vec<FoundIntent>),
 }
 
+/// Which versions a refresh minds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Changes {
+    /// All.
+    Any,
+    /// Tombstones.
+    Deletions,
+}
+
+impl Changes {
+    fn include(self, version: &[u8]) -> Result<bool, EngineError> {
+        Ok(self == Changes::Any || VersionRef::decode(version)?.is_tombstone())
+    }
+}
+
 /// Checks that nothing was written to `[start, end)` in `(from, to]`, save by `txn` itself. An empty `end` is the end of the
 /// keyspace. REQUIRES: `from` at or above the garbage collection threshold.
 ///
@@ -40,9 +55,10 @@ pub fn refresh(
     from: Timestamp,
     to: Timestamp,
     txn: Option<TxnId>,
+    changes: Changes,
 ) -> Result<RefreshOutcome, EngineError> {
     if start.len() + 1 == end.len() && end.starts_with(start) && end.ends_with(&[0]) {
-        return refresh_key(reader, start, from, to, txn);
+        return refresh_key(reader, start, from, to, txn, changes);
     }
     let mut blocked = Vec::new();
     let mut changed = None;
@@ -54,7 +70,7 @@ pub fn refresh(
                     blocked.push(FoundIntent { key: key::unescaped(entry.prefix), txn: intent.txn });
                 }
             }
-            Some(timestamp) if timestamp > from && timestamp <= to => {
+            Some(timestamp) if timestamp > from && timestamp <= to && changes.include(entry.value)? => {
                 changed = Some(RefreshOutcome::Changed { key: key::unescaped(entry.prefix), timestamp });
             }
             Some(_) => {}
@@ -75,13 +91,17 @@ fn refresh_key(
     from: Timestamp,
     to: Timestamp,
     txn: Option<TxnId>,
+    changes: Changes,
 ) -> Result<RefreshOutcome, EngineError> {
     let prefix = key::prefix(key);
     let (start, end) = key::versions_of_prefix(&prefix, to);
     let mut cursor = reader.cursor(&start, &end, false);
-    if cursor.advance()? {
+    while cursor.advance()? {
         let timestamp = key::version_timestamp(cursor.key(), prefix.len())?;
-        if timestamp > from {
+        if timestamp <= from {
+            break;
+        }
+        if changes.include(cursor.value())? {
             return Ok(RefreshOutcome::Changed { key: Bytes::copy_from_slice(key), timestamp });
         }
     }

@@ -1,4 +1,4 @@
-//! Resolution of the intents in a span, of a transaction that no longer knows each of its keys.
+//! Resolution of the intents and replicated locks in a span, of a transaction that no longer knows each of its keys.
 //!
 //! ```text
 //!   span ─▶ walk a snapshot, step by step, on a thread that may block, under no latch ─▶ keys with its intents
@@ -8,11 +8,13 @@
 //! The snapshot has every intent there is to find: a transaction's end comes after its writes were answered. One that arrives later,
 //! having been sent twice, would not be found under latches either; whoever meets it asks the record.
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::Replica;
 use super::send::Phase;
 use crate::api::*;
+use crate::engine::{EngineError, Reader};
 use crate::keys;
 use crate::mvcc;
 
@@ -21,10 +23,24 @@ const INTENTS_A_STEP: usize = 1_000;
 /// Entries walked over in one step.
 const ENTRIES_A_STEP: usize = 200_000;
 
+/// [`mvcc::find_intents`], or its like.
+type Find = fn(&dyn Reader, &[u8], &[u8], TxnId, usize, usize) -> Result<(Vec<Bytes>, Option<Bytes>), EngineError>;
+
 impl Replica {
     /// Resolves what the transaction has left in the span.
     pub(super) async fn resolve_span(
         &self,
+        header: &BatchHeader,
+        resolve: &ResolveIntents,
+        phase: &Mutex<Phase>,
+    ) -> Result<(), KvError> {
+        self.resolve_found(mvcc::find_intents, header, resolve, phase).await?;
+        self.resolve_found(mvcc::find_locked_keys, header, resolve, phase).await
+    }
+
+    async fn resolve_found(
+        &self,
+        find: Find,
         header: &BatchHeader,
         resolve: &ResolveIntents,
         phase: &Mutex<Phase>,
@@ -41,7 +57,7 @@ impl Replica {
                 if !bounds.contains(start) || !(bounds.end.is_empty() || *end <= bounds.end) {
                     return Ok(None);
                 }
-                mvcc::find_intents(&*reader, start, end, txn, INTENTS_A_STEP, ENTRIES_A_STEP)
+                find(&*reader, start, end, txn, INTENTS_A_STEP, ENTRIES_A_STEP)
                     .map(Some)
                     .map_err(|error| replica.engine_failed(&error))
             };
@@ -52,7 +68,7 @@ impl Replica {
                 continue;
             }
             let point = |key| {
-                let span = Span { start: key, end: bytes::Bytes::new() };
+                let span = Span { start: key, end: Bytes::new() };
                 Request::from(RequestKind::ResolveIntents(ResolveIntents { span, ..resolve.clone() }))
             };
             let mut pieces = vec![keys];

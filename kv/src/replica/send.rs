@@ -20,7 +20,7 @@ use super::propose::ProposalOutcome;
 use super::{Replica, merge};
 use crate::api::*;
 use crate::concurrency::latches::LatchGuard;
-use crate::concurrency::lock_table::Blocked;
+use crate::concurrency::lock_table::{Blocked, Holding};
 use crate::concurrency::{LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
@@ -134,7 +134,13 @@ impl Replica {
                 _ => {}
             }
         }
-        self.run_rounds(batch, phase).await
+        let mut response = self.run_rounds(batch, phase).await?;
+        for answer in &mut response.responses {
+            if let Some(ResponseKind::Record(record @ TxnRecord { needs_recovery: true, .. })) = &mut answer.kind {
+                *record = Box::pin(self.recover(record)).await?;
+            }
+        }
+        Ok(response)
     }
 
     /// Evaluates a batch until it is done, piece by piece when it is cut.
@@ -211,19 +217,30 @@ impl Replica {
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase).await,
-            Err(Refusal::Intents(intents)) => {
-                let now = self.clock_now()?;
-                for intent in intents {
-                    self.concurrency.discover_intent(&intent.key, &intent.txn, now);
+            Err(refusal) => self.take_in(refusal).map(|()| Round::Again),
+        }
+    }
+
+    /// Enters the holders that evaluation has met in the lock table; any other refusal is the request's error.
+    fn take_in(&self, refusal: Refusal) -> Result<(), KvError> {
+        match refusal {
+            Refusal::Intents(intents) => {
+                let (holding, now) = (Holding { intent: true, ..Holding::default() }, self.clock_now()?);
+                intents.iter().for_each(|intent| self.concurrency.discover(&intent.key, &intent.txn, holding, now));
+                Ok(())
+            }
+            Refusal::Locks(key, locks) => {
+                for lock in locks {
+                    let holding = Holding { replicated: lock.strength(), ..Holding::default() };
+                    self.concurrency.discover(&key, &lock.txn, holding, self.clock_now()?);
                 }
-                Ok(Round::Again)
+                Ok(())
             }
-            Err(Refusal::Error(error)) => Err(error),
-            Err(Refusal::Later { key, at, .. }) => {
-                let conflict = error_detail::Conflict { key, actual: at, other: None };
-                Err(KvError::WriteTooOld(conflict))
+            Refusal::Error(error) => Err(error),
+            Refusal::Later { key, at, .. } => {
+                Err(KvError::WriteTooOld(error_detail::Conflict { key, actual: at, other: None }))
             }
-            Err(Refusal::Engine(error)) => Err(self.engine_failed(&error)),
+            Refusal::Engine(error) => Err(self.engine_failed(&error)),
         }
     }
 
@@ -317,7 +334,10 @@ impl Replica {
         if let (Some(txn), false) = (&batch.header.txn, evaluated.locks.is_empty()) {
             self.concurrency.acquire_locks(&evaluated.locks, txn, self.clock_now()?);
         }
-        let Evaluated { response, command, lock_updates, rest, .. } = evaluated;
+        let Evaluated { response, command, lock_updates, rest, too_old, .. } = evaluated;
+        if let Some(conflict) = too_old {
+            return Err(KvError::WriteTooOld(conflict));
+        }
         let outcome = match command {
             None => {
                 self.concurrency.update_locks(&lock_updates);

@@ -129,7 +129,7 @@ fn may_be_split(batch: &BatchRequest, shares: &BTreeMap<bytes::Bytes, Share>) ->
     if shares.len() < 2 {
         return Ok(());
     }
-    let ends = batch.requests.iter().any(|r| matches!(r.kind, Some(RequestKind::EndTxn(_))));
+    let ends = batch.requests.iter().any(|r| matches!(&r.kind, Some(RequestKind::EndTxn(end)) if !end.stage));
     if ends {
         let writing = shares.values().filter(|share| share.batch.requests.iter().any(spans::is_write)).count();
         if writing > 1 {

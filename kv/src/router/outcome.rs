@@ -84,6 +84,7 @@ pub(super) fn committed_before(
                 status: TxnStatus::Committed.into(),
                 commit_timestamp,
                 one_phase: end.one_phase,
+                is_resolved: false,
             })
             .into(),
             // What a read or refresh saw is lost; nobody reads in the batch that commits.

@@ -20,6 +20,7 @@ pub(super) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::Get(get)) => point(&get.key),
         Some(RequestKind::Scan(scan)) => Ok(Span { start: scan.start.clone(), end: scan.end.clone() }),
         Some(RequestKind::Put(put)) => point(&put.key),
+        Some(RequestKind::AcquireLock(lock)) => point(&lock.key),
         Some(RequestKind::Delete(delete)) => point(&delete.key),
         Some(RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_)) => anchor(header.txn.as_ref()),
         Some(RequestKind::Refresh(refresh)) => Ok(refresh.span.clone()),

@@ -65,8 +65,10 @@ pub struct Binder<'a> {
     pub sequences: BTreeSet<u32>,
     /// A function that was called and moves sequences.
     pub moves_sequences: Option<&'static str>,
-    /// Whether a query says FOR UPDATE.
-    pub locks_rows: bool,
+    /// A locking clause of one of its queries, as it is written.
+    pub locks_rows: Option<&'static str>,
+    /// Whether it takes advisory locks, or gives them up.
+    pub uses_advisory_locks: bool,
     /// Whether a WITH query changes rows.
     pub has_steps: bool,
     /// How many levels the views that were read may add to the statement's own.
@@ -95,7 +97,8 @@ impl<'a> Binder<'a> {
             tables: BTreeSet::new(),
             sequences: BTreeSet::new(),
             moves_sequences: None,
-            locks_rows: false,
+            locks_rows: None,
+            uses_advisory_locks: false,
             has_steps: false,
             view_levels: 0,
             views: Default::default(),

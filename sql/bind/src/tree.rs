@@ -22,10 +22,10 @@ mod rel;
 pub use access::{Access, Bound, Equal, Path};
 pub use constraints::Constraints;
 pub use eval::{EvalContext, Step};
-pub use expr::{Comparison, Effect, Expr, Op, Subquery, SubqueryKind, Traits};
+pub use expr::{Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, Subquery, SubqueryKind, Traits};
 pub use rel::{
-    Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockedTable, Node, Probe, Rel, Scan,
-    SetKind, SetOperation, SortKey, Window, WindowCall, WindowFunction,
+    Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockWait, LockedTable, Node, Probe, Rel,
+    RowLock, Scan, SetKind, SetOperation, SortKey, Window, WindowCall, WindowFunction,
 };
 
 /// A column of a statement: its place among all of them, and in the row that the statement is executed with.

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use sql_error::SqlError;
-use txn::{Database, LockStrength, ScanRequest, Timestamp, Transaction, TxnOptions};
+use txn::{Database, LockStrength, ReadKind, ScanRequest, Timestamp, Transaction, TxnOptions};
 
 use super::{Catalog, keys, store, zones};
 
@@ -45,7 +45,8 @@ pub async fn is_kept(database: &Database, table_id: u32, index_id: u32) -> Resul
 /// All that have a date. The others get one.
 pub async fn list(database: &Database) -> Result<Vec<DroppedIndex>, SqlError> {
     let (transaction, (start, end)) = (database.begin(TxnOptions::default())?, keys::dropped_span());
-    let (mut next, mut dated) = (Some(ScanRequest { guarded: true, ..ScanRequest::over(start, end) }), Vec::new());
+    let (mut next, mut dated) =
+        (Some(ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(start, end) }), Vec::new());
     while let Some(request) = next {
         let page = transaction.scan(&request).await?;
         for row in page.rows {

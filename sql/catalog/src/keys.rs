@@ -89,8 +89,39 @@ pub fn dropped_span() -> (Bytes, Bytes) {
     (key(b'z', &[]), key(b'z' + 1, &[]))
 }
 
+/// What an advisory lock is taken on, in the words of `pg_locks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AdvisoryKey {
+    /// The OID of the database.
+    pub database: u32,
+    /// The first of two keys, or the upper half of one.
+    pub class: u32,
+    /// The second, or the lower half.
+    pub object: u32,
+    /// 1 for one key, 2 for two.
+    pub parts: u8,
+}
+
+impl AdvisoryKey {
+    /// The key that is locked. Nothing is ever written there.
+    pub fn encode(self) -> Bytes {
+        let words = [self.database, self.class, self.object].map(u32::to_be_bytes);
+        key(b'a', &[words.as_flattened(), &[self.parts]].concat())
+    }
+
+    /// The inverse.
+    pub fn decode(locked: &[u8]) -> Option<AdvisoryKey> {
+        let (&[database, class, object], &[parts]) = locked.strip_prefix(&key(b'a', &[])[..])?.as_chunks() else {
+            return None;
+        };
+        let [database, class, object] = [database, class, object].map(u32::from_be_bytes);
+        Some(AdvisoryKey { database, class, object, parts })
+    }
+}
+
 /// What a key of the catalog is for.
 pub enum Kind {
+    Advisory(AdvisoryKey),
     Version,
     /// With the ID of the database; 0 for which databases there are.
     Guard(u32),
@@ -103,6 +134,7 @@ pub fn kind_of(key: &[u8]) -> Option<Kind> {
     let [kind, suffix @ ..] = key.strip_prefix(PREFIX)? else { return None };
     let id = || suffix.try_into().ok().map(u32::from_be_bytes);
     match kind {
+        b'a' => AdvisoryKey::decode(key).map(Kind::Advisory),
         b'v' => Some(Kind::Version),
         b'g' => id().map(Kind::Guard),
         b'd' => id().map(Kind::Descriptor),

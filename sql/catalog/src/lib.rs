@@ -51,7 +51,7 @@ pub use descriptor::{
     TypeDescriptor, ViewDefinition,
 };
 pub use index_keys::IndexKeys;
-pub use keys::{CatalogPart, id_counter_key};
+pub use keys::{AdvisoryKey, CatalogPart, id_counter_key};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, RelationRef};
 pub use table::{Table, index_span};

@@ -79,6 +79,11 @@ impl Pin {
         self.noted.contains(&table)
     }
 
+    /// Whether it has used none.
+    pub fn is_unused(&self) -> bool {
+        self.noted.is_empty()
+    }
+
     /// The descriptors of the tables in use, but for those that the transaction has read itself, and how long they hold.
     pub fn leased_reads(&self, is_read: impl Fn(u32) -> bool) -> LeasedReads {
         let keys = self.noted.iter().copied().filter(|id| !is_read(*id)).map(keys::descriptor_key).collect();

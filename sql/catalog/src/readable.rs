@@ -74,6 +74,9 @@ pub fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
 /// What of the catalog a key of its own stands for.
 fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
     let words = match kind {
+        keys::Kind::Advisory(keys::AdvisoryKey { database, class, object, parts }) => {
+            format!("advisory lock [{database},{class},{object},{parts}]")
+        }
         keys::Kind::Version => "the version of the catalog".to_owned(),
         keys::Kind::Guard(0) => "the list of databases".to_owned(),
         keys::Kind::Guard(id) => format!("the definitions in database \"{}\"", catalog.database_by_id(id)?.name),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::mutation::{self, Mutant};
 use sql_error::SqlError;
-use txn::{LockStrength, ScanRequest, Transaction};
+use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
 use super::{
     Catalog, CatalogPart, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SchemaDescriptor, TableLock, keys, zones,
@@ -23,11 +23,11 @@ const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defa
 pub(super) async fn load(transaction: &Transaction, known: &Catalog) -> Result<Option<Catalog>, SqlError> {
     let key = keys::version_key();
     let after = Bytes::from([&key[..], &[0]].concat());
-    let request = ScanRequest { guarded: true, ..ScanRequest::over(key, after) };
+    let request = ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(key, after) };
     let Some(found) = transaction.scan(&request).await?.rows.pop() else { return Ok(None) };
     let mut catalog = Catalog::empty(decode_counter(&found.value)?, transaction.read_timestamp());
     let (start, end) = keys::descriptor_span();
-    let mut request = ScanRequest { max_bytes: 4 << 20, guarded: true, ..ScanRequest::over(start, end) };
+    let mut request = ScanRequest { max_bytes: 4 << 20, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
     loop {
         let page = transaction.scan(&request).await?;
         for row in page.rows {

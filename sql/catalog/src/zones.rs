@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use kv::zone::{SpanConfig, SpanConfigs, ZoneOptions};
 use sql_error::SqlError;
-use txn::{ScanRequest, Transaction};
+use txn::{ReadKind, ScanRequest, Transaction};
 
 use super::{Catalog, IndexDescriptor, Table};
 
@@ -80,7 +80,7 @@ fn span((start, end): (Bytes, Bytes), options: ZoneOptions) -> SpanConfig {
 
 async fn read(transaction: &Transaction, owner: u64) -> Result<Vec<SpanConfig>, SqlError> {
     let key = kv::keys::zones(owner);
-    let request = ScanRequest { guarded: true, ..ScanRequest::over(key.clone(), kv::keys::next(&key)) };
+    let request = ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(key.clone(), kv::keys::next(&key)) };
     let Some(row) = transaction.scan(&request).await?.rows.pop() else { return Ok(Vec::new()) };
     let configs = SpanConfigs::from_value(row.value);
     configs.map(|configs| configs.spans).ok_or_else(|| SqlError::internal("a zone configuration cannot be read"))

@@ -16,7 +16,7 @@ use sql_catalog::{IndexDescriptor, Table, readable_key};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest};
+use txn::{GetOptions, KeyValue, LockStrength, ScanRequest};
 
 use crate::Running;
 use crate::codec::{Entry, decode_row, index_entry, row_key, row_key_of_entry};
@@ -142,9 +142,7 @@ impl Check<'_> {
         let keys: Vec<Bytes> = page.iter().map(|entry| row_key_of_entry(self.table, &entry.value)).collect();
         let mut at = 0;
         while at < keys.len() {
-            for row in
-                self.running.transaction.get_within(&keys[at..], LockStrength::None, OwnWrites::All, PAGE_BYTES).await?
-            {
+            for row in self.running.transaction.get_within(&keys[at..], GetOptions::default(), PAGE_BYTES).await? {
                 self.slice.give_way().await;
                 if row.as_ref().and_then(|row| self.entry_key(index, row)).as_ref() != Some(&page[at].key) {
                     let why = if row.is_some() { "has other values" } else { "does not exist" };

@@ -44,7 +44,7 @@ pub use reader::Reader;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_bind::tree::{ColumnId, Rel};
+use sql_bind::tree::{ColumnId, Columns, Rel};
 use sql_context::interrupt;
 use sql_context::memory::Account;
 use sql_error::{SqlError, code};
@@ -82,6 +82,8 @@ pub struct Execution<'p> {
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
     /// A scan that a look-up join has begun ahead, until its operator is opened.
     looked_up: Option<(usize, Box<scan::TableScan<'p>>)>,
+    /// Columns of the tables whose rows are locked with SKIP LOCKED.
+    skipping: Columns,
     /// For EXPLAIN ANALYZE, by operator.
     statistics: Option<BTreeMap<usize, explain::Statistics>>,
 }
@@ -104,6 +106,7 @@ impl<'p> Execution<'p> {
             probes: BTreeMap::new(),
             work_tables: BTreeMap::new(),
             looked_up: None,
+            skipping: Columns::new(),
             statistics: None,
         }
     }

@@ -7,6 +7,7 @@
 //!
 //! Knows nothing of sessions, and of how statements are retried.
 
+mod advisory;
 pub mod check_table;
 pub mod codec;
 mod columns;
@@ -21,6 +22,7 @@ mod rows;
 mod running;
 mod sequences;
 
+pub use advisory::{AdvisoryLocks, AdvisoryMark};
 pub use columns::ColumnRows;
 pub use rows::{Batch, Cell, KeptRows, RowStream, Rows};
 pub use running::{Resources, Running};

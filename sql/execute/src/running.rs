@@ -14,7 +14,7 @@ use txn::Transaction;
 
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
-use crate::{KeptRows, SessionSequences};
+use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// What the statements of a node share.
 pub struct Resources {
@@ -57,6 +57,8 @@ pub struct Running {
     pub sequences: Arc<SessionSequences>,
     /// What its transaction leaves to be checked at the commit.
     pub deferred: Arc<DeferredChecks>,
+    /// The session's advisory locks.
+    pub advisory_locks: Arc<AdvisoryLocks>,
     /// The rows of its WITH queries that were executed before it.
     pub steps: Vec<Arc<KeptRows>>,
     /// What all statements of the node share.

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName, ObjectNamePart, Spanned,
+    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName, ObjectNamePart, Select,
+    Spanned,
 };
 use sqlparser::tokenizer::Location;
 
@@ -43,6 +44,8 @@ pub struct Annotations {
     pub(crate) bucket_counts: BTreeMap<Location, String>,
     /// By the name of the function, or of the window in a WINDOW clause.
     pub(crate) exclusions: BTreeMap<Location, FrameExclusion>,
+    /// The clauses that say KEY, as FOR KEY SHARE and FOR NO KEY UPDATE do: by the word SELECT, and their place among its locks.
+    pub(crate) key_locks: BTreeSet<(Location, usize)>,
     /// The names that were too long, whole.
     pub truncated_names: Vec<String>,
 }
@@ -77,6 +80,7 @@ impl Annotations {
         inferences: BTreeMap::new(),
         bucket_counts: BTreeMap::new(),
         exclusions: BTreeMap::new(),
+        key_locks: BTreeSet::new(),
         truncated_names: Vec::new(),
     };
 
@@ -93,6 +97,11 @@ impl Annotations {
     /// The value, as it is written, of `USING HASH WITH (bucket_count = …)` behind the columns of a key or an index.
     pub fn bucket_count(&self, columns: &[IndexColumn]) -> Option<&str> {
         self.bucket_counts.get(&place_of_key(columns)?).map(String::as_str)
+    }
+
+    /// Whether this one of a query's locking clauses is the weaker of its kind: FOR KEY SHARE, or FOR NO KEY UPDATE.
+    pub fn is_key_lock(&self, select: &Select, place: usize) -> bool {
+        self.key_locks.contains(&(select.select_token.0.span.start, place))
     }
 
     /// What the frame excludes that stands behind this name: of a function with `OVER (…)`, or of a window where it is defined.

@@ -77,7 +77,7 @@ pub enum StatementKind {
     ShowSetting { name: String },
     /// `SHOW TABLES | SCHEMAS | DATABASES | INDEXES FROM t | COLUMNS FROM t | CREATE TABLE t`: answered by a query.
     ShowObjects { what: &'static str, table: Option<ast::ObjectName> },
-    /// `SET TRANSACTION AS OF SYSTEM TIME …` without other modes.
+    /// `SET TRANSACTION AS OF SYSTEM TIME …` without other modes, and `SET TRANSACTION SNAPSHOT`.
     SetTransactionTime,
     /// VACUUM, ANALYZE, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },

@@ -1,11 +1,13 @@
 //! One client's conversation: transaction, settings, prepared statements.
 
+mod advisory;
 mod as_of;
 mod conflict;
 mod constraints;
 mod copy;
 mod ddl;
 mod execute;
+mod isolation;
 mod outcome;
 mod plan;
 mod prepared;
@@ -33,6 +35,7 @@ use sql_catalog::pg_catalog;
 use sql_context::activity::{Activity, Phase, PreparedStatement};
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
+use sql_execute::AdvisoryLocks;
 use sql_execute::SessionSequences;
 use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
@@ -108,6 +111,7 @@ pub struct Session {
     settings_hold: Hold,
     sequences: Arc<SessionSequences>,
     deferred: Arc<DeferredChecks>,
+    advisory_locks: Arc<AdvisoryLocks>,
     /// Whether it has ever made a temporary object.
     has_temporary: bool,
     notices: Vec<Notice>,
@@ -154,6 +158,7 @@ impl Session {
             memory,
             sequences,
             deferred: Arc::default(),
+            advisory_locks: Arc::default(),
             has_temporary: false,
             notices: Vec::new(),
             report: None,

@@ -110,14 +110,20 @@ impl Ranges {
                 self.versions.entry(put.key.clone()).or_default().insert(at, Some(put.value.clone()));
                 Ok(ResponseKind::Done(Done {}))
             }
-            RequestKind::Put(put) => self.write(&put.key, Some(put.value.clone()), put.sequence, progress),
-            RequestKind::Delete(delete) => self.write(&delete.key, None, delete.sequence, progress),
+            RequestKind::Put(put) => {
+                self.write(&put.key, Some(put.value.clone()), (put.sequence, put.read_at), progress)
+            }
+            RequestKind::Delete(delete) => self.write(&delete.key, None, (delete.sequence, delete.read_at), progress),
             RequestKind::EndTxn(end) => self.end(end, progress),
             RequestKind::Refresh(refresh) => self.refresh(refresh, progress),
-            RequestKind::HeartbeatTxn(_) => {
+            RequestKind::HeartbeatTxn(heartbeat) => {
                 let txn = progress.header.txn.clone().expect("a heartbeat is of a transaction");
                 let pending = Record { status: TxnStatus::Pending, at: txn.write_timestamp, ignored: Vec::new() };
-                let status = self.records.entry(txn.id).or_insert(pending).status as i32;
+                let record = self.records.entry(txn.id).or_insert(pending);
+                if heartbeat.withdraw && record.status == TxnStatus::Staging {
+                    record.status = TxnStatus::Pending;
+                }
+                let status = record.status as i32;
                 Ok(ResponseKind::Record(TxnRecord { txn, status, exists: true, ..TxnRecord::default() }))
             }
             RequestKind::ResolveIntents(resolve) => {
@@ -228,13 +234,16 @@ impl Ranges {
         &mut self,
         key: &Bytes,
         value: Option<Bytes>,
-        sequence: u32,
+        (sequence, read_at): (u32, Option<Timestamp>),
         progress: &mut Progress<'_>,
     ) -> Result<ResponseKind, KvError> {
         let txn = progress.header.txn.clone().expect("tests write in transactions");
         self.meet_intent(key, progress, Timestamp::MAX)?;
         if let Some(holder) = self.locks.get(key).filter(|holder| **holder != txn.id) {
             return Err(KvError::LockUnavailable(conflict(key, txn.read_timestamp, Some(*holder))));
+        }
+        if let Some(Err(KvError::WriteTooOld(newer))) = read_at.map(|read_at| self.newer_version(key, read_at)) {
+            return Err(KvError::Overwritten(newer));
         }
         self.newer_version(key, txn.read_timestamp)?;
         let read_by_others = self
@@ -264,13 +273,22 @@ impl Ranges {
             }
             _ => {}
         }
-        let (mut status, at) = (TxnStatus::Aborted, progress.write_timestamp);
+        let (mut status, mut at) = (TxnStatus::Aborted, progress.write_timestamp);
+        if end.stage {
+            // The record's range knows nothing of where the writes of others have landed.
+            let range_of = |key: &Bytes| self.boundaries.iter().filter(|boundary| *boundary <= key).count();
+            let is_beside = |key: &Bytes| range_of(key) == range_of(&txn.anchor);
+            let beside = self.intents.iter().filter(|(key, intent)| intent.txn.id == txn.id && is_beside(key));
+            at = beside.map(|(_, intent)| intent.txn.write_timestamp).fold(txn.write_timestamp, Timestamp::max);
+        }
         if end.commit {
             let is_late = end.deadline.is_some_and(|deadline| at > deadline);
-            if is_late || (at > txn.read_timestamp && !end.can_forward_timestamp) {
-                return Err(KvError::CommitPushed(conflict(&txn.anchor, at, None)));
-            }
-            status = TxnStatus::Committed;
+            status = match (is_late || (at > txn.read_timestamp && !end.can_forward_timestamp), end.stage) {
+                (true, false) => return Err(KvError::CommitPushed(conflict(&txn.anchor, at, None))),
+                (true, true) => TxnStatus::Pending,
+                (false, true) => TxnStatus::Staging,
+                (false, false) => TxnStatus::Committed,
+            };
         }
         let ignored = txn.ignored.clone();
         self.records.insert(txn.id, Record { status, at, ignored: ignored.clone() });
@@ -280,7 +298,12 @@ impl Ranges {
             self.resolve(&ResolveIntents { span: whole, txn: txn.id, epoch: 0, status, timestamp: at, ignored });
             self.locks.retain(|_, holder| *holder != txn.id);
         }
-        Ok(ResponseKind::Ended(Ended { status: status as i32, commit_timestamp: at, one_phase: progress.one_phase }))
+        Ok(ResponseKind::Ended(Ended {
+            status: status as i32,
+            commit_timestamp: at,
+            one_phase: progress.one_phase,
+            is_resolved: false,
+        }))
     }
 
     fn refresh(&mut self, refresh: &Refresh, progress: &mut Progress<'_>) -> Result<ResponseKind, KvError> {

@@ -66,12 +66,17 @@ fn request(request: &Request) -> String {
         }
         RequestKind::Delete(delete) => format!("delete {}", key(&delete.key)),
         RequestKind::EndTxn(end) => {
-            let what = if end.commit { "commit" } else { "rollback" };
+            let what = match (end.commit, end.stage) {
+                (true, true) => "stage",
+                (true, false) => "commit",
+                (false, _) => "rollback",
+            };
             let phase = if end.one_phase { " one-phase" } else { "" };
             let forward = if end.can_forward_timestamp { " forward" } else { "" };
             let intents = if end.intents.is_empty() { String::new() } else { format!(" of {}", spans(&end.intents)) };
             format!("{what}{phase}{forward}{intents}")
         }
+        RequestKind::HeartbeatTxn(heartbeat) if heartbeat.withdraw => "withdraw".into(),
         RequestKind::Refresh(refresh) => format!("refresh {} from {}", span(&refresh.span), time(refresh.from)),
         RequestKind::ResolveIntents(resolve) => format!("resolve {} {:?}", span(&resolve.span), resolve.status()),
         RequestKind::ReleaseLocks(release) => format!("release {}", span(&release.span)),
@@ -132,7 +137,8 @@ fn told(kind: &ResponseKind) -> Option<String> {
         ResponseKind::Ended(ended) if ended.status() == TxnStatus::Committed => {
             Some(format!("committed at {}", time(ended.commit_timestamp)))
         }
-        ResponseKind::Ended(_) => Some("rolled back".into()),
+        ResponseKind::Ended(ended) if ended.status() == TxnStatus::Aborted => Some("rolled back".into()),
+        ResponseKind::Ended(ended) => Some(format!("{:?} at {}", ended.status(), time(ended.commit_timestamp))),
         ResponseKind::Record(record) => Some(format!("record {:?}", record.status())),
         ResponseKind::Counter(counter) => Some(counter.value.to_string()),
         _ => None,

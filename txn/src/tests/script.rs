@@ -13,7 +13,10 @@ use goldenscript::{Argument, ArgumentConsumer, Command, Context};
 use kv::api::{KvError, LockStrength, error_detail};
 
 use crate::testing::{Fault, SerialRanges, TickingTime};
-use crate::{Database, OwnWrites, Page, Savepoint, ScanRequest, Settings, StatementMark, Transaction, TxnOptions};
+use crate::{
+    Database, Isolation, OwnWrites, Page, ReadKind, Savepoint, ScanRequest, Settings, StatementMark, Transaction,
+    TxnOptions,
+};
 
 pub struct Runner {
     runtime: tokio::runtime::Runtime,
@@ -65,6 +68,9 @@ impl Runner {
                 let mut settings = settings();
                 if let Some(limit) = parsed(&mut args, "write_buffer_bytes")? {
                     (settings.write_buffer_bytes, settings.write_batch_bytes) = (limit, limit);
+                }
+                if let Some(limit) = parsed(&mut args, "parallel_commit_keys")? {
+                    settings.parallel_commit_keys = limit;
                 }
                 if let Some(limit) = parsed(&mut args, "read_span_bytes")? {
                     settings.read_span_bytes = limit;
@@ -123,8 +129,14 @@ impl Runner {
         let mut args = command.consume_args();
         let as_of = parsed::<u64>(&mut args, "as_of")?.map(|ms| Timestamp::new(ms * 1_000_000, 0));
         let relaxed = parsed(&mut args, "relaxed")?.unwrap_or(false);
-        let transaction =
-            self.database.begin(TxnOptions { as_of, relaxed, lock_timeout: Some(Duration::ZERO), priority: 0 })?;
+        let isolation = match args.take_key("level") {
+            None => Isolation::Serializable,
+            Some("repeatable_read") => Isolation::RepeatableRead,
+            Some("read_committed") => Isolation::ReadCommitted,
+            Some(other) => return Err(format!("no level {other}").into()),
+        };
+        let lock_timeout = Some(Duration::ZERO);
+        let transaction = self.database.begin(TxnOptions { as_of, relaxed, lock_timeout, priority: 0, isolation })?;
         let told = format!("reads at {}\n", ms(transaction.read_timestamp()));
         self.open.insert(name.into(), Open { transaction, mark: None, savepoints: BTreeMap::new() });
         Ok(told)
@@ -314,7 +326,11 @@ fn scan_request(command: &Command, lock: LockStrength) -> Result<ScanRequest, Bo
         max_rows,
         lock,
         own_writes: if before { OwnWrites::BeforeStatement } else { OwnWrites::All },
-        guarded: flags.contains(&"guarded"),
+        kind: match flags {
+            [.., "unverified"] => ReadKind::Unverified,
+            [.., "constraint"] => ReadKind::Constraint,
+            _ => ReadKind::Snapshot,
+        },
         ..ScanRequest::default()
     })
 }

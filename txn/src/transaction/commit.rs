@@ -3,15 +3,16 @@
 //! ```text
 //!   nothing written ─▶ done, without a request
 //!   writes in one range ─▶ [puts, EndTxn one phase] ─────────────────────────────────▶ commit wait ─▶ answer
-//!   over ranges ─▶ intents, all ranges at once ─▶ EndTxn at the anchor (the record) ─▶ commit wait ─▶ answer
-//!                                                                      └▶ intents resolved meanwhile
+//!   over ranges ─▶ [puts, EndTxn staging], all ranges at once ───────────────────────▶ commit wait ─▶ answer
+//!                                                              └▶ record committed, intents resolved meanwhile
+//!   much, or that went wrong ─▶ intents, all ranges at once ─▶ EndTxn at the anchor ─▶ commit wait ─▶ answer
 //! ```
 //!
 //! Commit wait runs from the moment the timestamp was chosen, hence beside replication: what is left of it when the range has
-//! answered is slept. Parallel commit has its place in [`Transaction::two_phases`]: the record would be written STAGING beside
-//! the intents.
+//! answered is slept.
 
 mod ambiguous_commit;
+mod parallel_commit;
 
 use clock::mutation::{self, Mutant};
 use clock::{HlcError, Timestamp};
@@ -23,6 +24,7 @@ use super::refresh::Attempts;
 use super::{Phase, Transaction};
 use crate::cleanup::{self, Ending};
 use crate::{Conflict, Error};
+use parallel_commit::Staged;
 
 /// What a commit came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,12 +48,16 @@ struct Committed {
     one_phase: bool,
     /// The end reached the ranges in which all of the transaction's locks lie.
     locks_released: bool,
+    /// It has resolved all intents and replicated locks.
+    is_resolved: bool,
+    /// The record is STAGING still.
+    is_implicit: bool,
 }
 
 impl Committed {
     /// As an earlier attempt, or a retry on the way, has left it.
     fn already(timestamp: Timestamp, one_phase: bool) -> Self {
-        Committed { timestamp, one_phase, locks_released: false }
+        Committed { timestamp, one_phase, locks_released: false, is_resolved: false, is_implicit: false }
     }
 }
 
@@ -114,6 +120,9 @@ impl Transaction {
             let mut state = self.state.lock();
             state.check_active()?;
             state.phase = Phase::Committing;
+            if !state.is_serializable() {
+                state.forget_reads();
+            }
             let spilled = !state.intents.is_empty();
             (spilled || !state.buffer.is_empty(), spilled)
         };
@@ -139,9 +148,14 @@ impl Transaction {
             if committed.locks_released {
                 state.locks.clear();
             }
+            if committed.is_resolved {
+                state.intents.clear();
+                state.replicated_locks.clear();
+            }
             state.ranges.clone()
         };
-        self.end(Phase::Committed, Ending::Committed(committed.timestamp));
+        let ending = if committed.is_implicit { Ending::Staged } else { Ending::Committed };
+        self.end(Phase::Committed, ending(committed.timestamp));
         Ok(CommitOutcome {
             commit_timestamp: committed.timestamp,
             one_phase: committed.one_phase,
@@ -175,22 +189,11 @@ impl Transaction {
     async fn one_phase(&self) -> Result<Option<Committed>, Error> {
         let mut attempts = Attempts::default();
         for _ in 0..PUSHED_COMMITS_MAX {
-            let deadline = self.deadline().await?;
+            let end = EndTxn { one_phase: true, ..self.prepare_commit().await? };
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
                 state.choose_anchor();
-                let mut requests = state.buffer.to_requests();
-                state.granted.mark(&mut requests);
-                let end = EndTxn {
-                    commit: true,
-                    intents: Vec::new(),
-                    can_forward_timestamp: state.has_read_nothing(),
-                    one_phase: true,
-                    all_written: false,
-                    deadline,
-                };
-                requests.push(RequestKind::EndTxn(end).into());
-                (self.header(&state), requests, state.moves)
+                (self.header(&state), state.writes_and(end), state.moves)
             };
             let sent = Sent::new(true, header, requests);
             match self.send(sent.header.clone(), sent.requests.clone()).await {
@@ -205,24 +208,30 @@ impl Transaction {
         Ok(None)
     }
 
+    /// Shows what must hold at the snapshot for a commit there, beside the reads. Answers what every request to commit says.
+    async fn prepare_commit(&self) -> Result<EndTxn, Error> {
+        self.verify_checks().await?;
+        let deadline = self.deadline().await?;
+        let state = self.state.lock();
+        let (can_forward_timestamp, locks) = (state.has_read_nothing(), state.replicated_locks.to_sorted());
+        Ok(EndTxn { commit: true, can_forward_timestamp, deadline, locks, ..EndTxn::default() })
+    }
+
     async fn two_phases(&self) -> Result<Committed, Error> {
-        self.write_intents(false).await?;
+        match self.stage().await? {
+            Staged::Committed(committed) => return Ok(committed),
+            Staged::Written => {}
+            Staged::Unwritten => self.write_intents(false).await?,
+        }
         let mut attempts = Attempts::default();
         loop {
             // An intent may lie above the snapshot: what was read must hold there too.
             self.catch_up().await?;
-            let deadline = self.deadline().await?;
+            let end = self.prepare_commit().await?;
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
                 state.has_record = true;
-                let end = EndTxn {
-                    commit: true,
-                    intents: state.intents.to_sorted(),
-                    can_forward_timestamp: state.has_read_nothing(),
-                    one_phase: false,
-                    all_written: state.all_written,
-                    deadline,
-                };
+                let end = EndTxn { intents: state.intents.to_sorted(), all_written: state.all_written, ..end };
                 let header = self.gateway.header(Some(state.meta.clone()));
                 (header, vec![Request::from(RequestKind::EndTxn(end))], state.moves)
             };
@@ -273,7 +282,8 @@ impl Transaction {
         };
         match ended.status() {
             TxnStatus::Committed => {
-                Ok(Committed { timestamp: ended.commit_timestamp, one_phase: ended.one_phase, locks_released })
+                let committed = Committed::already(ended.commit_timestamp, ended.one_phase);
+                Ok(Committed { locks_released, is_resolved: ended.is_resolved, ..committed })
             }
             _ => Err(Error::Retry(Box::new(Conflict {
                 reason: RetryReason::Aborted,
@@ -288,8 +298,7 @@ impl Transaction {
             let mut state = self.state.lock();
             state.phase = phase;
             state.buffer = crate::buffer::WriteBuffer::default();
-            state.reads.clear();
-            state.statement_reads.clear();
+            state.forget_reads();
             state.take_leftovers()
         };
         self.gateway.heartbeats.remove(leftovers.meta.id);
@@ -320,6 +329,14 @@ impl Transaction {
 
 impl super::State {
     fn has_read_nothing(&self) -> bool {
-        self.reads.is_empty() && self.statement_reads.is_empty()
+        self.reads.is_empty() && self.statement_reads.is_empty() && self.checks.is_empty()
+    }
+
+    /// The buffered writes, and the end behind them.
+    fn writes_and(&self, end: EndTxn) -> Vec<Request> {
+        let mut requests = self.buffer.to_requests();
+        self.granted.mark(&mut requests);
+        requests.push(RequestKind::EndTxn(end).into());
+        requests
     }
 }

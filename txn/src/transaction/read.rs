@@ -1,9 +1,10 @@
 //! Reads: what the ranges hold at the snapshot, with the transaction's own buffered writes over it.
 
 use bytes::Bytes;
+use clock::Timestamp;
 use kv::api::{
-    BatchHeader, BatchResponse, Get, KeyValue, LockStrength, Request, RequestKind, Response, ResponseKind, Rows, Scan,
-    Span,
+    BatchHeader, BatchResponse, Get, KeyValue, KvError, LockStrength, Request, RequestKind, Response, ResponseKind,
+    Rows, Scan, Span,
 };
 
 use super::Transaction;
@@ -23,6 +24,33 @@ pub enum OwnWrites {
     BeforeStatement,
 }
 
+/// What a read is for, and so what keeps it true.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReadKind {
+    /// It is of the snapshot, and is refreshed when that moves.
+    #[default]
+    Snapshot,
+    /// It is of the snapshot, and is not refreshed. REQUIRES: something else keeps writers away, or the caller does not mind them.
+    Unverified,
+    /// It looks for what would break a constraint. It holds at the commit whatever the level; below SERIALIZABLE it sees the newest
+    /// data for that, not the snapshot.
+    Constraint,
+    /// Likewise, of keys that are to exist until the commit. Below SERIALIZABLE they are locked against deletion, and their values may
+    /// change.
+    Existence,
+}
+
+/// How keys are read.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct GetOptions {
+    /// The unreplicated lock to take on each.
+    pub lock: LockStrength,
+    /// Which own writes show.
+    pub own_writes: OwnWrites,
+    /// What for.
+    pub kind: ReadKind,
+}
+
 /// One page of a scan to come.
 #[derive(Clone, Debug, Default)]
 pub struct ScanRequest {
@@ -40,9 +68,8 @@ pub struct ScanRequest {
     pub lock: LockStrength,
     /// Which own writes show.
     pub own_writes: OwnWrites,
-    /// Nobody else writes there before the transaction ends, so that the span need not be refreshed when the snapshot moves.
-    /// REQUIRES: what keeps the others away was read by the transaction, and is refreshed instead.
-    pub guarded: bool,
+    /// What for.
+    pub kind: ReadKind,
 }
 
 /// A page of rows, in the direction of the scan.
@@ -79,7 +106,7 @@ impl Transaction {
         }
         let span = || vec![point(key.clone())];
         let build = || vec![RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()];
-        let response = self.read(lock, span, build, |_| (), |_| [point(key.clone())]).await?;
+        let response = self.read((lock, ReadKind::Snapshot), span, build, |_| (), |_| [point(key.clone())]).await?;
         self.note_granted(lock, [&key]);
         response.responses.into_iter().next().map_or_else(|| Err(missing()), into_value)
     }
@@ -89,7 +116,7 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::get`].
     pub async fn get_many(&self, keys: Vec<Bytes>, lock: LockStrength) -> Result<Vec<Option<Bytes>>, Error> {
-        self.get_within(&keys, lock, OwnWrites::All, usize::MAX).await
+        self.get_within(&keys, GetOptions { lock, ..GetOptions::default() }, usize::MAX).await
     }
 
     /// Reads the first keys of a list: all of them, or as many as give so many bytes and what else comes in one message with them,
@@ -100,8 +127,7 @@ impl Transaction {
     pub async fn get_within(
         &self,
         keys: &[Bytes],
-        lock: LockStrength,
-        own_writes: OwnWrites,
+        GetOptions { mut lock, own_writes, kind }: GetOptions,
         max_bytes: usize,
     ) -> Result<Vec<Option<Bytes>>, Error> {
         for key in keys {
@@ -113,6 +139,9 @@ impl Transaction {
         let mut wanted: Vec<usize> = Vec::with_capacity(keys.len());
         {
             let state = self.state.lock();
+            if kind == ReadKind::Existence && !state.is_serializable() {
+                lock = lock.max(LockStrength::KeyShare);
+            }
             for (index, key) in keys.iter().enumerate() {
                 match state.buffer.get_as_seen(key, before_statement) {
                     Some(own) => values[index] = own,
@@ -130,13 +159,19 @@ impl Transaction {
                 values.truncate(batch[0]);
                 return Ok(values);
             }
-            let spans = || batch.iter().map(|index| point(keys[*index].clone())).collect();
+            let spans = || batch.iter().map(|index| point(keys[*index].clone())).collect::<Vec<_>>();
             let build = || {
                 let get = |index: &usize| Get { key: keys[*index].clone(), lock: lock as i32 };
                 batch.iter().map(|index| RequestKind::Get(get(index)).into()).collect()
             };
             let as_seen = |header: &mut BatchHeader| see_through(header, statement_sequence);
-            let response = match self.read(lock, spans, build, as_seen, |_| spans()).await {
+            // That a key is missing, of those that are to exist, leads to a check of another kind.
+            let covered = |response: &BatchResponse| {
+                let is_kept = kind != ReadKind::Existence || lock == LockStrength::None;
+                let answers = spans().into_iter().zip(&response.responses);
+                answers.filter(|(_, answer)| is_kept || is_found(answer)).map(|(span, _)| span).collect::<Vec<_>>()
+            };
+            let response = match self.read((lock, kind), spans, build, as_seen, covered).await {
                 // Their values are too much for one message.
                 Err(Error::TooLarge { .. }) if batch.len() > 1 => {
                     let (first, second) = batch.split_at(batch.len() / 2);
@@ -183,10 +218,10 @@ impl Transaction {
             Some(Rows { resume: Some(rest), .. }) => without(&whole, rest, request.reverse),
             _ => whole.clone(),
         };
-        let remembered = |response: &BatchResponse| (!request.guarded).then(|| covered(response));
+        let (how, remembered) = ((request.lock, request.kind), |response: &BatchResponse| [covered(response)]);
         loop {
             let spills = self.state.lock().spills;
-            let response = self.read(request.lock, || vec![whole.clone()], build, limit, remembered).await?;
+            let response = self.read(how, || vec![whole.clone()], build, limit, remembered).await?;
             let read = covered(&response);
             let Some(ResponseKind::Rows(rows)) = response.responses.into_iter().next().and_then(|answer| answer.kind)
             else {
@@ -206,14 +241,14 @@ impl Transaction {
 
     fn note_granted<'a>(&self, lock: LockStrength, keys: impl IntoIterator<Item = &'a Bytes>) {
         if lock != LockStrength::None {
-            self.state.lock().granted.extend(keys);
+            self.state.lock().granted.extend(keys, lock);
         }
     }
 
     /// Sends a read until it is answered at the snapshot that is current when the answer arrives, and remembers what it covered.
     async fn read<S: IntoIterator<Item = Span>>(
         &self,
-        lock: LockStrength,
+        (lock, kind): (LockStrength, ReadKind),
         lock_spans: impl Fn() -> Vec<Span>,
         build: impl Fn() -> Vec<Request>,
         adjust: impl Fn(&mut BatchHeader),
@@ -221,36 +256,79 @@ impl Transaction {
     ) -> Result<BatchResponse, Error> {
         let mut attempts = super::refresh::Attempts::default();
         let locks = lock != LockStrength::None;
-        self.state.lock().lock_requests_open += u32::from(locks);
+        let mut check = self.begin_read(locks, kind)?;
         loop {
             let (mut header, moves) = self.open(lock, &lock_spans)?;
             adjust(&mut header);
-            match self.send(header, build()).await {
+            if let (Some(txn), Some(check)) = (&mut header.txn, &mut check) {
+                check.at = check.at.max(txn.write_timestamp);
+                (txn.read_timestamp, txn.write_timestamp) = (check.at, check.at);
+                txn.uncertainty_limit = check.uncertainty_limit;
+            }
+            let error = match self.send(header, build()).await {
                 Ok(response) => {
                     let mut state = self.state.lock();
                     state.check_active()?;
                     state.absorb(&response);
-                    if self.historical {
-                        return Ok(response);
-                    }
                     if locks {
                         super::merge_ranges(&mut state.lock_ranges, &response.ranges);
                     }
-                    if state.moves == moves {
-                        state.lock_requests_open -= u32::from(locks);
-                        let cap_bytes = self.gateway.settings.read_span_bytes;
-                        covered(&response).into_iter().for_each(|span| state.statement_reads.insert(span, cap_bytes));
-                        return Ok(response);
+                    if check.is_none() && state.moves != moves {
+                        continue;
                     }
+                    state.lock_requests_open -= u32::from(locks);
+                    if !self.historical && kind != ReadKind::Unverified {
+                        let cap_bytes = self.gateway.settings.read_span_bytes;
+                        for span in covered(&response) {
+                            match &check {
+                                Some(check) => {
+                                    state.checks.insert(span, check.at, kind == ReadKind::Existence, cap_bytes)
+                                }
+                                None => state.statement_reads.insert(span, cap_bytes),
+                            }
+                        }
+                    }
+                    return Ok(response);
                 }
-                Err(error) => {
-                    // Nobody waits for what is read beside a commit: it must not move the snapshot.
-                    self.state.lock().check_active()?;
-                    Box::pin(self.recover(error, moves, &mut attempts)).await?;
+                Err(error) => error,
+            };
+            // Nobody waits for what is read beside a commit: it must not move the snapshot.
+            self.state.lock().check_active()?;
+            match (&mut check, error) {
+                (Some(check), KvError::WriteTooOld(newer) | KvError::Uncertain(newer)) if attempts.count() => {
+                    check.at = newer.actual;
                 }
+                (_, error) => Box::pin(self.recover(error, moves, &mut attempts)).await?,
             }
         }
     }
+
+    /// Where a read is not of the snapshot, answers when it is.
+    fn begin_read(&self, locks: bool, kind: ReadKind) -> Result<Option<CheckTime>, Error> {
+        let mut state = self.state.lock();
+        state.lock_requests_open += u32::from(locks);
+        Ok(match kind {
+            ReadKind::Snapshot | ReadKind::Unverified => None,
+            _ if state.is_serializable() || self.historical => None,
+            // The lock tells of a deletion since. Those of one statement are then all of one timestamp, and mostly the commit's.
+            ReadKind::Existence => {
+                Some(CheckTime { at: Timestamp::MIN, uncertainty_limit: state.meta.uncertainty_limit })
+            }
+            ReadKind::Constraint => {
+                Some(CheckTime { at: self.gateway.hlc.now()?, uncertainty_limit: self.gateway.hlc.uncertainty_limit() })
+            }
+        })
+    }
+}
+
+/// When the check of a constraint reads: there, or at the transaction's write timestamp if that is later.
+struct CheckTime {
+    at: Timestamp,
+    uncertainty_limit: Timestamp,
+}
+
+fn is_found(answer: &Response) -> bool {
+    matches!(&answer.kind, Some(ResponseKind::Value(value)) if value.value.is_some())
 }
 
 /// Has the ranges show the transaction's own intents as of one of its writes, where there is one given.

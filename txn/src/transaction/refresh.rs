@@ -9,7 +9,7 @@
 
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
-use kv::api::{KvError, Refresh, Request, RequestKind, RetryReason, Span, TxnMeta, error_detail};
+use kv::api::{Isolation, KvError, Refresh, Request, RequestKind, RetryReason, Span, TxnMeta, error_detail};
 
 use super::{Phase, State, Transaction};
 use crate::{Conflict, Error};
@@ -21,6 +21,14 @@ pub(super) struct Attempts {
     lost: u32,
     /// Full times of a request that went by in waiting for a lock.
     waits: u32,
+}
+
+impl Attempts {
+    /// Counts one, and answers whether another may follow.
+    pub fn count(&mut self) -> bool {
+        self.made += 1;
+        self.made < MAX_ATTEMPTS
+    }
 }
 
 const MAX_ATTEMPTS: u32 = 100;
@@ -46,7 +54,7 @@ impl Transaction {
         if matches!(error, KvError::LockUnavailable(_)) && self.waits_on(attempts) {
             return Ok(());
         }
-        attempts.made += 1;
+        let may_go_on = attempts.count();
         attempts.lost += u32::from(matches!(error, KvError::Ambiguous(_)));
         let conflict = match error {
             KvError::WriteTooOld(detail) => Conflict::new(RetryReason::WriteTooOld, detail),
@@ -57,7 +65,7 @@ impl Transaction {
             KvError::Ambiguous(detail) => return Err(unanswered(detail).into()),
             other => return Err(self.fail(other.into())),
         };
-        if self.historical || attempts.made >= MAX_ATTEMPTS {
+        if self.historical || !may_go_on {
             return Err(self.fail(Error::Retry(Box::new(conflict))));
         }
         self.advance(conflict, moves).await
@@ -134,8 +142,14 @@ impl Transaction {
         from: Timestamp,
         spans: impl Iterator<Item = &'a Span>,
     ) -> Result<(), KvError> {
-        let refresh = |span: &Span| Request::from(RequestKind::Refresh(Refresh { span: span.clone(), from }));
-        let requests: Vec<Request> = spans.map(refresh).collect();
+        let refresh = |span: &Span| Refresh { span: span.clone(), from, only_deletions: false };
+        let refreshes = spans.map(refresh).collect();
+        self.send_refreshes(meta, refreshes).await
+    }
+
+    pub(super) async fn send_refreshes(&self, meta: &TxnMeta, refreshes: Vec<Refresh>) -> Result<(), KvError> {
+        let requests: Vec<Request> =
+            refreshes.into_iter().map(|refresh| RequestKind::Refresh(refresh).into()).collect();
         if requests.is_empty() || mutation::is(Mutant::RefreshSkipped) {
             return Ok(());
         }
@@ -192,11 +206,12 @@ impl State {
         let target = self.meta.write_timestamp.max(conflict.timestamp);
         let mut meta = self.meta.clone();
         (meta.read_timestamp, meta.write_timestamp) = (target, target);
+        let goes_on = meta.isolation() == Isolation::ReadCommitted && mutation::is(Mutant::StatementNotRepeated);
         Some(Move {
             meta,
             from,
             earlier: self.reads.to_sorted(),
-            statement: self.statement_reads.to_sorted(),
+            statement: if goes_on { Vec::new() } else { self.statement_reads.to_sorted() },
             inserted: self.inserted(),
             may_retry_statement: self.phase == Phase::Active
                 && !self.statement_loaded

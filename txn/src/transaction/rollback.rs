@@ -38,10 +38,12 @@ impl State {
         let leftovers = Leftovers {
             meta: self.meta.clone(),
             intents: self.intents.to_sorted(),
+            replicated_locks: self.replicated_locks.to_sorted(),
             locks: self.locks.to_sorted(),
             has_record: self.has_record || !self.intents.is_empty(),
         };
         self.intents.clear();
+        self.replicated_locks.clear();
         self.locks.clear();
         leftovers
     }

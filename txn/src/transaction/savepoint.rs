@@ -46,6 +46,7 @@ impl Transaction {
         state.check_active()?;
         let depth = state.buffer.set_savepoint();
         state.locks.set_savepoint();
+        state.replicated_locks.set_savepoint();
         state.intents.set_savepoint();
         state.begin_statement(cap_bytes);
         Ok(Savepoint { depth, sequence: state.meta.sequence })
@@ -89,29 +90,19 @@ impl Transaction {
         }
         state.check_active()?;
         state.buffer.roll_back_to(savepoint.depth);
-        if !state.intents.is_empty() {
+        if !state.intents.is_empty() || !state.replicated_locks.is_empty() {
             state.ignore_above(savepoint.sequence);
         }
         state.begin_statement(cap_bytes);
         let cap_bytes = self.gateway.settings.intent_span_bytes;
         let locked = state.locks.roll_back_to(savepoint.depth, cap_bytes);
-        let written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
+        let mut written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
+        written.extend(state.replicated_locks.roll_back_to(savepoint.depth, cap_bytes));
         state.granted.clear();
         state.all_written &= written.is_empty();
         let meta = &state.meta;
         let release = |span: Span| RequestKind::ReleaseLocks(ReleaseLocks { txn: meta.id, span }).into();
-        // Where nothing is left that counts, the intent goes.
-        let clear = |span: Span| {
-            let resolve = ResolveIntents {
-                span,
-                txn: meta.id,
-                epoch: meta.epoch,
-                status: TxnStatus::Pending as i32,
-                timestamp: Timestamp::MIN,
-                ignored: meta.ignored.clone(),
-            };
-            RequestKind::ResolveIntents(resolve).into()
-        };
+        let clear = |span: Span| state.going_back(span);
         Ok(locked.into_iter().map(release).chain(written.into_iter().map(clear)).collect())
     }
 
@@ -128,6 +119,7 @@ impl Transaction {
         state.buffer.release(savepoint.depth);
         let cap_bytes = self.gateway.settings.intent_span_bytes;
         state.locks.release(savepoint.depth, cap_bytes);
+        state.replicated_locks.release(savepoint.depth, cap_bytes);
         state.intents.release(savepoint.depth, cap_bytes);
         state.begin_statement(self.gateway.settings.read_span_bytes);
         Ok(())
@@ -135,6 +127,14 @@ impl Transaction {
 }
 
 impl State {
+    /// What removes the replicated locks in a span that do not count, and the intents in which nothing else is left.
+    pub(super) fn going_back(&self, span: Span) -> Request {
+        let ignored = self.meta.ignored.clone();
+        let (txn, epoch, status) = (self.meta.id, self.meta.epoch, TxnStatus::Pending as i32);
+        RequestKind::ResolveIntents(ResolveIntents { span, txn, epoch, status, timestamp: Timestamp::MIN, ignored })
+            .into()
+    }
+
     /// Writes above a sequence number, so far, do not count.
     pub(super) fn ignore_above(&mut self, above: u32) {
         let through = self.meta.sequence;

@@ -48,7 +48,8 @@ impl Transaction {
             let mut state = self.state.lock();
             state.check_active()?;
             let sequence = state.next_sequence();
-            state.buffer.write(key, value, sequence);
+            let read_at = (!state.is_serializable()).then_some(state.meta.read_timestamp);
+            state.buffer.write(key, value, sequence, read_at);
             if state.buffer.bytes() <= self.gateway.settings.write_buffer_bytes {
                 return Ok(());
             }
@@ -71,10 +72,7 @@ impl Transaction {
         let (batches, through, all_written) = {
             let mut state = self.state.lock();
             let state = &mut *state;
-            state.choose_anchor();
-            let cap_bytes = self.gateway.settings.intent_span_bytes;
-            state.buffer.keys().for_each(|key| state.intents.insert(point(key.clone()), cap_bytes));
-            self.keep_alive(state);
+            self.expect_intents(state);
             let batch_bytes = self.gateway.settings.write_batch_bytes;
             let batches =
                 if may_go_back { state.buffer.to_spill(batch_bytes) } else { state.buffer.to_batches(batch_bytes) };
@@ -86,6 +84,14 @@ impl Transaction {
         state.spills += 1;
         state.all_written = all_written;
         Ok(())
+    }
+
+    /// Sees to all that must be so before what is buffered is sent as intents.
+    pub(super) fn expect_intents(&self, state: &mut super::State) {
+        state.choose_anchor();
+        let cap_bytes = self.gateway.settings.intent_span_bytes;
+        state.buffer.keys().for_each(|key| state.intents.insert(point(key.clone()), cap_bytes));
+        self.keep_alive(state);
     }
 
     async fn send_writes(&self, mut requests: Vec<Request>) -> Result<(), Error> {
@@ -111,7 +117,8 @@ impl super::State {
     /// Anchors the record at a key that is written, while it can still be chosen: where nothing but unreplicated locks point to
     /// the former anchor, a push there finds nothing, and costs at most the lock.
     pub(super) fn choose_anchor(&mut self) {
-        if self.has_record || !self.intents.is_empty() || self.buffer.contains(&self.meta.anchor) {
+        let is_known = self.has_record || !self.intents.is_empty() || !self.replicated_locks.is_empty();
+        if is_known || self.buffer.contains(&self.meta.anchor) {
             return;
         }
         if let Some(key) = self.buffer.first_key() {

@@ -6,8 +6,15 @@ fn txn(id: u128, write: u64) -> TxnMeta {
     TxnMeta { id: TxnId::from_random(id), write_timestamp: Timestamp::new(write, 0), ..TxnMeta::default() }
 }
 
+const LOCK: Holding = Holding { intent: false, replicated: LockStrength::None, unreplicated: LockStrength::Exclusive };
+const INTENT: Holding = Holding { intent: true, unreplicated: LockStrength::None, ..LOCK };
+
 fn write_of(table: &LockTable, id: u128) -> LockRequest {
-    let spans = vec![LockSpan { start: "k".into(), end: None, access: LockAccess::Write }];
+    lock_of(table, id, LockStrength::Exclusive)
+}
+
+fn lock_of(table: &LockTable, id: u128, strength: LockStrength) -> LockRequest {
+    let spans = vec![LockSpan { start: "k".into(), end: None, access: LockAccess::Lock(strength) }];
     table.arrive(Some(txn(id, 5)), spans)
 }
 
@@ -20,7 +27,7 @@ fn read_of(table: &LockTable, at: u64) -> LockRequest {
 #[test]
 fn lock_fifo() {
     let table = LockTable::default();
-    table.acquire(&"k".into(), &txn(1, 5), Timestamp::MIN);
+    table.acquire(&"k".into(), &txn(1, 5), LOCK, Timestamp::MIN);
     let (mut second, mut third) = (write_of(&table, 2), write_of(&table, 3));
     assert!(table.check(&mut third).expect("it is held").pushes);
     assert!(table.check(&mut second).expect("it is held").pushes, "who arrived earlier stands before");
@@ -31,18 +38,18 @@ fn lock_fifo() {
     table.leave(&mut second);
     assert!(table.check(&mut third).is_none());
     table.leave(&mut third);
-    assert!(table.describe().is_empty());
+    assert!(table.is_empty());
 }
 
 #[test]
 fn lock_exclusive() {
     let table = LockTable::default();
-    table.acquire(&"k".into(), &txn(1, 5), Timestamp::MIN);
+    table.acquire(&"k".into(), &txn(1, 5), LOCK, Timestamp::MIN);
     let mut own = write_of(&table, 1);
     assert!(table.check(&mut own).is_none(), "the holder does not wait for itself");
     let mut reader = read_of(&table, 9);
     assert!(table.check(&mut reader).is_none(), "an unreplicated lock is nothing to a reader");
-    table.discover(&"k".into(), &txn(1, 5), Timestamp::MIN);
+    table.discover(&"k".into(), &txn(1, 5), INTENT, Timestamp::MIN);
     assert!(table.check(&mut reader).is_some(), "an intent below the read is");
     assert!(table.check(&mut read_of(&table, 4)).is_none(), "one above is not");
     table.update(b"k", TxnId::from_random(1), false, Timestamp::new(20, 0));
@@ -52,12 +59,29 @@ fn lock_exclusive() {
 #[test]
 fn releasing_locks_leaves_intents() {
     let table = LockTable::default();
-    table.acquire(&"a".into(), &txn(1, 5), Timestamp::MIN);
-    table.acquire(&"b".into(), &txn(1, 5), Timestamp::MIN);
-    table.discover(&"b".into(), &txn(1, 5), Timestamp::MIN);
+    table.acquire(&"a".into(), &txn(1, 5), LOCK, Timestamp::MIN);
+    table.acquire(&"b".into(), &txn(1, 5), LOCK, Timestamp::MIN);
+    table.discover(&"b".into(), &txn(1, 5), INTENT, Timestamp::MIN);
     table.release_unreplicated(b"", b"", TxnId::from_random(1));
-    assert_eq!(table.describe(), vec!["b: holder 1 (intent), queue []"]);
-    assert_eq!(table.intents_of(TxnId::from_random(1)), vec![Bytes::from("b")]);
+    assert_eq!(table.list(Timestamp::MIN, 10).iter().map(|lock| &lock.key).collect::<Vec<_>>(), ["b"]);
+    assert_eq!(table.replicated_keys_of(TxnId::from_random(1)), vec![Bytes::from("b")]);
     table.clear_from(b"");
-    assert!(table.describe().is_empty());
+    assert!(table.is_empty());
+}
+
+#[test]
+fn strengths_conflict_as_in_postgresql() {
+    use LockStrength::{Exclusive, KeyShare, NoKeyUpdate, Share};
+    let all = [KeyShare, Share, NoKeyUpdate, Exclusive];
+    for (held, expected) in all.into_iter().zip(["...X", "..XX", ".XXX", "XXXX"]) {
+        let table = LockTable::default();
+        table.acquire(&"k".into(), &txn(1, 5), Holding { unreplicated: held, ..LOCK }, Timestamp::MIN);
+        let waits = |wanted| {
+            let mut request = lock_of(&table, 2, wanted);
+            let is_blocked = table.check(&mut request).is_some();
+            table.leave(&mut request);
+            if is_blocked { 'X' } else { '.' }
+        };
+        assert_eq!(String::from_iter(all.map(waits)), expected, "beside {held:?}");
+    }
 }

@@ -301,7 +301,7 @@ impl goldenscript::Runner for Runner {
                 let own = txn.and_then(|name| self.txns.get(name)).map(|txn| txn.id);
                 let (start, end) = (args.word(0)?.as_bytes(), args.word(1)?.as_bytes());
                 let reader = self.engine.snapshot();
-                Ok(match refresh(&*reader, start, end, args.timestamp(0)?, args.timestamp(1)?, own)? {
+                Ok(match refresh(&*reader, start, end, args.timestamp(0)?, args.timestamp(1)?, own, Changes::Any)? {
                     RefreshOutcome::Unchanged => "unchanged".into(),
                     RefreshOutcome::Changed { key, timestamp } => {
                         format!("changed: {} {}", show_key(&key), show(timestamp))

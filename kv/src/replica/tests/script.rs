@@ -48,7 +48,10 @@ impl Runner {
         let mut args = command.consume_args();
         let now = self.hlc.now()?;
         let priority = args.take_key("priority").map_or(Ok(1), str::parse)?;
+        let isolation =
+            if args.take_key("weak").is_some() { Isolation::ReadCommitted } else { Isolation::Serializable };
         let meta = TxnMeta {
+            isolation: isolation as i32,
             id: TxnId::from_random(txn.trim_start_matches('t').parse::<u64>()?.into()),
             anchor: key(args.take_key("anchor").unwrap_or("a")),
             priority,
@@ -65,15 +68,11 @@ impl Runner {
 
     fn requests(&mut self, txn: Option<&str>, command: &Command) -> Result<Vec<Request>, Box<dyn Error>> {
         let mut args = command.consume_args();
-        let lock = |locked: bool| if locked { LockStrength::Exclusive } else { LockStrength::None } as i32;
-        let locked = args.take_key("lock").is_some();
+        let lock = strength(args.take_key("lock"))? as i32;
         let sequence = args.take_key("sequence").map_or(Ok(1), str::parse)?;
-        let one_phase = args.take_key("one_phase").is_some();
-        let forward = args.take_key("forward").is_some();
         // When the named transaction began.
-        let deadline = args.take_key("deadline").map(|txn| self.txns[txn].begin_timestamp);
-        let all_written = args.take_key("all_written").is_some();
-        let intents = args.take_key("intents").map(|keys| keys.split('/').map(key).collect::<Vec<_>>());
+        let read_at = args.take_key("read_at").map(|txn| self.txns[txn].begin_timestamp);
+        let only_deletions = args.take_key("only_deletions").is_some();
         let words: Vec<String> = std::iter::from_fn(|| args.next_pos()).map(str::to_owned).collect();
         let pair = |argument: &Argument| match argument {
             Argument::KeyValue(key, value) if key.len() == 1 => Some((key.clone(), value.clone())),
@@ -82,10 +81,10 @@ impl Runner {
         let puts: Vec<(String, String)> = command.args.iter().filter_map(pair).collect();
         let mut kinds: Vec<RequestKind> = Vec::new();
         match command.name.as_str() {
-            "get" => kinds.extend(words.iter().map(|k| RequestKind::Get(Get { key: key(k), lock: lock(locked) }))),
+            "get" => kinds.extend(words.iter().map(|k| RequestKind::Get(Get { key: key(k), lock }))),
             "scan" => {
                 let (start, end) = (key(&words[0]), key(&words[1]));
-                kinds.push(RequestKind::Scan(Scan { start, end, reverse: false, lock: lock(locked) }));
+                kinds.push(RequestKind::Scan(Scan { start, end, reverse: false, lock }));
             }
             "del" => kinds.extend(
                 words.iter().map(|k| RequestKind::Delete(Delete { key: key(k), sequence, ..Delete::default() })),
@@ -94,7 +93,7 @@ impl Runner {
             "refresh" => {
                 let meta = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?;
                 let span = Span { start: key(&words[0]), end: key(&words[1]) };
-                kinds.push(RequestKind::Refresh(Refresh { span, from: meta.begin_timestamp }));
+                kinds.push(RequestKind::Refresh(Refresh { span, from: meta.begin_timestamp, only_deletions }));
             }
             "gc" => {
                 let threshold = self.hlc.now()?;
@@ -110,27 +109,55 @@ impl Runner {
                 let pushee = self.txns.get(&words[0]).ok_or("push whom?")?.clone();
                 kinds.push(RequestKind::PushTxn(PushTxn { pushee, ..PushTxn::default() }));
             }
-            "heartbeat" => kinds.push(RequestKind::HeartbeatTxn(HeartbeatTxn { now: self.hlc.now()? })),
+            name @ ("heartbeat" | "withdraw") => {
+                kinds.push(RequestKind::HeartbeatTxn(HeartbeatTxn {
+                    now: self.hlc.now()?,
+                    withdraw: name == "withdraw",
+                }));
+            }
+            "acquire" => kinds.extend(words.iter().map(|k| {
+                RequestKind::AcquireLock(AcquireLock {
+                    key: key(k),
+                    strength: lock,
+                    sequence,
+                    skip_if_written_after: read_at,
+                })
+            })),
             "put" | "commit" | "rollback" => {}
             other => return Err(format!("no command {other}").into()),
         }
         for (k, value) in puts {
-            kinds.push(RequestKind::Put(Put { key: key(&k), value: value.into(), sequence, ..Put::default() }));
-        }
-        if matches!(command.name.as_str(), "commit" | "rollback") {
-            let spans =
-                intents.unwrap_or_default().into_iter().map(|start| Span { start, end: Bytes::new() }).collect();
-            let commit = command.name == "commit";
-            kinds.push(RequestKind::EndTxn(EndTxn {
-                commit,
-                intents: spans,
-                can_forward_timestamp: forward,
-                one_phase,
-                all_written,
-                deadline,
+            kinds.push(RequestKind::Put(Put {
+                key: key(&k),
+                value: value.into(),
+                sequence,
+                read_at,
+                ..Put::default()
             }));
         }
+        if matches!(command.name.as_str(), "commit" | "rollback") {
+            kinds.push(RequestKind::EndTxn(self.end(command)));
+        }
         Ok(kinds.into_iter().map(Request::from).collect())
+    }
+
+    fn end(&self, command: &Command) -> EndTxn {
+        let mut args = command.consume_args();
+        let spans = |keys: Option<&str>| {
+            let keys = keys.into_iter().flat_map(|keys| keys.split('/'));
+            keys.map(|name| Span { start: key(name), end: Bytes::new() }).collect()
+        };
+        EndTxn {
+            commit: command.name == "commit",
+            intents: spans(args.take_key("intents")),
+            locks: spans(args.take_key("locks")),
+            can_forward_timestamp: args.take_key("forward").is_some(),
+            one_phase: args.take_key("one_phase").is_some(),
+            stage: args.take_key("stage").is_some(),
+            all_written: args.take_key("all_written").is_some(),
+            // When the named transaction began.
+            deadline: args.take_key("deadline").map(|txn| self.txns[txn].begin_timestamp),
+        }
     }
 
     fn send(&mut self, txn: Option<&str>, command: &Command) -> Outcome {
@@ -172,6 +199,17 @@ impl Runner {
     }
 }
 
+fn strength(word: Option<&str>) -> Result<LockStrength, Box<dyn Error>> {
+    Ok(match word {
+        None => LockStrength::None,
+        Some("key_share") => LockStrength::KeyShare,
+        Some("share") => LockStrength::Share,
+        Some("update") => LockStrength::NoKeyUpdate,
+        Some("true") => LockStrength::Exclusive,
+        Some(other) => return Err(format!("no lock {other}").into()),
+    })
+}
+
 /// Takes back what a transaction wrote to a key above a sequence number.
 fn go_back(meta: &TxnMeta, start: Bytes, above: u32) -> RequestKind {
     let (span, status) = (Span { start, end: Bytes::new() }, TxnStatus::Pending as i32);
@@ -192,6 +230,7 @@ fn tell_error(error: &KvError) -> String {
 fn what(error: &KvError) -> &'static str {
     match error {
         KvError::WriteTooOld(_) => "write too old",
+        KvError::Overwritten(_) => "overwritten",
         KvError::RefreshFailed(_) => "refresh failed",
         KvError::CommitPushed(_) => "commit pushed",
         KvError::TxnAborted(_) => "aborted",
@@ -220,7 +259,8 @@ fn tell(response: &BatchResponse, before: Option<Timestamp>) -> String {
             ResponseKind::Ended(ended) if ended.status == TxnStatus::Committed as i32 => {
                 format!("committed{}", if ended.one_phase { " in one phase" } else { "" })
             }
-            ResponseKind::Ended(_) => "rolled back".to_owned(),
+            ResponseKind::Ended(ended) if ended.status() == TxnStatus::Aborted => "rolled back".to_owned(),
+            ResponseKind::Ended(ended) => format!("{:?}", ended.status()),
             ResponseKind::Counter(counter) => counter.value.to_string(),
             ResponseKind::Record(record) => {
                 let presumed = if record.presumed_at.is_some() { "presumed " } else { "" };

@@ -11,7 +11,7 @@ use super::coerce::check_comparable;
 use super::expression::row;
 use super::literal::{integer, string};
 use super::{Binder, Clause, Result, fail, name_parts, normalize, refuse_any};
-use crate::tree::{Effect, Expr, Op, SubqueryKind};
+use crate::tree::{Advisory, Effect, Expr, Op, SubqueryKind};
 
 /// A call as it is written.
 #[derive(Default)]
@@ -26,7 +26,8 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 8] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 9] = [
+    ("pg_export_snapshot", &[], PgType::Text, Effect::ExportSnapshot),
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
     ("currval", &[PgType::Regclass], PgType::Int8, Effect::CurrVal),
@@ -122,6 +123,7 @@ impl Binder<'_> {
             {
                 self.coerce(args.remove(0), ty)
             }
+            _ if let Some(advisory) = Advisory::named(name) => self.advisory(name, advisory, args),
             _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
             _ => self.call(name, args),
         }
@@ -174,11 +176,7 @@ impl Binder<'_> {
 
     fn effect(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
-        let fits = |wanted: &[PgType]| {
-            wanted.len() == given.len()
-                && given.iter().zip(wanted).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit))
-        };
-        let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(wanted));
+        let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(&given, wanted));
         let (name, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
         if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
             let (catalog, session) = (self.context.catalog, self.context.session);
@@ -192,6 +190,23 @@ impl Binder<'_> {
             self.moves_sequences = Some(name);
         }
         Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
+    }
+
+    /// A key is one `bigint`, or two `integer`s.
+    fn advisory(&mut self, name: &str, advisory: Advisory, args: Vec<Expr>) -> Result<Expr> {
+        let wanted: &[PgType] = match (advisory, args.len()) {
+            (Advisory::UnlockAll, _) => &[],
+            (_, 1) => &[PgType::Int8],
+            _ => &[PgType::Int4; 2],
+        };
+        let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
+        if !fits(&given, wanted) {
+            return Err(no_function(name, &given));
+        }
+        self.uses_advisory_locks = true;
+        let answers = matches!(advisory, Advisory::Lock { is_tried: true, .. } | Advisory::Unlock { .. });
+        let result = if answers { PgType::Bool } else { PgType::Void };
+        Ok(Expr::new(Op::Effect(Effect::Advisory(advisory)), self.coerce_all(args, wanted)?, result))
     }
 
     /// The functions that have a syntax of their own.
@@ -272,4 +287,10 @@ pub(super) fn positional(arg: &FunctionArg) -> Result<&Ast> {
         FunctionArg::Unnamed(_) => fail(code::SYNTAX_ERROR, "syntax error at or near \"*\""),
         _ => Err(SqlError::unsupported("an argument by name")),
     }
+}
+
+/// Whether arguments of these types are taken for those without a cast.
+fn fits(given: &[PgType], wanted: &[PgType]) -> bool {
+    wanted.len() == given.len()
+        && given.iter().zip(wanted).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit))
 }

@@ -1,14 +1,15 @@
-//! FOR UPDATE: the rows of which tables it locks.
+//! FOR UPDATE and its kin: the rows of which tables they lock, and how.
 
 use std::sync::Arc;
 
 use sql_catalog::Table;
 use sql_error::{SqlError, code};
-use sqlparser::ast::{self, LockType};
+use sql_types::{Datum, PgType};
+use sqlparser::ast::{self, LockType, NonBlock};
 
 use super::scope::Item;
 use super::{Binder, Result, fail, name_parts};
-use crate::tree::LockedTable;
+use crate::tree::{Expr, LockWait, LockedTable, Node, Rel, RowLock};
 
 /// What something in FROM is, as far as locks care.
 #[derive(Clone, Default)]
@@ -29,13 +30,23 @@ impl Binder<'_> {
         select: &ast::Select,
         is_grouped: bool,
     ) -> Result<Vec<LockedTable>> {
-        if locks.is_empty() {
-            return Ok(Vec::new());
-        }
-        if let Some(lock) = locks.iter().find(|lock| lock.lock_type == LockType::Share || lock.nonblock.is_some()) {
-            return Err(SqlError::unsupported(format!("SELECT … {}", ast::LockClause { of: None, ..lock.clone() })));
-        }
-        self.locks_rows = true;
+        let how = |(place, lock): (usize, &ast::LockClause)| {
+            let strength = match (lock.lock_type, self.annotations.is_key_lock(select, place)) {
+                (LockType::Share, true) => RowLock::KeyShare,
+                (LockType::Share, false) => RowLock::Share,
+                (LockType::Update, true) => RowLock::NoKeyUpdate,
+                (LockType::Update, false) => RowLock::Update,
+            };
+            let wait = match lock.nonblock {
+                None => LockWait::Wait,
+                Some(NonBlock::SkipLocked) => LockWait::SkipLocked,
+                Some(NonBlock::Nowait) => LockWait::NoWait,
+            };
+            (strength, wait)
+        };
+        let hows: Vec<(RowLock, LockWait)> = locks.iter().enumerate().map(how).collect();
+        let Some(clause) = hows.first().map(|(strength, _)| words(*strength)) else { return Ok(Vec::new()) };
+        self.locks_rows = Some(clause);
         let scope = self.scope();
         let obstacles = [
             (select.distinct.is_some(), "DISTINCT clause"),
@@ -46,42 +57,65 @@ impl Binder<'_> {
             (!scope.set_functions.is_empty(), "set-returning functions in the target list"),
         ];
         if let Some((_, what)) = obstacles.iter().find(|(is_there, _)| *is_there) {
-            return fail(code::FEATURE_NOT_SUPPORTED, format!("FOR UPDATE is not allowed with {what}"));
+            return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} is not allowed with {what}"));
         }
-        let mut is_locked = vec![locks.iter().any(|lock| lock.of.is_none()); scope.items.len()];
-        for name in locks.iter().filter_map(|lock| lock.of.as_ref()) {
-            is_locked[place_of(name, &scope.items)?] = true;
+        let mut wanted: Vec<Option<(RowLock, LockWait)>> = vec![None; scope.items.len()];
+        for (lock, (strength, wait)) in locks.iter().zip(hows) {
+            let place = lock.of.as_ref().map(|name| place_of(name, &scope.items, words(strength))).transpose()?;
+            for known in &mut wanted[place.map_or(0..scope.items.len(), |place| place..place + 1)] {
+                *known = Some(known.map_or((strength, wait), |known| (known.0.max(strength), known.1.max(wait))));
+            }
         }
-        let items = scope.items.iter().zip(is_locked).filter(|(_, is_locked)| *is_locked);
-        items.filter_map(|(item, _)| locked(item).transpose()).collect()
+        scope.items.iter().zip(wanted).filter_map(|(item, how)| locked(item, how?).transpose()).collect()
     }
 }
 
-fn place_of(name: &ast::ObjectName, items: &[Item]) -> Result<usize> {
+/// Locks the rows of a query. LIMIT counts those that are not skipped, and none is locked that it would leave out.
+pub(super) fn locking(mut rel: Rel, tables: Vec<LockedTable>) -> Rel {
+    if tables.is_empty() {
+        return rel;
+    }
+    if !matches!(rel.node, Node::Limit(..)) || tables.iter().all(|table| table.wait != LockWait::SkipLocked) {
+        return rel.then(Node::Lock(tables, Vec::new()));
+    }
+    let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
+    rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node)
+}
+
+fn words(strength: RowLock) -> &'static str {
+    match strength {
+        RowLock::KeyShare => "FOR KEY SHARE",
+        RowLock::Share => "FOR SHARE",
+        RowLock::NoKeyUpdate => "FOR NO KEY UPDATE",
+        RowLock::Update => "FOR UPDATE",
+    }
+}
+
+fn place_of(name: &ast::ObjectName, items: &[Item], clause: &str) -> Result<usize> {
     let [name] = &name_parts(name)?[..] else {
-        return fail(code::SYNTAX_ERROR, "FOR UPDATE must specify unqualified relation names");
+        return fail(code::SYNTAX_ERROR, format!("{clause} must specify unqualified relation names"));
     };
     match items.iter().position(|item| item.name.as_ref() == Some(name)) {
         Some(place) if matches!(items[place].lockable, Lockable::Nothing) => {
-            fail(code::FEATURE_NOT_SUPPORTED, format!("FOR UPDATE cannot be applied to \"{name}\""))
+            fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""))
         }
         Some(place) => Ok(place),
-        None => {
-            fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in FOR UPDATE clause not found in FROM clause"))
-        }
+        None => fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in {clause} clause not found in FROM clause")),
     }
 }
 
-fn locked(item: &Item) -> Result<Option<LockedTable>> {
+fn locked(item: &Item, (strength, wait): (RowLock, LockWait)) -> Result<Option<LockedTable>> {
+    let clause = words(strength);
     match &item.lockable {
         Lockable::Nothing => Ok(None),
-        Lockable::Hidden(what) => Err(SqlError::unsupported(format!("FOR UPDATE of {what}"))),
-        Lockable::Table(_) if item.is_present.is_some() => {
-            fail(code::FEATURE_NOT_SUPPORTED, "FOR UPDATE cannot be applied to the nullable side of an outer join")
-        }
+        Lockable::Hidden(what) => Err(SqlError::unsupported(format!("{clause} of {what}"))),
+        Lockable::Table(_) if item.is_present.is_some() => fail(
+            code::FEATURE_NOT_SUPPORTED,
+            format!("{clause} cannot be applied to the nullable side of an outer join"),
+        ),
         Lockable::Table(table) if table.view.is_some() => {
             fail(code::WRONG_OBJECT_TYPE, format!("cannot lock rows in materialized view \"{}\"", table.name))
         }
-        Lockable::Table(table) => Ok(Some(LockedTable { table: table.clone(), key: item.key.clone() })),
+        Lockable::Table(table) => Ok(Some(LockedTable { table: table.clone(), key: item.key.clone(), strength, wait })),
     }
 }

@@ -94,7 +94,8 @@ impl Binder<'_> {
         self.tables.append(&mut inner.tables);
         self.sequences.append(&mut inner.sequences);
         self.moves_sequences = self.moves_sequences.or(inner.moves_sequences);
-        self.locks_rows |= inner.locks_rows;
+        self.locks_rows = self.locks_rows.or(inner.locks_rows);
+        self.uses_advisory_locks |= inner.uses_advisory_locks;
         self.view_levels = self.view_levels.max(inner.view_levels);
         // A place in the view's text is none in the statement's.
         bound.map_err(SqlError::without_position)

@@ -103,6 +103,61 @@ pub enum Effect {
     Sleep,
     /// `clock_timestamp`.
     ClockTimestamp,
+    /// `pg_export_snapshot`.
+    ExportSnapshot,
+    /// `pg_advisory_lock` and its kin.
+    Advisory(Advisory),
+}
+
+/// What is done to an advisory lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the fields are the words in the functions' names")]
+pub enum Advisory {
+    /// It is taken; where that is only tried, without waiting.
+    Lock { scope: AdvisoryScope, is_shared: bool, is_tried: bool },
+    /// The session gives it up once.
+    Unlock { is_shared: bool },
+    /// The session gives up all.
+    UnlockAll,
+}
+
+/// For how long an advisory lock is held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AdvisoryScope {
+    /// Until it is unlocked.
+    Session,
+    /// Until the transaction ends.
+    Transaction,
+}
+
+impl Advisory {
+    /// What the function of this name does.
+    pub fn named(name: &str) -> Option<Advisory> {
+        let (name, is_shared) = name.strip_suffix("_shared").map_or((name, false), |name| (name, true));
+        let lock = |scope, is_tried| Some(Advisory::Lock { scope, is_shared, is_tried });
+        match name {
+            "pg_advisory_lock" => lock(AdvisoryScope::Session, false),
+            "pg_try_advisory_lock" => lock(AdvisoryScope::Session, true),
+            "pg_advisory_xact_lock" => lock(AdvisoryScope::Transaction, false),
+            "pg_try_advisory_xact_lock" => lock(AdvisoryScope::Transaction, true),
+            "pg_advisory_unlock" => Some(Advisory::Unlock { is_shared }),
+            "pg_advisory_unlock_all" if !is_shared => Some(Advisory::UnlockAll),
+            _ => None,
+        }
+    }
+
+    /// The name of its function.
+    pub fn name(self) -> String {
+        let word = |is_there: bool, word: &'static str| if is_there { word } else { "" };
+        match self {
+            Advisory::Lock { scope, is_shared, is_tried } => {
+                let xact = word(scope == AdvisoryScope::Transaction, "xact_");
+                format!("pg_{}advisory_{xact}lock{}", word(is_tried, "try_"), word(is_shared, "_shared"))
+            }
+            Advisory::Unlock { is_shared } => format!("pg_advisory_unlock{}", word(is_shared, "_shared")),
+            Advisory::UnlockAll => "pg_advisory_unlock_all".to_owned(),
+        }
+    }
 }
 
 /// A comparison operator.

@@ -64,8 +64,9 @@ pub enum Node {
     Unique(Vec<ColumnId>),
     /// The count and the offset, either of which may be NULL; and what WITH TIES compares.
     Limit(Vec<Expr>, Vec<ColumnId>),
-    /// All rows of its input, once those of these tables that they are made of are locked.
-    Lock(Vec<LockedTable>),
+    /// The rows of its input, once those of these tables that they are made of are locked; and the terms of a sum of how many are
+    /// likely to be wanted, none for all.
+    Lock(Vec<LockedTable>, Vec<Expr>),
     /// UNION, INTERSECT or EXCEPT of its inputs.
     SetOperation(Box<SetOperation>),
 }
@@ -90,6 +91,29 @@ pub struct LockedTable {
     pub table: Arc<Table>,
     /// The columns of its primary key.
     pub key: Vec<ColumnId>,
+    /// How strongly.
+    pub strength: RowLock,
+    /// What to do about a row that another transaction holds.
+    pub wait: LockWait,
+}
+
+/// The locking clauses, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "each is named as it is written")]
+pub enum RowLock {
+    KeyShare,
+    Share,
+    NoKeyUpdate,
+    Update,
+}
+
+/// Where several clauses name a table, the later of these counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "each is named as it is written")]
+pub enum LockWait {
+    Wait,
+    SkipLocked,
+    NoWait,
 }
 
 /// A WITH query: computed once however often it is read, and only as far as it is read.
@@ -400,7 +424,7 @@ impl Node {
             Node::Window(window) => to.extend(window.order.iter().map(|key| &key.column).chain(&window.partition)),
             Node::Sort(keys, _) => to.extend(keys.iter().map(|key| key.column)),
             Node::Unique(ids) | Node::Limit(_, ids) => to.extend(ids),
-            Node::Lock(tables) => to.extend(tables.iter().flat_map(|locked| &locked.key)),
+            Node::Lock(tables, _) => to.extend(tables.iter().flat_map(|locked| &locked.key)),
             Node::SetOperation(set) => to.extend(set.sources.iter().flatten()),
             _ => {}
         }

@@ -16,7 +16,7 @@ use sql_error::SqlError;
 use sql_plan::QueryPlan;
 use sql_types::{Datum, row_bytes};
 use sqlparser::ast;
-use txn::{KeyValue, LockStrength};
+use txn::{Isolation, KeyValue, LockStrength};
 
 use super::clauses::{Assignments, Changed, Returning, Target};
 use super::pending::Pending;
@@ -124,7 +124,10 @@ impl ChangePlan {
     ) -> Result<(), SqlError> {
         let (conditions, rel) = self.source.rel.unfiltered();
         let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
-        let mut reader = Reader::new(scan, LockStrength::Exclusive, &mut Execution::new(running, &self.source)).await?;
+        // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
+        let locks_all = scan.access.is_point(&self.table) || running.transaction.isolation() == Isolation::Serializable;
+        let lock = if locks_all { self.change.strength() } else { LockStrength::None };
+        let mut reader = Reader::new(scan, lock, &mut Execution::new(running, &self.source)).await?;
         let key = &self.table.primary_positions;
         // Rows that may move in the index they are read along are all found before the first is moved.
         let stays_put = scan.access.paths.iter().all(|path| path.index.is_none())
@@ -143,6 +146,10 @@ impl ChangePlan {
                 }
             }
             if stays_put || reader.is_done() {
+                for some in found.chunks(BATCH_ROWS).filter(|_| !locks_all) {
+                    let keys = some.iter().map(|found| found.key.clone()).collect();
+                    running.transaction.get_many(keys, self.change.strength()).await?;
+                }
                 if self.change.assignments.is_some() {
                     let values =
                         new_values.apply(running, found.iter().map(|found| found.old.clone()).collect()).await?;

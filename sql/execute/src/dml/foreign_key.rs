@@ -17,7 +17,7 @@ use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
 use sql_storage::{KeyColumn, encode_key};
 use sql_types::{Datum, PgType, compare};
-use txn::{LockStrength, OwnWrites};
+use txn::{GetOptions, ReadKind};
 
 use super::pending::{Pending, Removal};
 use super::search::{first_found, key_in_words, search, values_at};
@@ -234,13 +234,14 @@ pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> B
     related
 }
 
-/// Whether there is something at each of these keys.
+/// Whether there is something at each of these keys. What is there is there at the commit too.
 async fn are_there(running: &Running, keys: Vec<Bytes>) -> Result<Vec<bool>, SqlError> {
     const KEYS_MAX: usize = 1024;
     let (possible, mut found) = (Vec::from_iter(keys.iter().filter(|key| is_possible(key)).cloned()), Vec::new());
     while found.len() < possible.len() {
         let next = &possible[found.len()..possible.len().min(found.len() + KEYS_MAX)];
-        let values = running.transaction.get_within(next, LockStrength::None, OwnWrites::All, PIECE_BYTES).await?;
+        let options = GetOptions { kind: ReadKind::Existence, ..GetOptions::default() };
+        let values = running.transaction.get_within(next, options, PIECE_BYTES).await?;
         found.extend(values.iter().map(Option::is_some));
     }
     let mut found = found.into_iter();

@@ -30,10 +30,20 @@ pub(super) struct Found {
 }
 
 impl RowChange {
+    /// The lock that it needs on a row: as in PostgreSQL, the strongest where a key may go that others can refer to.
+    pub fn strength(&self) -> LockStrength {
+        let table = &self.rules.table;
+        let keeps_keys = self.assignments.as_ref().is_some_and(|set| {
+            let mut unique = table.indexes.iter().filter(|index| index.unique);
+            !set.touches(&table.primary_positions) && !unique.any(|index| set.touches(&table.index_positions(index)))
+        });
+        LockStrength::of_write(!keeps_keys)
+    }
+
     /// Locks the rows of these keys, each of which is to get these values. Those that are gone are left out.
     pub async fn lock(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
         let keys = wanted.iter().map(|(key, _)| key.clone()).collect();
-        let stored = running.transaction.get_many(keys, LockStrength::Exclusive).await?;
+        let stored = running.transaction.get_many(keys, self.strength()).await?;
         let found = wanted.into_iter().zip(stored).filter_map(|((key, values), stored)| {
             Some(decode_row(&self.rules.table, &stored?).map(|old| Found { key, old, values }))
         });

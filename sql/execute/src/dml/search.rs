@@ -1,4 +1,5 @@
-//! Finding the rows that a constraint is about, among all that the transaction sees, its newest writes included.
+//! Finding the rows that a constraint is about, among all that the transaction sees, its newest writes included. Below
+//! SERIALIZABLE that is the newest data, not the snapshot.
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -7,7 +8,7 @@ use sql_context::memory::PIECE_BYTES;
 use sql_context::{Row, SessionView};
 use sql_error::SqlError;
 use sql_types::{Datum, to_text};
-use txn::{LockStrength, OwnWrites, ScanRequest};
+use txn::{GetOptions, ReadKind, ScanRequest};
 
 use crate::Running;
 use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
@@ -31,7 +32,9 @@ pub(super) async fn search<T>(
     let (transaction, prefix) = (&running.transaction, key_prefix(table, index, &values)?);
     let end = kv::keys::prefix_end(&prefix).to_vec();
     let (start, end) = possible_span(prefix, end);
-    let mut scan = IndexScan::new(table.keys(index), ScanRequest::over(start.into(), end.into()), false);
+    let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
+    let request = ScanRequest { kind: options.kind, ..ScanRequest::over(start.into(), end.into()) };
+    let mut scan = IndexScan::new(table.keys(index), request, false);
     let mut page_rows = FIRST_PAGE_ROWS;
     while !scan.is_done() {
         let mut page = scan.next(transaction, page_rows, PIECE_BYTES as u64).await?;
@@ -41,7 +44,7 @@ pub(super) async fn search<T>(
                 page.drain(..).map(|row| (row.key, Some(row.value))).collect()
             } else {
                 let keys: Vec<Bytes> = page.iter().map(|entry| row_key_of_entry(table, &entry.value)).collect();
-                let values = transaction.get_within(&keys, LockStrength::None, OwnWrites::All, PIECE_BYTES).await?;
+                let values = transaction.get_within(&keys, options, PIECE_BYTES).await?;
                 page.drain(..values.len());
                 keys.into_iter().zip(values).collect()
             };

@@ -116,7 +116,7 @@ impl OnConflict {
 
     /// The row that stands in the way of a new one, as far as ON CONFLICT cares.
     async fn find_conflict(&self, running: &Running, row: &[Datum]) -> Result<Option<(Bytes, Row)>, SqlError> {
-        let lock = if self.update.is_some() { LockStrength::Exclusive } else { LockStrength::None };
+        let lock = if self.update.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::None };
         let transaction = &running.transaction;
         if self.arbiters.contains(&self.table.primary.id) {
             let key = row_key(&self.table, row)?;

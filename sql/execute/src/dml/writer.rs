@@ -8,7 +8,6 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::LockStrength;
 
 use super::exclusion::unique_violation;
 use super::foreign_key::{check_references, note_removal};
@@ -153,11 +152,11 @@ impl<'a> Writer<'a> {
         let transaction = &self.running.transaction;
         let taken = match claims {
             [] => None,
-            [claim] => transaction.get(claim.key.clone(), LockStrength::None).await?.map(|_| claim),
+            [claim] => transaction.get(claim.key.clone(), transaction.lock_for_insert()).await?.map(|_| claim),
             _ if let Some(twice) = first_repeated(claims) => Some(twice),
             _ => {
                 let keys = claims.iter().map(|claim| claim.key.clone()).collect();
-                let found = transaction.get_many(keys, LockStrength::None).await?;
+                let found = transaction.get_many(keys, transaction.lock_for_insert()).await?;
                 claims.iter().zip(found).find_map(|(claim, found)| found.map(|_| claim))
             }
         };

@@ -186,7 +186,7 @@ impl Printer<'_, '_> {
         };
         let startup = match &rel.node {
             Node::Probe(probe) if probe.is_indexed => 0.0,
-            Node::Sort(..) | Node::Aggregate(_) | Node::Probe(_) | Node::Lock(_) => below,
+            Node::Sort(..) | Node::Aggregate(_) | Node::Probe(_) | Node::Lock(..) => below,
             _ => inputs.iter().fold(0.0, |sum, input| sum + input.startup),
         };
         let width =

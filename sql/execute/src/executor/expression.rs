@@ -104,6 +104,11 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::ClockTimestamp => {
             return Ok(Datum::TimestampTz((running.resources.database.now()?.wall_ns / 1_000) as i64));
         }
+        Effect::Advisory(what) => return running.advisory_locks.call(running, what, args).await,
+        Effect::ExportSnapshot => {
+            let snapshot = running.transaction.export_snapshot().await?;
+            return Ok(Datum::Text(format!("{}.{:010}", snapshot.wall_ns, snapshot.logical)));
+        }
         Effect::Sleep => {
             let seconds = match &args[0] {
                 Datum::Interval(span) => span.comparable_micros() as f64 / 1e6,

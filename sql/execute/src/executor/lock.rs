@@ -1,32 +1,132 @@
-//! FOR UPDATE. Rows are read as any others, and then locked by their keys. If one has changed since the snapshot, the transaction moves
-//! on and the statement is executed again, with the locks that it has: so it gives the newest rows, and only such as satisfy it.
+//! FOR UPDATE and its kin. Rows are read as any others, and then locked by their keys, some at a time.
+//!
+//! If one has changed since the snapshot, the transaction moves on and the statement is executed again, with the locks that it has: so
+//! it gives the newest rows, and only such as satisfy it.
+//!
+//! SKIP LOCKED passes over such a row instead, as it would have a moment earlier. It sees no state that the table ever had, so of what
+//! it reads nothing is verified at the commit: the rows that it gives are kept by their locks, and the workers of a queue do not
+//! conflict at any level.
 
-use std::sync::Arc;
-
-use sql_bind::tree::{LockedTable, Rel};
+use async_trait::async_trait;
+use bytes::Bytes;
+use sql_bind::tree::{ColumnId, Expr, LockWait, LockedTable, Rel, RowLock};
 use sql_context::memory::PIECE_BYTES;
-use txn::{LockStrength, OwnWrites};
+use sql_error::{SqlError, code};
+use sql_types::Datum;
+use txn::{LockStrength, Timestamp, Transaction, WaitPolicy};
 
-use super::buffer::{RowBuffer, replay};
-use super::cursor::{Cursor, Opened};
+use super::buffer::RowBuffer;
+use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result, aside_async};
 use crate::codec::row_key_of;
 
-pub(super) async fn open<'p>(rel: &'p Rel, tables: &'p [LockedTable], run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    let (mut input, mut rows, mut keys) = (Cursor::below(rel), RowBuffer::default(), Vec::new());
-    while input.next(run).await? {
-        run.keep(&rel.columns, &mut rows)?;
-        for LockedTable { table, key } in tables {
-            keys.push(row_key_of(table, run.values(key).cloned())?);
+/// Rows that are locked at a time, each time at the cost of a round of consensus.
+const BATCH_ROWS: usize = 256;
+
+pub(super) fn open<'p>(
+    rel: &'p Rel,
+    tables: &'p [LockedTable],
+    wanted: &'p [Expr],
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
+    let skipping = tables.iter().filter(|locked| locked.wait == LockWait::SkipLocked);
+    run.skipping.extend(skipping.flat_map(|locked| &locked.key));
+    Ok(Box::new(LockRows {
+        input: Cursor::below(rel),
+        columns: &rel.columns,
+        tables,
+        snapshot: run.running.transaction.read_timestamp(),
+        wanted: run.row_count(wanted)?.unwrap_or(usize::MAX),
+        rows: RowBuffer::default(),
+        locked: Vec::new().into_iter(),
+        left_off_at: Vec::new(),
+    }))
+}
+
+struct LockRows<'p> {
+    input: Cursor<'p>,
+    columns: &'p [ColumnId],
+    tables: &'p [LockedTable],
+    /// No row of the input was read earlier.
+    snapshot: Timestamp,
+    /// How many more rows are likely to be asked for.
+    wanted: usize,
+    /// The batch at hand, and the places in it of those that are still to be given.
+    rows: RowBuffer,
+    locked: std::vec::IntoIter<usize>,
+    /// The input's last row, which it must find again.
+    left_off_at: Vec<Datum>,
+}
+
+#[async_trait]
+impl<'p> Operator<'p> for LockRows<'p> {
+    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        loop {
+            if let Some(at) = self.locked.next() {
+                self.wanted = self.wanted.saturating_sub(1);
+                return self.rows.load(at, self.columns, &mut run.row).map(|()| true);
+            }
+            let keys = self.read_batch(run).await?;
+            if keys.is_empty() {
+                return Ok(false);
+            }
+            let mut places: Vec<usize> = (0..keys.len()).collect();
+            for (column, table) in self.tables.iter().enumerate() {
+                let key_of = |at: usize| &keys[at][column];
+                let locking = lock(&run.running.transaction, table, self.snapshot, key_of, &mut places);
+                aside_async(run.account.as_deref(), locking).await?;
+            }
+            self.locked = places.into_iter();
         }
     }
-    let (transaction, mut rest) = (&run.running.transaction, &keys[..]);
-    while !rest.is_empty() {
-        let lock = async {
-            let values = transaction.get_within(rest, LockStrength::Exclusive, OwnWrites::All, PIECE_BYTES).await;
-            values.map(|values| values.len())
-        };
-        rest = &rest[aside_async(run.account.as_deref(), lock).await?..];
+}
+
+impl<'p> LockRows<'p> {
+    /// Reads the next rows, and answers each one's keys, by table.
+    async fn read_batch(&mut self, run: &mut Execution<'p>) -> Result<Vec<Vec<Bytes>>> {
+        self.columns.iter().zip(self.left_off_at.drain(..)).for_each(|(id, value)| run.row[*id] = value);
+        self.rows = RowBuffer::default();
+        let (mut keys, most) = (Vec::new(), self.wanted.clamp(1, BATCH_ROWS));
+        while keys.len() < most && self.rows.bytes() < PIECE_BYTES && self.input.next(run).await? {
+            run.keep(self.columns, &mut self.rows)?;
+            let key_of = |locked: &LockedTable| row_key_of(&locked.table, run.values(&locked.key).cloned());
+            keys.push(self.tables.iter().map(key_of).collect::<Result<_>>()?);
+        }
+        self.left_off_at = run.values(self.columns).cloned().collect();
+        Ok(keys)
     }
-    Ok(replay(Arc::new(rows), &rel.columns))
+}
+
+/// Locks one table's rows in these places of a batch, and takes out the places of those that are skipped.
+async fn lock<'k>(
+    transaction: &Transaction,
+    LockedTable { table, strength, wait, .. }: &LockedTable,
+    snapshot: Timestamp,
+    key_of: impl Fn(usize) -> &'k Bytes,
+    places: &mut Vec<usize>,
+) -> Result<()> {
+    let strength = match strength {
+        RowLock::KeyShare => LockStrength::KeyShare,
+        RowLock::Share => LockStrength::Share,
+        RowLock::NoKeyUpdate => LockStrength::NoKeyUpdate,
+        RowLock::Update => LockStrength::Exclusive,
+    };
+    let policy = match wait {
+        LockWait::Wait => WaitPolicy::Wait,
+        LockWait::NoWait => WaitPolicy::NoWait,
+        LockWait::SkipLocked => WaitPolicy::Skip(snapshot),
+    };
+    loop {
+        let keys: Vec<Bytes> = places.iter().map(|at| key_of(*at).clone()).collect();
+        match (transaction.lock(&keys, strength, policy).await, wait) {
+            (Err(txn::Error::LockTimeout(held)), LockWait::SkipLocked) if keys.contains(&held.key) => {
+                places.retain(|at| *key_of(*at) != held.key);
+            }
+            (Err(txn::Error::LockTimeout(_)), LockWait::NoWait) => {
+                let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
+                return Err(SqlError::new(code::LOCK_NOT_AVAILABLE, message));
+            }
+            (answer, _) => return Ok(answer.map(|_| ())?),
+        }
+    }
 }

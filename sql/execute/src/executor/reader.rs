@@ -14,7 +14,7 @@ use futures::future::try_join_all;
 use sql_bind::tree::Scan;
 use sql_catalog::Table;
 use sql_context::memory::PIECE_BYTES;
-use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest, Transaction};
+use txn::{GetOptions, KeyValue, LockStrength, OwnWrites, ReadKind, ScanRequest, Transaction};
 
 use super::spans::Span;
 use super::{Execution, Result};
@@ -36,6 +36,7 @@ pub struct Reader<'p> {
     table: &'p Table,
     transaction: &'p Transaction,
     lock: LockStrength,
+    kind: ReadKind,
     reverse: bool,
     /// It is of one row, which is read before its statement writes.
     is_one_get: bool,
@@ -53,7 +54,7 @@ pub struct Reader<'p> {
 impl<'p> Reader<'p> {
     /// Computes the spans of a scan. Its rows are locked so as they are read.
     pub async fn new(
-        Scan { table, access, .. }: &'p Scan,
+        scan @ Scan { table, access, .. }: &'p Scan,
         lock: LockStrength,
         run: &mut Execution<'p>,
     ) -> Result<Self> {
@@ -61,12 +62,15 @@ impl<'p> Reader<'p> {
         if access.reverse {
             spans.reverse();
         }
+        let is_skipping = run.skipping.iter().any(|id| scan.position(*id).is_some());
         Ok(Reader {
+            kind: if is_skipping { ReadKind::Unverified } else { ReadKind::Snapshot },
             table,
             transaction: &run.running.transaction,
             lock,
             reverse: access.reverse,
             is_one_get: (run.is_before_writes || lock != LockStrength::None)
+                && !is_skipping
                 && matches!(&spans[..], [only] if only.is_row()),
             scan: None,
             keys: VecDeque::new(),
@@ -75,6 +79,10 @@ impl<'p> Reader<'p> {
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
             page_bytes: FIRST_PAGE_BYTES,
         })
+    }
+
+    fn options(&self) -> GetOptions {
+        GetOptions { lock: self.lock, own_writes: OwnWrites::BeforeStatement, kind: self.kind }
     }
 
     /// Whether all rows were given.
@@ -94,13 +102,15 @@ impl<'p> Reader<'p> {
     /// The first page of each of several readers that lock nothing, in two rounds at most: their spans are scanned side by side, and all
     /// rows that are wanted by key are fetched in one batch.
     pub(super) async fn first_pages(mut readers: Vec<&mut Self>) -> Result<Vec<Vec<KeyValue>>> {
-        let Some(transaction) = readers.first().map(|reader| reader.transaction) else { return Ok(Vec::new()) };
+        let Some((transaction, options)) = readers.first().map(|reader| (reader.transaction, reader.options())) else {
+            return Ok(Vec::new());
+        };
         let share = (PIECE_BYTES / readers.len()) as u64;
         readers.iter_mut().for_each(|reader| reader.page_bytes = reader.page_bytes.min(share));
         let scans: Vec<_> = readers.iter_mut().map(|reader| reader.advance()).collect();
         let pages = try_join_all(scans).await?;
         let keys: Vec<Bytes> = readers.iter().flat_map(|reader| reader.keys.iter().cloned()).collect();
-        let values = transaction.get_within(&keys, LockStrength::None, OwnWrites::BeforeStatement, PIECE_BYTES).await?;
+        let values = transaction.get_within(&keys, options, PIECE_BYTES).await?;
         let mut values = values.into_iter();
         let finish = |(reader, scanned): (&mut Self, Vec<KeyValue>)| {
             let rows = if reader.keys.is_empty() { scanned } else { reader.rows_of(&mut values) };
@@ -148,8 +158,9 @@ impl<'p> Reader<'p> {
                 .index
                 .map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
             let (start, end) = possible_span(span.start.clone(), span.end());
-            let (reverse, own_writes) = (self.reverse, OwnWrites::BeforeStatement);
-            let request = ScanRequest { lock, reverse, own_writes, ..ScanRequest::over(start.into(), end.into()) };
+            let (reverse, GetOptions { own_writes, kind, .. }) = (self.reverse, self.options());
+            let request =
+                ScanRequest { lock, reverse, own_writes, kind, ..ScanRequest::over(start.into(), end.into()) };
             self.scan = Some((IndexScan::new(keys, request, span.end.is_none()), span.index.is_some()));
         }
     }
@@ -166,11 +177,10 @@ impl<'p> Reader<'p> {
 
     /// The rows of the first keys: as many as make about a page.
     async fn fetch(&mut self) -> Result<Vec<KeyValue>> {
+        let options = self.options();
         let values = match self.keys.make_contiguous() {
             [key] if self.is_one_get => vec![self.transaction.get(key.clone(), self.lock).await?],
-            keys => {
-                Box::pin(self.transaction.get_within(keys, self.lock, OwnWrites::BeforeStatement, PIECE_BYTES)).await?
-            }
+            keys => Box::pin(self.transaction.get_within(keys, options, PIECE_BYTES)).await?,
         };
         Ok(self.rows_of(&mut values.into_iter()))
     }

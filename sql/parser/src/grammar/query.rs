@@ -65,12 +65,20 @@ impl Grammar<'_, '_> {
         let mut query = query_of(with, body);
         query.order_by =
             self.order_by()?.map(|keys| OrderBy { kind: OrderByKind::Expressions(keys), interpolate: None });
-        let locks_first = self.locks(&mut query.locks)?;
+        let mut are_key_locks = Vec::new();
+        let locks_first = self.locks(&mut query.locks, &mut are_key_locks)?;
         self.limits(&mut query)?;
         if !locks_first {
-            self.locks(&mut query.locks)?;
+            self.locks(&mut query.locks, &mut are_key_locks)?;
         }
-        self.as_of().map(|_| merged(query))
+        let query = self.as_of().map(|_| merged(query))?;
+        if let SetExpr::Select(select) = &*query.body {
+            let places = (0..query.locks.len()).rev().zip(are_key_locks.into_iter().rev());
+            let places =
+                places.filter_map(|(place, is_key)| is_key.then_some((select.select_token.0.span.start, place)));
+            self.dialect.annotations.borrow_mut().key_locks.extend(places);
+        }
+        Ok(query)
     }
 
     /// INTERSECT binds more tightly than UNION and EXCEPT.
@@ -124,6 +132,7 @@ impl Grammar<'_, '_> {
     }
 
     fn select(&mut self) -> Result<Box<Select>> {
+        let select_token = AttachedToken(self.parser.peek_token());
         self.expect("select")?;
         let distinct = match self.choose([("all", false), ("distinct", true)]) {
             Some(true) if self.take("on") => Some(Distinct::On(self.tuple(Self::expression)?)),
@@ -136,7 +145,7 @@ impl Grammar<'_, '_> {
         let into = self.behind("into", Self::selected_into)?;
         let from = self.behind("from", Self::sources)?.unwrap_or_default();
         let mut select = select_of(projection, from);
-        (select.distinct, select.into) = (distinct, into);
+        (select.select_token, select.distinct, select.into) = (select_token, distinct, into);
         select.selection = self.behind("where", Self::expression)?;
         if self.take("group") {
             self.expect("by")?;
@@ -268,23 +277,24 @@ impl Grammar<'_, '_> {
         Ok(Fetch { with_ties, percent: false, quantity })
     }
 
-    /// `FOR {[NO KEY] UPDATE | SHARE} [OF t, …] [NOWAIT | SKIP LOCKED]`, any number of times; whether there was one.
-    fn locks(&mut self, locks: &mut Vec<LockClause>) -> Result<bool> {
+    /// `FOR {[NO KEY] UPDATE | [KEY] SHARE} [OF t, …] [NOWAIT | SKIP LOCKED]`, any number of times; whether there was one.
+    fn locks(&mut self, locks: &mut Vec<LockClause>, are_key_locks: &mut Vec<bool>) -> Result<bool> {
         let is_there = self.at("for");
         while self.take("for") {
-            self.refuse_any("FOR ", &["key share"])?;
             if self.take("read only") {
                 break;
             }
-            // The two for an update differ only in whether they let FOR KEY SHARE pass.
-            let kinds = [("update", LockType::Update), ("no key update", LockType::Update), ("share", LockType::Share)];
-            let Some(lock_type) = self.choose(kinds) else {
+            let is_key_lock = self.at("no key update") || self.at("key share");
+            let updates = ["update", "no key update"].map(|words| (words, LockType::Update));
+            let shares = ["share", "key share"].map(|words| (words, LockType::Share));
+            let Some(lock_type) = self.choose(updates).or_else(|| self.choose(shares)) else {
                 return self.unexpected();
             };
             let tables = self.behind("of", |grammar| grammar.list(Self::qualified_name))?;
             let nonblock = self.choose([("nowait", NonBlock::Nowait), ("skip locked", NonBlock::SkipLocked)]);
             let tables = tables.map_or_else(|| vec![None], |tables| tables.into_iter().map(Some).collect());
             locks.extend(tables.into_iter().map(|of| LockClause { lock_type, of, nonblock }));
+            are_key_locks.resize(locks.len(), is_key_lock);
         }
         Ok(is_there)
     }

@@ -2,9 +2,9 @@
 
 use sql_error::SqlError;
 use sqlparser::ast::{
-    ContextModifier, DescribeAlias, Expr, Ident, ObjectName, Reset, ResetStatement, Set, SetSessionAuthorizationParam,
-    SetSessionAuthorizationParamKind, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode,
-    UtilityOption,
+    ContextModifier, DescribeAlias, Expr, Ident, Lock, LockTableMode, LockTableTarget, ObjectName, Reset,
+    ResetStatement, Set, SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement,
+    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, UtilityOption,
 };
 
 use super::{Grammar, Result};
@@ -31,6 +31,29 @@ impl Grammar<'_, '_> {
         })
     }
 
+    /// `LOCK [TABLE] t, … [IN … MODE] [NOWAIT]`.
+    pub(super) fn lock_table(&mut self) -> Result<Statement> {
+        const MODES: [(&str, LockTableMode); 8] = [
+            ("access share", LockTableMode::AccessShare),
+            ("row share", LockTableMode::RowShare),
+            ("row exclusive", LockTableMode::RowExclusive),
+            ("share update exclusive", LockTableMode::ShareUpdateExclusive),
+            ("share row exclusive", LockTableMode::ShareRowExclusive),
+            ("share", LockTableMode::Share),
+            ("exclusive", LockTableMode::Exclusive),
+            ("access exclusive", LockTableMode::AccessExclusive),
+        ];
+        self.advance();
+        self.take("table");
+        let names = self.list(Self::table_name)?.into_iter();
+        let tables = names.map(|name| LockTableTarget { name, only: false, has_asterisk: false }).collect();
+        let lock_mode = self.behind("in", |grammar| {
+            let mode = grammar.choose(MODES).map_or_else(|| grammar.unexpected(), Ok)?;
+            grammar.expect("mode").map(|()| mode)
+        })?;
+        Ok(Statement::Lock(Lock { tables, lock_mode, nowait: self.take("nowait") }))
+    }
+
     fn noise_word(&mut self) {
         let _ = self.take("work") || self.take("transaction");
     }
@@ -39,7 +62,7 @@ impl Grammar<'_, '_> {
     fn transaction_modes(&mut self) -> Result<Vec<TransactionMode>> {
         let (mut modes, mut goes_on) = (Vec::new(), !self.at_end());
         while goes_on {
-            // Every transaction is serializable, and none waits for a snapshot: DEFERRABLE says nothing.
+            // Every snapshot is a safe one, so that none is waited for: DEFERRABLE says nothing.
             if self.take("not") || self.at("deferrable") {
                 self.expect("deferrable")?;
             } else if !self.as_of()? {
@@ -172,10 +195,15 @@ impl Grammar<'_, '_> {
         let assignment = |variable, values| Set::SingleAssignment { scope, hivevar: false, variable, values };
         let set = match (self.peek(), self.peek_nth(1)) {
             _ if self.at_assignment() => self.setting_and_values(assignment)?,
-            ("transaction", "snapshot") => return Err(SqlError::unsupported("SET TRANSACTION SNAPSHOT")),
             ("transaction", _) | ("session", "characteristics") => {
                 let session = self.at("session");
                 self.expect(if session { "session characteristics as transaction" } else { "transaction" })?;
+                if !session && self.take("snapshot") {
+                    // What `pg_export_snapshot` answers is a timestamp.
+                    let snapshot = if self.peek() == STRING { self.option_value() } else { self.unexpected() }?;
+                    *self.dialect.as_of.borrow_mut() = Some(snapshot);
+                    return Ok(StatementKind::SetTransactionTime);
+                }
                 let modes = if self.at_end() { self.unexpected() } else { self.transaction_modes() }?;
                 if modes.is_empty() && self.dialect.as_of.borrow().is_some() {
                     return Ok(StatementKind::SetTransactionTime);

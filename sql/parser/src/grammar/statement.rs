@@ -82,7 +82,7 @@ impl Grammar<'_, '_> {
             _ if let Some(command) = ABSENT_COMMANDS.iter().find(|command| self.at(command)) => {
                 Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
             }
-            ("lock", _) => Err(SqlError::unsupported("LOCK TABLE")),
+            ("lock", _) => self.lock_table(),
             ("create", _) => return self.create(),
             ("alter", _) => return self.alter(),
             ("drop", _) => return self.drop(),

@@ -27,6 +27,15 @@ pub(super) fn use_indexes(rel: &mut Rel) {
             if let Node::Sort(_, needed) = &mut rel.inputs[0].node {
                 needed.clone_from(counts);
             }
+            // Rows may be skipped: all are sorted, unless an index has them in order.
+            if let Rel { node: Node::Lock(_, wanted), inputs, .. } = &mut rel.inputs[0] {
+                wanted.clone_from(counts);
+                if let Rel { node: Node::Sort(keys, _), inputs: sorted, .. } = &mut inputs[0]
+                    && provide(&mut sorted[0], keys, Need::First)
+                {
+                    inputs[0] = sorted.remove(0);
+                }
+            }
             level(|| use_indexes(&mut rel.inputs[0]));
             return expect_few(&mut rel.inputs[0], counts);
         }
@@ -68,7 +77,7 @@ pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
         let place = match &mut rel.node {
             Node::Scan(scan) => return scan.access.wanted = counts.to_vec(),
             Node::Probe(_) if rel.inputs.len() == 2 => 1,
-            Node::Filter(_) | Node::Map(_) => 0,
+            Node::Filter(_) | Node::Map(_) | Node::Lock(..) => 0,
             Node::Join(..) if streams(&rel.inputs[1]) => 0,
             _ => return,
         };

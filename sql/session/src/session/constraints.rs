@@ -37,6 +37,7 @@ impl Session {
 
     /// What is left to do before the open transaction commits, as one more statement of it.
     pub(super) async fn before_commit(&mut self) -> Result<(), SqlError> {
+        self.advisory_locks.check_still_held()?;
         let running = self.running(Arc::from([]));
         let mut attempt = 0;
         loop {

@@ -20,6 +20,7 @@ mod foreign_key;
 mod index;
 mod index_definition;
 mod kept;
+mod lock_table;
 mod partition;
 mod schema;
 mod sequence;
@@ -98,6 +99,8 @@ impl Session {
     /// Makes the transaction one that changes this part of the catalog.
     async fn begin_ddl_of(&mut self, part: CatalogPart) -> Result<(), SqlError> {
         let handle = self.handle().await?;
+        // What it reads of the catalog, and of the tables that it alters, must hold when it commits.
+        handle.transaction.set_isolation(txn::Isolation::Serializable);
         let catalog = &handle.catalog;
         let ddl = handle.ddl.get_or_insert_with(|| DdlState::new(CatalogWriter::new(catalog.clone())));
         ddl.writer.enter(&handle.transaction, part).await

@@ -46,6 +46,7 @@ impl Session {
             ));
         }
         self.activity.runs(&prepared.statement.sql, self.now_micros());
+        self.settings.show_isolation(self.isolation());
         let result = match self.adopt_as_of(&prepared.statement).await {
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),
@@ -92,12 +93,13 @@ impl Session {
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
                 // A transaction that cannot go on holds nothing while its client makes up its mind.
-                let Open { handle, locked, abandoned, read_only, .. } = std::mem::take(&mut self.open);
+                let Open { handle, locked, abandoned, read_only, isolation, .. } = std::mem::take(&mut self.open);
                 self.discard(handle).await;
+                self.release_advisory_locks().await;
                 locked.release().await;
                 self.clear(abandoned);
                 self.open.explicit = true;
-                self.open.read_only = read_only;
+                (self.open.read_only, self.open.isolation) = (read_only, isolation);
             }
             self.open.failed = true;
         } else {
@@ -136,8 +138,7 @@ impl Session {
                 }
                 self.open.explicit = true;
                 // The default of the moment: a later one is for transactions that begin later.
-                let read_only = self.is_read_only();
-                self.open.read_only = Some(read_only);
+                (self.open.read_only, self.open.isolation) = (Some(self.is_read_only()), Some(self.isolation()));
                 tag(if *begin { "BEGIN" } else { "START TRANSACTION" })
             }
             ast::Statement::Commit { chain: true, .. } if !self.open.explicit => Some(no_chain("COMMIT")),
@@ -178,41 +179,12 @@ impl Session {
 
     /// How the transaction after this one begins: with AND CHAIN in a block, with the same modes.
     fn next_in_chain(&self, chain: bool) -> Open {
-        Open { explicit: chain, read_only: self.open.read_only.filter(|_| chain), ..Open::default() }
+        let Open { read_only, isolation, .. } = self.open;
+        if chain { Open { explicit: true, read_only, isolation, ..Open::default() } } else { Open::default() }
     }
 
     fn no_transaction(&mut self) {
         self.warning(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, "there is no transaction in progress"));
-    }
-
-    /// Whether the transaction that is open, or would be, only reads.
-    pub(super) fn is_read_only(&self) -> bool {
-        self.open.read_only.unwrap_or_else(|| self.settings.read_only_by_default())
-    }
-
-    /// Takes in the modes of BEGIN or SET TRANSACTION.
-    pub(super) fn set_modes(&mut self, modes: &[ast::TransactionMode]) -> Result<(), SqlError> {
-        for mode in modes {
-            match mode {
-                ast::TransactionMode::AccessMode(access) => {
-                    let read_only = *access == ast::TransactionAccessMode::ReadOnly;
-                    if !read_only && self.open.statements > 0 && self.is_read_only() {
-                        let message = "transaction read-write mode must be set before any query";
-                        return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
-                    }
-                    self.open.read_only = Some(read_only);
-                }
-                ast::TransactionMode::IsolationLevel(level) => self.tell_level(level),
-            }
-        }
-        Ok(())
-    }
-
-    /// Says what a weaker level runs as.
-    pub(super) fn tell_level(&mut self, level: &ast::TransactionIsolationLevel) {
-        if *level != ast::TransactionIsolationLevel::Serializable {
-            self.notice(format!("isolation level {level} runs as SERIALIZABLE"));
-        }
     }
 
     /// Executes a statement, again and again while that may help and nothing has reached the client.
@@ -223,7 +195,7 @@ impl Session {
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
         let mut attempt = 0;
-        let mut deadline = self.deadline(options);
+        let (mut deadline, advisory_mark) = (self.deadline(options), self.advisory_locks.mark());
         loop {
             attempt += 1;
             if options.cancel.is_cancelled() {
@@ -244,8 +216,9 @@ impl Session {
                     }
                     let attempts = self.open.attempts;
                     let begun = self.shared.database.now()?;
-                    match self.commit().await {
+                    match self.commit_open().await {
                         Ok(committed) => {
+                            self.release_advisory_locks().await;
                             // It has committed, whether or not that can be told.
                             let told = report.zip(committed.filter(|committed| committed.wrote));
                             let told = told
@@ -265,7 +238,7 @@ impl Session {
                 RetryScope::Statement => true,
                 RetryScope::Transaction => first && prepared.statement.can_be_repeated(),
             };
-            if !again || attempt >= ATTEMPTS {
+            if !again || attempt >= ATTEMPTS || !Box::pin(self.advisory_locks.undo(advisory_mark)).await {
                 return Err(error);
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
@@ -295,6 +268,8 @@ impl Session {
             let run = Box::pin(contained_async(planned.levels, self.run(&planned, &prepared.statement, params)));
             return deadline.hold(&options.cancel, run).await;
         }
+        self.advisory_locks.check_still_held()?;
+        let advisory_mark = self.advisory_locks.mark();
         let planned = deadline.hold(&options.cancel, self.begin(prepared)).await?;
         let reread = prepared.reread(params, || self.view())?;
         let params = reread.as_ref().unwrap_or(params);
@@ -308,6 +283,12 @@ impl Session {
         let mut result = deadline.hold(&options.cancel, run).await;
         if result.is_ok()
             && let Err(error) = deadline.hold(&options.cancel, self.hold_writes()).await
+        {
+            result = Err(error);
+        }
+        if result.is_ok()
+            && !self.advisory_locks.is_empty()
+            && let Err(error) = deadline.hold(&options.cancel, Box::pin(self.after_advisory_locks(advisory_mark))).await
         {
             result = Err(error);
         }
@@ -511,6 +492,7 @@ impl Planned {
 
     /// What in it writes, in words; none when nothing does.
     pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
+        use ast::LockTableMode::{AccessShare, RowExclusive, RowShare};
         let writes = match &self.plan {
             Plan::Empty => false,
             Plan::Rows(_) => return self.query_writes.clone(),
@@ -537,6 +519,10 @@ impl Planned {
                         | ast::Statement::Deallocate { .. }
                         | ast::Statement::Discard { .. }
                         | ast::Statement::Explain { .. }
+                        | ast::Statement::Lock(ast::Lock {
+                            lock_mode: Some(AccessShare | RowShare | RowExclusive),
+                            ..
+                        })
                         | ast::Statement::Copy { to: true, .. }
                 )
             ),

@@ -86,14 +86,14 @@ impl Planned {
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
             let query_writes = match binder.moves_sequences {
                 _ if binder.has_steps => Some("SELECT".to_owned()),
-                _ if binder.locks_rows => Some("SELECT FOR UPDATE".to_owned()),
+                _ if let Some(clause) = binder.locks_rows => Some(format!("SELECT {clause}")),
                 function => function.map(|function| format!("{function}()")),
             };
             Ok(Planned {
                 plan,
                 with,
                 query_writes,
-                is_eager: binder.has_steps || binder.locks_rows,
+                is_eager: binder.has_steps || binder.locks_rows.is_some() || binder.uses_advisory_locks,
                 params: binder.params.finish()?,
                 columns,
                 tables: binder.tables.into_iter().collect(),

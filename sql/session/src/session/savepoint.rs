@@ -13,6 +13,7 @@
 use sql_bind::normalize;
 use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
+use sql_execute::AdvisoryMark;
 use sql_execute::deferred::ConstraintModes;
 use sqlparser::ast;
 
@@ -30,6 +31,7 @@ pub(super) struct Savepoint {
     settings: SettingsMark,
     read_only: Option<bool>,
     constraint_modes: ConstraintModes,
+    advisory_locks: AdvisoryMark,
     ddl: Option<DdlState>,
     /// How many tables were locked.
     locked: usize,
@@ -57,6 +59,7 @@ impl Session {
             settings: self.settings.mark(),
             read_only: self.open.read_only,
             constraint_modes: self.deferred.modes(),
+            advisory_locks: self.advisory_locks.mark(),
             ddl,
             locked: self.open.locked.len(),
             _hold: hold,
@@ -97,6 +100,7 @@ impl Session {
         if let Err(error) = deadline.hold(&options.cancel, release).await {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
+        self.advisory_locks.roll_back_to(savepoint.advisory_locks).await;
         let undone = std::mem::replace(&mut handle.ddl, savepoint.ddl.clone());
         if let Some(undone) = undone {
             let kept = handle.ddl.as_ref().map(|ddl| &ddl.fresh);
@@ -123,7 +127,7 @@ impl Session {
         now.is_some_and(made) && !self.open.savepoints.iter().any(|savepoint| savepoint.ddl.as_ref().is_some_and(made))
     }
 
-    fn require_block(&self, what: &str) -> Result<(), SqlError> {
+    pub(crate) fn require_block(&self, what: &str) -> Result<(), SqlError> {
         if self.open.explicit {
             return Ok(());
         }

@@ -3,6 +3,8 @@
 //! Most settings are kept and shown without effect, because tools set them and read them back; those with an effect are
 //! checked. A SET is undone when its transaction rolls back, a SET LOCAL when it ends.
 
+mod isolation_level;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +17,8 @@ use sql_context::timeouts::{Timeouts, parse_ms, show_ms};
 use sql_context::{AskedSettings, SERVER_VERSION, SessionBase, SessionView};
 use sql_error::{SqlError, code};
 use sql_types::{Names, TimeZone, TypeSettings};
+
+pub(super) use isolation_level::IsolationLevel;
 
 use super::SessionParams;
 use crate::shared::Shared;
@@ -279,7 +283,7 @@ impl Settings {
 
     pub fn reset_all(&mut self, changes: &mut Vec<(String, String)>) -> Result<(), SqlError> {
         for (name, value) in self.initial.clone() {
-            if self.base.settings.get(&name) != Some(&value) {
+            if self.base.settings.get(&name) != Some(&value) && name != "transaction_isolation" {
                 self.set(&name, Some(&value), false, changes)?;
             }
         }
@@ -384,12 +388,10 @@ impl Settings {
                 value.make_ascii_lowercase();
                 Severity::parse(&value).ok_or_else(|| invalid(&value).hint(Severity::HINT))?;
             }
-            "transaction_isolation" | "default_transaction_isolation" => {
-                if !LEVELS.contains(&value.to_lowercase().as_str()) {
-                    return Err(invalid(&value).hint(format!("Available values: {}.", LEVELS.join(", "))));
-                }
-                // Whatever is asked for, this is what it runs as.
-                value = "serializable".to_owned();
+            "default_transaction_isolation" => value = IsolationLevel::parse(&name, &value)?.name.to_owned(),
+            "transaction_isolation" if base.settings.get(&name) != Some(&value) => {
+                let message = "SET TRANSACTION ISOLATION LEVEL must be called before any query";
+                return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
             }
             "default_transaction_read_only" => {
                 value = if boolean(&name, &value)? { "on" } else { "off" }.to_owned();
@@ -448,9 +450,6 @@ impl Severity {
         })
     }
 }
-
-/// The levels of isolation that may be asked for.
-const LEVELS: [&str; 4] = ["serializable", "repeatable read", "read committed", "read uncommitted"];
 
 fn is_on(value: &str) -> bool {
     matches!(value.to_lowercase().as_str(), "on" | "true" | "yes" | "1")

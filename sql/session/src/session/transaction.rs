@@ -23,6 +23,7 @@ use txn::{CommitOutcome, Database, Timestamp, Transaction, TxnOptions};
 use super::Session;
 use super::as_of::AsOf;
 use super::savepoint::Savepoint;
+use super::settings::IsolationLevel;
 use super::table_locks::TableLocks;
 
 /// Where a session's transaction stands.
@@ -34,6 +35,8 @@ pub(crate) struct Open {
     pub failed: bool,
     /// READ ONLY or READ WRITE, where one was asked for.
     pub read_only: Option<bool>,
+    /// Its level, once that no longer follows the default.
+    pub isolation: Option<IsolationLevel>,
     /// The past that it reads.
     pub as_of: Option<AsOf>,
     /// Statements completed in it.
@@ -110,7 +113,10 @@ impl Session {
         if self.open.handle.is_none() {
             self.shared.manager.ensure_lease().await?;
             let (mut catalog, pin) = self.shared.manager.pin(&self.activity);
+            let isolation = self.isolation();
+            self.open.isolation = Some(isolation);
             let options = TxnOptions {
+                isolation: isolation.runs_as,
                 relaxed: self.settings.relaxed(),
                 priority: 1 + self.open.attempts,
                 lock_timeout: self.settings.timeouts().lock,
@@ -119,6 +125,7 @@ impl Session {
             let transaction = self.shared.database.begin(options)?;
             let micros = i64::try_from(transaction.begin_timestamp().wall_ns / 1_000).unwrap_or(i64::MAX);
             self.activity.begins(transaction.id(), micros);
+            self.advisory_locks.accompany(&transaction);
             pin.reads_from(transaction.read_timestamp());
             if transaction.is_historical() {
                 catalog = self.shared.manager.catalog_of(&transaction, catalog).await?;
@@ -204,6 +211,7 @@ impl Session {
             params,
             sequences: self.sequences.clone(),
             deferred: self.deferred.clone(),
+            advisory_locks: self.advisory_locks.clone(),
             steps: Vec::new(),
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
@@ -214,8 +222,15 @@ impl Session {
     /// Commits what is open, explicit or not. Whatever becomes of it, nothing is open afterwards. Tells how a transaction proper
     /// was committed that did not change the catalog.
     pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
+        let committed = self.commit_open().await;
+        self.release_advisory_locks().await;
+        committed
+    }
+
+    /// The same, but for its advisory locks.
+    pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
-            && (self.has_temporary || !self.deferred.is_empty())
+            && (self.has_temporary || !self.deferred.is_empty() || !self.advisory_locks.is_empty())
             && let Err(error) = Box::pin(contained_async(0, self.before_commit())).await
         {
             self.roll_back().await;
@@ -297,6 +312,7 @@ impl Session {
         let Open { handle, locked, abandoned, .. } = std::mem::take(&mut self.open);
         self.settings.end_transaction(false, &mut self.parameter_changes);
         self.discard(handle).await;
+        self.release_advisory_locks().await;
         locked.release().await;
         self.clear(abandoned);
     }

@@ -16,6 +16,7 @@ use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
+use super::settings::IsolationLevel;
 use super::settings::boolean;
 use super::{Outcome, Prepared, Session};
 
@@ -68,6 +69,7 @@ impl Session {
             }
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.close_all_prepared();
+            self.advisory_locks.unlock_all().await?;
             self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
         }
         if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
@@ -131,6 +133,7 @@ impl Session {
             ast::Statement::Explain { statement: inner, .. } => {
                 Box::pin(self.explain(statement.inner((**inner).clone()), explain::options(sql)?, params)).await
             }
+            ast::Statement::Lock(lock) => Box::pin(self.lock_tables(lock)).await,
             _ => self.run_ddl(statement, sql).await,
         }
     }
@@ -153,13 +156,12 @@ impl Session {
                 if name == "transaction_read_only" {
                     return self.set_read_only(value.as_deref());
                 }
-                self.settings.set(&name, value.as_deref(), local, &mut self.parameter_changes)?;
-                if name == "transaction_isolation" || name == "default_transaction_isolation" {
-                    let asked = value.as_deref().unwrap_or("serializable").to_lowercase();
-                    if asked != "serializable" {
-                        self.notice(format!("isolation level {} runs as SERIALIZABLE", asked.to_uppercase()));
-                    }
+                if name == "transaction_isolation" {
+                    let level = value.map(|value| IsolationLevel::parse(&name, &value)).transpose()?;
+                    self.set_isolation(level.unwrap_or_else(|| self.settings.default_isolation()))?;
+                    return done("SET");
                 }
+                self.settings.set(&name, value.as_deref(), local, &mut self.parameter_changes)?;
             }
             ast::Set::SetTimeZone { local, value } => {
                 let value = setting_text(value, "timezone");
@@ -192,21 +194,6 @@ impl Session {
             self.set_modes(&[ast::TransactionMode::AccessMode(mode)])?;
         }
         done("SET")
-    }
-
-    /// SET SESSION CHARACTERISTICS: for the transactions to come.
-    fn set_default_modes(&mut self, modes: &[ast::TransactionMode]) -> Result<(), SqlError> {
-        for mode in modes {
-            match mode {
-                ast::TransactionMode::AccessMode(access) => {
-                    let value = if *access == ast::TransactionAccessMode::ReadOnly { "on" } else { "off" };
-                    let changes = &mut self.parameter_changes;
-                    self.settings.set("default_transaction_read_only", Some(value), false, changes)?;
-                }
-                ast::TransactionMode::IsolationLevel(level) => self.tell_level(level),
-            }
-        }
-        Ok(())
     }
 
     /// A session stays what it was opened as; `None` asks for just that.

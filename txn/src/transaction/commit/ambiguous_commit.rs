@@ -21,8 +21,8 @@ use kv::api::{BatchHeader, EndTxn, KvError, Request, RequestKind};
 use super::{Committed, Sent, Transaction};
 use crate::{Conflict, Error};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(10);
+pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 impl Transaction {
     /// Finds out what became of a commit whose answer was lost.

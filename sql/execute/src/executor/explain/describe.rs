@@ -14,7 +14,7 @@ impl Printer<'_, '_> {
             Node::System(table, _) => PlanNode::new("Seq Scan").on(table.name),
             Node::Cte(cte, _) => cte_scan(&cte.name),
             Node::Step(_, name, _) => cte_scan(name),
-            Node::Lock(_) => PlanNode::new("LockRows"),
+            Node::Lock(..) => PlanNode::new("LockRows"),
             Node::Unit | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
             Node::Values(..) => PlanNode::new("Values Scan"),
             Node::Functions(..) => PlanNode::new("Function Scan"),

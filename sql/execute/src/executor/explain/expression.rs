@@ -1,6 +1,6 @@
 //! Expressions and access paths as EXPLAIN writes them.
 
-use sql_bind::tree::{Bound, ColumnId, Equal, Expr, Node, Op, Path, Rel, SortKey, SubqueryKind};
+use sql_bind::tree::{Bound, ColumnId, Effect, Equal, Expr, Node, Op, Path, Rel, SortKey, SubqueryKind};
 use sql_catalog::Table;
 use sql_error::stack::level;
 use sql_types::{Datum, to_text};
@@ -91,6 +91,7 @@ impl Printer<'_, '_> {
             Op::In { .. } => format!("({} = ANY ({}))", args[0], args[1]),
             Op::Field(place) => format!("({}).f{}", args[0], place + 1),
             Op::WithField(_) => infix(":="),
+            Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),
             Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
             Op::Subquery(subquery) if subquery.kind == SubqueryKind::In => {
                 format!("({} IN (SubPlan {}))", call(""), subquery.id)

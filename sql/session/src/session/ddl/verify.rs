@@ -14,7 +14,7 @@ use sql_execute::codec::decode_row;
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::foreign_key::ForeignKey;
 use sql_execute::dml::rules::Rules;
-use txn::{KeyValue, ScanRequest};
+use txn::{KeyValue, ReadKind, ScanRequest};
 
 use crate::session::Session;
 
@@ -31,7 +31,8 @@ pub(super) struct Pages<'a> {
 impl<'a> Pages<'a> {
     pub fn new(running: &'a Running, table: &'a Table, index: &IndexDescriptor) -> Self {
         let (start, end) = table.index_span(index);
-        let rest = Some(ScanRequest { max_bytes: PAGE_BYTES, guarded: true, ..ScanRequest::over(start, end) });
+        let rest =
+            Some(ScanRequest { max_bytes: PAGE_BYTES, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) });
         Pages { running, table, rest }
     }
 

@@ -8,7 +8,7 @@ use sql_functions::FunctionContext;
 use sql_parser::{TypeChange, check_kept};
 use sql_types::Datum;
 use sqlparser::ast::{self, ColumnOption, ColumnOptionDef, DataType, Ident, ObjectName};
-use txn::ScanRequest;
+use txn::{ReadKind, ScanRequest};
 
 use super::super::index_definition::refuse_unenforced;
 use super::alter::Alteration;
@@ -119,7 +119,8 @@ impl Session {
         for table in &alteration.tables {
             let places: Vec<usize> = (0..table.columns.len()).filter(|at| is_of_domain(&table.columns[*at])).collect();
             let (codec, (start, end)) = (table.codec.only(|at| places.contains(&at)), table.index_span(&table.primary));
-            let first = ScanRequest { max_bytes: CHUNK_BYTES, guarded: true, ..ScanRequest::over(start, end) };
+            let first =
+                ScanRequest { max_bytes: CHUNK_BYTES, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
             let mut next = (!places.is_empty()).then_some(first);
             while let Some(request) = next {
                 let page = transaction.scan(&request).await?;

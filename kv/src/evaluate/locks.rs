@@ -1,0 +1,84 @@
+//! Taking locks, heeding the replicated ones of others, and releasing them.
+//!
+//! A replicated lock keeps writers away until its transaction has committed, and in timestamps too:
+//!
+//! ```text
+//!   T1 locks a at 10, writes b, commits at 20 ─▶ released ─▶ T2, which has waited since 12, writes a: at 21, not at 12
+//! ```
+//!
+//! Otherwise a reader at 15 would see T2's write and not T1's, which the lock was to put first.
+
+use bytes::Bytes;
+use clock::Timestamp;
+use clock::mutation::{self, Mutant};
+
+use super::{Evaluation, Refusal};
+use crate::api::*;
+use crate::concurrency::lock_table::Holding;
+use crate::mvcc::{self, Changes, RefreshOutcome, Resolution};
+
+impl Evaluation<'_> {
+    /// Takes an unreplicated lock on a key that was read.
+    pub(super) fn lock(&mut self, key: &Bytes, strength: LockStrength) -> Result<(), Refusal> {
+        if strength == LockStrength::None || mutation::is(Mutant::LocksNotTaken) {
+            return Ok(());
+        }
+        self.grant(key, Holding { unreplicated: strength, ..Holding::default() })
+    }
+
+    pub(super) fn acquire_lock(&mut self, lock: &AcquireLock) -> Result<(), Refusal> {
+        let (txn, key) = (self.txn.expect("the shape of the batch was checked"), &lock.key);
+        if let Some(after) = lock.skip_if_written_after
+            && let Some(actual) = self.changed_after(key, after, lock.strength())?
+        {
+            let conflict = error_detail::Conflict { key: key.clone(), actual, other: None };
+            return Err(KvError::LockUnavailable(conflict).into());
+        }
+        self.grant(key, Holding { replicated: lock.strength(), ..Holding::default() })?;
+        if !mutation::is(Mutant::LocksNotReplicated) {
+            mvcc::acquire_lock(&mut self.overlay, key, txn, lock.strength(), lock.sequence)?;
+        }
+        Ok(())
+    }
+
+    fn grant(&mut self, key: &Bytes, holding: Holding) -> Result<(), Refusal> {
+        let strength = holding.replicated.max(holding.unreplicated);
+        let intent = mvcc::find_intent(&self.overlay, key)?;
+        if let Some(intent) = intent.filter(|intent| Some(intent.txn.id) != self.txn_id()) {
+            return Err(Refusal::Intents(vec![mvcc::FoundIntent { key: key.clone(), txn: intent.txn }]));
+        }
+        self.heed_locks(key, strength)?;
+        // Above it, not at it: what is read under a lock is mostly written next.
+        if let Some(actual) = self.changed_after(key, self.stand.read, strength)?.map(Timestamp::next)
+            && self.out.too_old.as_ref().is_none_or(|known| known.actual < actual)
+        {
+            self.out.too_old = Some(error_detail::Conflict { key: key.clone(), actual, other: None });
+        }
+        self.out.locks.push((key.clone(), holding));
+        Ok(())
+    }
+
+    /// The newest version above a snapshot that such a lock would have kept away.
+    fn changed_after(&self, key: &[u8], after: Timestamp, lock: LockStrength) -> Result<Option<Timestamp>, Refusal> {
+        let newest = mvcc::newest_version(&self.overlay, key)?.filter(|newest| *newest > after);
+        let Some(to) = newest.filter(|_| lock == LockStrength::KeyShare) else { return Ok(newest) };
+        let found = mvcc::refresh(&self.overlay, key, &crate::keys::next(key), after, to, None, Changes::Deletions)?;
+        Ok(matches!(found, RefreshOutcome::Changed { .. }).then_some(to))
+    }
+
+    /// Refuses what wants a key so while another transaction has a replicated lock on it that conflicts.
+    pub(super) fn heed_locks(&self, key: &Bytes, strength: LockStrength) -> Result<(), Refusal> {
+        let mut locks = mvcc::locks_on(&self.overlay, key)?;
+        locks.retain(|lock| Some(lock.txn.id) != self.txn_id() && lock.strength().conflicts_with(strength));
+        if locks.is_empty() { Ok(()) } else { Err(Refusal::Locks(key.clone(), locks)) }
+    }
+
+    /// Resolves a transaction's replicated locks on a key, and answers the strongest that is left.
+    pub(super) fn resolve_locks(&mut self, key: &[u8], resolution: &Resolution) -> Result<LockStrength, Refusal> {
+        let (held, left) = mvcc::resolve_locks(&mut self.overlay, key, resolution)?;
+        if held != LockStrength::None && resolution.status == TxnStatus::Committed {
+            self.keep_writes_above(key, resolution.timestamp);
+        }
+        Ok(left)
+    }
+}

@@ -1,0 +1,240 @@
+//! Advisory locks: those that mean what the application says they mean.
+//!
+//! ```text
+//!   session ─┬─ its transactions, one after the other
+//!            └─ a holder: a transaction of its own, which writes nothing and lives for as long as there is a lock
+//! ```
+//!
+//! Each lock is a replicated lock of the holder. So it queues, is shared, takes part in the search for deadlocks and survives the loss
+//! of nodes as the lock on a row does; and it goes when its session does, or when that session's node has been silent for a few
+//! seconds. How often the session has taken it, and for how long, is known here alone.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use sql_bind::tree::{Advisory, AdvisoryScope};
+use sql_catalog::AdvisoryKey;
+use sql_context::memory::Hold;
+use sql_error::{RetryScope, SqlError, code};
+use sql_types::Datum;
+use txn::{HeldLocks, LockStrength, Transaction, TxnOptions, WaitPolicy};
+
+use crate::Running;
+
+/// What a lock takes here and at its leaseholder, and what each further taking of it does.
+const LOCK_BYTES: usize = 1 << 10;
+const TAKING_BYTES: usize = 64;
+
+/// One session's advisory locks.
+#[derive(Default)]
+pub struct AdvisoryLocks(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    holder: Option<Arc<Transaction>>,
+    held: BTreeMap<Lock, Held>,
+    /// What the open transaction has taken, and the statement in hand, in order.
+    taken: Vec<(Lock, AdvisoryScope, Hold)>,
+    /// How often the session has given up a lock.
+    unlocks: u64,
+    warnings: Vec<SqlError>,
+}
+
+type Lock = (AdvisoryKey, LockStrength);
+
+struct Held {
+    at_range: HeldLocks,
+    /// How often it is held for the session, and for the transaction.
+    for_session: u64,
+    for_transaction: u64,
+    _memory: Hold,
+}
+
+impl Held {
+    fn count(&mut self, scope: AdvisoryScope) -> &mut u64 {
+        match scope {
+            AdvisoryScope::Session => &mut self.for_session,
+            AdvisoryScope::Transaction => &mut self.for_transaction,
+        }
+    }
+}
+
+/// A place in the open transaction to go back to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AdvisoryMark {
+    taken: usize,
+    unlocks: u64,
+}
+
+impl AdvisoryLocks {
+    /// Calls one of the functions, with arguments that are not NULL.
+    pub(crate) async fn call(&self, running: &Running, what: Advisory, args: &[Datum]) -> Result<Datum, SqlError> {
+        let lock = |is_shared| {
+            let strength = if is_shared { LockStrength::Share } else { LockStrength::Exclusive };
+            (key_of(running.view.database_id, args), strength)
+        };
+        match what {
+            Advisory::Lock { scope, is_shared, is_tried } => {
+                let is_granted = self.lock(running, lock(is_shared), scope, is_tried).await?;
+                Ok(if is_tried { Datum::Bool(is_granted) } else { Datum::Text(String::new()) })
+            }
+            Advisory::Unlock { is_shared } => {
+                let was_held = self.0.lock().unlock(lock(is_shared));
+                self.release().await.map(|()| Datum::Bool(was_held))
+            }
+            Advisory::UnlockAll => self.unlock_all().await.map(|()| Datum::Text(String::new())),
+        }
+    }
+
+    async fn lock(
+        &self,
+        running: &Running,
+        lock: Lock,
+        scope: AdvisoryScope,
+        is_tried: bool,
+    ) -> Result<bool, SqlError> {
+        let taking = running.memory.hold(TAKING_BYTES)?;
+        if !self.0.lock().held.contains_key(&lock) {
+            let (memory, holder) = (running.memory.hold(LOCK_BYTES)?, self.holder(running)?);
+            let policy = if is_tried { WaitPolicy::NoWait } else { WaitPolicy::Wait };
+            let at_range = match holder.lock(&[lock.0.encode()], lock.1, policy).await {
+                Err(txn::Error::LockTimeout(_)) if is_tried => return Ok(false),
+                // A new attempt of the transaction would hold what the session holds now.
+                answer => answer.map_err(|error| SqlError::from(error).retrying(RetryScope::None))?,
+            };
+            running.transaction.set_companion(&holder);
+            self.0.lock().held.insert(lock, Held { at_range, for_session: 0, for_transaction: 0, _memory: memory });
+        }
+        let mut state = self.0.lock();
+        state.held.entry(lock).and_modify(|held| *held.count(scope) += 1);
+        state.taken.push((lock, scope, taking));
+        Ok(true)
+    }
+
+    /// The holder, begun if there is none, and ready to wait for the statement in hand.
+    fn holder(&self, running: &Running) -> Result<Arc<Transaction>, SqlError> {
+        let mut state = self.0.lock();
+        let holder = match &state.holder {
+            Some(holder) => holder.clone(),
+            None => running.resources.database.begin(TxnOptions { priority: 1, ..TxnOptions::default() })?,
+        };
+        holder.set_lock_timeout(running.view.timeouts.lock);
+        holder.set_companion(&running.transaction);
+        Ok(state.holder.insert(holder).clone())
+    }
+
+    /// `pg_advisory_unlock_all`.
+    ///
+    /// # Errors
+    /// As a write; the locks go all the same, a little later.
+    pub async fn unlock_all(&self) -> Result<(), SqlError> {
+        {
+            let mut state = self.0.lock();
+            state.held.values_mut().for_each(|held| held.for_session = 0);
+            state.unlocks += 1;
+        }
+        self.release().await
+    }
+
+    /// Releases what is not held any more, and returns when another session can have it.
+    async fn release(&self) -> Result<(), SqlError> {
+        let (holder, unheld) = {
+            let state = &mut *self.0.lock();
+            let unheld: Vec<_> =
+                state.held.extract_if(.., |_, held| held.for_session + held.for_transaction == 0).collect();
+            // Dropped, it lets go of whatever it may have.
+            (if state.held.is_empty() { state.holder.take() } else { state.holder.clone() }, unheld)
+        };
+        let Some(holder) = holder else { return Ok(()) };
+        let unlocks = unheld.iter().map(|((key, _), held)| holder.unlock(key.encode(), held.at_range));
+        futures::future::join_all(unlocks).await.into_iter().try_for_each(|unlocked| Ok(unlocked?))
+    }
+
+    /// Whether the session has nothing to do with advisory locks at the moment.
+    pub fn is_empty(&self) -> bool {
+        let state = self.0.lock();
+        state.holder.is_none() && state.taken.is_empty() && state.warnings.is_empty()
+    }
+
+    /// Lets a transaction of the session be found in a deadlock that runs through these locks.
+    pub fn accompany(&self, transaction: &Transaction) {
+        self.0.lock().holder.iter().for_each(|holder| transaction.set_companion(holder));
+    }
+
+    /// # Errors
+    /// 55000 for as long as the session believes that it holds locks which others may have by now.
+    pub fn check_still_held(&self) -> Result<(), SqlError> {
+        let state = self.0.lock();
+        if state.held.is_empty() || state.holder.as_ref().is_none_or(|holder| holder.failure().is_none()) {
+            return Ok(());
+        }
+        Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "the session's advisory locks were lost")
+            .detail("The other nodes did not hear from this one for so long that they thought it dead.")
+            .hint("Connect again, or run DISCARD ALL."))
+    }
+
+    /// Where the open transaction stands now.
+    pub fn mark(&self) -> AdvisoryMark {
+        let state = self.0.lock();
+        AdvisoryMark { taken: state.taken.len(), unlocks: state.unlocks }
+    }
+
+    /// Gives up what was taken for the transaction since a mark; from the default one, all of that.
+    pub async fn roll_back_to(&self, mark: AdvisoryMark) {
+        self.give_up(mark, |scope| scope == AdvisoryScope::Transaction).await;
+    }
+
+    /// Gives up all that was taken since a mark, so that a statement can be executed again. It cannot, and `false` is answered, if
+    /// it has unlocked something: another may have that now.
+    pub async fn undo(&self, mark: AdvisoryMark) -> bool {
+        let can_be_undone = self.0.lock().unlocks == mark.unlocks;
+        if can_be_undone {
+            self.give_up(mark, |_| true).await;
+        }
+        can_be_undone
+    }
+
+    async fn give_up(&self, mark: AdvisoryMark, is_meant: impl Fn(AdvisoryScope) -> bool) {
+        /// Whoever rolls back does not wait for a range without a quorum.
+        const PATIENCE: Duration = Duration::from_secs(2);
+        {
+            let state = &mut *self.0.lock();
+            let since = state.taken.drain(mark.taken.min(state.taken.len())..);
+            for (lock, scope, _) in since.filter(|(_, scope, _)| is_meant(*scope)) {
+                state.held.entry(lock).and_modify(|held| *held.count(scope) -= 1);
+            }
+        }
+        // What is not released now goes with the holder.
+        let _ = tokio::time::timeout(PATIENCE, self.release()).await;
+    }
+
+    /// What the client is to be warned of since the last call.
+    pub fn take_warnings(&self) -> Vec<SqlError> {
+        std::mem::take(&mut self.0.lock().warnings)
+    }
+}
+
+impl State {
+    fn unlock(&mut self, lock: Lock) -> bool {
+        const WARNINGS_MAX: usize = 100;
+        if let Some(held) = self.held.get_mut(&lock).filter(|held| held.for_session > 0) {
+            held.for_session -= 1;
+            self.unlocks += 1;
+            return true;
+        }
+        let mode = if lock.1 == LockStrength::Share { "ShareLock" } else { "ExclusiveLock" };
+        self.warnings.push(SqlError::new("01000", format!("you don't own a lock of type {mode}")));
+        self.warnings.truncate(WARNINGS_MAX);
+        false
+    }
+}
+
+fn key_of(database: u32, args: &[Datum]) -> AdvisoryKey {
+    let number = |place: usize| args[place].as_i64().unwrap_or_default();
+    match args.len() {
+        1 => AdvisoryKey { database, class: (number(0) >> 32) as u32, object: number(0) as u32, parts: 1 },
+        _ => AdvisoryKey { database, class: number(0) as u32, object: number(1) as u32, parts: 2 },
+    }
+}

@@ -1,0 +1,119 @@
+//! The levels below SERIALIZABLE.
+//!
+//! | | its snapshot | verified at the commit timestamp |
+//! |---|---|---|
+//! | SERIALIZABLE | one, which moves while nothing that it has read changes | all that it has read |
+//! | REPEATABLE READ | the same | that nobody has written what it writes since; its [`crate::checks`] |
+//! | READ COMMITTED | a new one for each statement, which moves likewise | the same, since the statement that wrote it |
+//!
+//! A statement of READ COMMITTED locks what it is to write. If that was written since its snapshot, it keeps the lock and is executed
+//! again at a later one, so that its client sees no conflict. Those locks are unreplicated, and nothing relies on them:
+//!
+//! ```text
+//!   T1 locks k and reads 1 ─▶ the lease moves ─▶ T2 writes k = 2 ─▶ T1 commits k = 1 + 1: refused, k was written since it was read
+//! ```
+//!
+//! Source: CockroachDB's READ COMMITTED, save that there a write is an intent at once, and constraints rely on replicated locks.
+
+use clock::Timestamp;
+use clock::mutation::{self, Mutant};
+use kv::api::{Isolation, KvError, LockStrength, RetryReason};
+
+use super::{State, Transaction};
+use crate::{Conflict, Error};
+
+impl Transaction {
+    /// Its level now.
+    pub fn isolation(&self) -> Isolation {
+        self.state.lock().meta.isolation()
+    }
+
+    /// Changes the level. From `Serializable` on, what the statement in hand has read is verified, and all that comes after it.
+    pub fn set_isolation(&self, isolation: Isolation) {
+        self.state.lock().meta.set_isolation(isolation);
+    }
+
+    /// The lock that is worth taking on a key before it is written for the first time, so that two who insert it take turns. A
+    /// serializable transaction is tried again instead, and a large one would fill the lock tables.
+    pub fn lock_for_insert(&self) -> LockStrength {
+        let state = self.state.lock();
+        if state.is_serializable() || !state.intents.is_empty() {
+            LockStrength::None
+        } else {
+            LockStrength::NoKeyUpdate
+        }
+    }
+
+    /// Takes a new snapshot if nothing has come of the one there is, and answers whether it did: whoever has waited for a lock wants
+    /// to see what its last holder has done.
+    pub fn renew_unused_snapshot(&self) -> bool {
+        let mut state = self.state.lock();
+        let is_unused = state.reads.is_empty() && state.statement_reads.is_empty() && state.meta.sequence == 0;
+        is_unused && self.renew_snapshot(&mut state)
+    }
+
+    /// Its snapshot, once every node may be asked to read there.
+    ///
+    /// # Errors
+    /// [`Error::Clock`].
+    pub async fn export_snapshot(&self) -> Result<Timestamp, Error> {
+        let snapshot = self.read_timestamp();
+        self.gateway.hlc.wait_until_past(snapshot).await?;
+        Ok(snapshot)
+    }
+
+    /// Takes a new snapshot, and forgets what was read; not while an earlier statement still reads the one there is.
+    pub(super) fn renew_snapshot(&self, state: &mut State) -> bool {
+        if self.historical || state.reading_on > 0 {
+            return false;
+        }
+        match self.gateway.hlc.now() {
+            Ok(now) => {
+                let meta = &mut state.meta;
+                meta.write_timestamp = meta.write_timestamp.max(now);
+                meta.read_timestamp = meta.write_timestamp;
+                meta.uncertainty_limit = self.gateway.hlc.uncertainty_limit().max(meta.read_timestamp);
+                state.moves += 1;
+                state.forget_reads();
+            }
+            Err(error) => _ = state.failure.get_or_insert(error.into()),
+        }
+        true
+    }
+
+    /// Shows that the checks hold at the snapshot, which is where the commit is to be.
+    pub(super) async fn verify_checks(&self) -> Result<(), Error> {
+        let (meta, refreshes) = {
+            let state = self.state.lock();
+            if state.checks.is_empty() || mutation::is(Mutant::ChecksNotVerified) {
+                return Ok(());
+            }
+            (state.meta.clone(), state.checks.refreshes(state.meta.read_timestamp))
+        };
+        match Box::pin(self.send_refreshes(&meta, refreshes)).await {
+            Ok(()) => {
+                self.state.lock().checks.hold_at(meta.read_timestamp);
+                Ok(())
+            }
+            Err(KvError::RefreshFailed(found)) => {
+                let changed = Some(found.key.clone());
+                Err(self.fail(Error::Retry(Box::new(Conflict {
+                    changed,
+                    ..Conflict::new(RetryReason::CheckOutdated, found)
+                }))))
+            }
+            Err(other) => Err(self.fail(other.into())),
+        }
+    }
+}
+
+impl State {
+    pub(super) fn is_serializable(&self) -> bool {
+        self.meta.isolation() == Isolation::Serializable
+    }
+
+    pub(super) fn forget_reads(&mut self) {
+        self.reads.clear();
+        self.statement_reads.clear();
+    }
+}

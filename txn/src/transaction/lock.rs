@@ -1,0 +1,135 @@
+//! Replicated locks: those that a client asks for by name, and may rely on.
+//!
+//! Taking one costs a round of consensus. It survives whatever happens to its range, and goes with its transaction, with a savepoint
+//! that is rolled back to, or by [`Transaction::unlock`]. Nobody takes it away by priority; only a coordinator that stays silent loses
+//! it, and its transaction then commits nothing.
+
+use bytes::Bytes;
+use clock::Timestamp;
+use kv::api::{AcquireLock, KvError, LockStrength, Request, RequestKind, SequenceSpan};
+
+use super::refresh::Attempts;
+use super::{State, Transaction};
+use crate::Error;
+use crate::spans::point;
+
+/// What to do about a key that another transaction holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitPolicy {
+    /// Wait, for as long as the lock timeout allows.
+    Wait,
+    /// Fail with [`Error::LockTimeout`].
+    NoWait,
+    /// The same, and also where it was written after this snapshot: for a caller that will pass over it.
+    Skip(Timestamp),
+}
+
+/// The locks of one call of [`Transaction::lock`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldLocks {
+    sequence: u32,
+}
+
+/// Unless it is defused, takes its number out of those that count: a lock that its request may yet take is then not mistaken for one
+/// that is asked for later.
+struct Unanswered<'t>(&'t Transaction, u32);
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        self.0.state.lock().ignore(self.1);
+    }
+}
+
+impl Transaction {
+    /// Locks keys, which need not exist. After an error some of them may be locked.
+    ///
+    /// # Errors
+    /// As [`Transaction::get`] with a lock. After [`Error::LockTimeout`], which names the key, and after
+    /// [`Error::Deadlock`] the transaction can go on.
+    pub async fn lock(&self, keys: &[Bytes], strength: LockStrength, policy: WaitPolicy) -> Result<HeldLocks, Error> {
+        if self.historical {
+            return Err(Error::ReadOnly);
+        }
+        let cap_bytes = self.gateway.settings.intent_span_bytes;
+        let sequence = {
+            let mut state = self.state.lock();
+            state.check_active()?;
+            let Some(first) = keys.first() else { return Ok(HeldLocks { sequence: state.next_sequence() }) };
+            state.anchor_at(first);
+            keys.iter().for_each(|key| state.replicated_locks.insert(point(key.clone()), cap_bytes));
+            self.keep_alive(&mut state);
+            state.next_sequence()
+        };
+        let skip_if_written_after = if let WaitPolicy::Skip(snapshot) = policy { Some(snapshot) } else { None };
+        let acquire = |key: &Bytes| {
+            let lock = AcquireLock { key: key.clone(), strength: strength as i32, sequence, skip_if_written_after };
+            Request::from(RequestKind::AcquireLock(lock))
+        };
+        let (unanswered, mut attempts) = (Unanswered(self, sequence), Attempts::default());
+        loop {
+            let (mut header, moves) = self.open(LockStrength::None, Vec::new)?;
+            header.no_wait = policy != WaitPolicy::Wait;
+            match self.send(header, keys.iter().map(acquire).collect()).await {
+                Ok(response) => {
+                    self.state.lock().absorb(&response);
+                    std::mem::forget(unanswered);
+                    return Ok(HeldLocks { sequence });
+                }
+                // Whoever gives up waiting has broken the circle; what it holds, it may keep.
+                Err(error @ KvError::Deadlock(_)) => return Err(error.into()),
+                Err(error @ KvError::LockUnavailable(_)) if policy != WaitPolicy::Wait => return Err(error.into()),
+                Err(error) => {
+                    if matches!(error, KvError::WriteTooOld(_)) {
+                        // It has them for the time being, unreplicated.
+                        let mut state = self.state.lock();
+                        keys.iter().for_each(|key| state.locks.insert(point(key.clone()), cap_bytes));
+                        state.lock_requests_open += 1;
+                    }
+                    self.recover(error, moves, &mut attempts).await?;
+                }
+            }
+        }
+    }
+
+    /// Releases a lock before the end. REQUIRES: no other call has left a lock of the same strength on the key.
+    ///
+    /// # Errors
+    /// Those of the range. The lock may then stay until the end.
+    pub async fn unlock(&self, key: Bytes, HeldLocks { sequence }: HeldLocks) -> Result<(), Error> {
+        let request = {
+            let mut state = self.state.lock();
+            state.ignore(sequence);
+            state.going_back(point(key))
+        };
+        self.send(self.gateway.header(None), vec![request]).await?;
+        Ok(())
+    }
+
+    /// Says that another transaction has the same client, and so waits whenever this one does. Deadlocks are then found through the
+    /// locks that the other one has now or, if it has a replicated one, ever will.
+    pub fn set_companion(&self, companion: &Transaction) {
+        let meta = companion.state.lock().meta.clone();
+        self.state.lock().companion = Some(Box::new(meta));
+    }
+
+    /// Why it cannot go on, as far as its coordinator has heard: another may have ended it.
+    pub fn failure(&self) -> Option<Error> {
+        self.state.lock().failure.clone()
+    }
+}
+
+impl State {
+    /// One number does not count.
+    fn ignore(&mut self, sequence: u32) {
+        let ignored = &mut self.meta.ignored;
+        let at = ignored.partition_point(|span| span.above < sequence);
+        ignored.insert(at, SequenceSpan { above: sequence - 1, through: sequence });
+        ignored.dedup_by(|next, before| {
+            let touches = next.above <= before.through;
+            if touches {
+                before.through = before.through.max(next.through);
+            }
+            touches
+        });
+    }
+}
