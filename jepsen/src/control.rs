@@ -14,6 +14,7 @@
 //! | monotonic | a number given twice | a number given twice | nothing |
 //! | comments, long-fork, scan | what is seen by several statements is of several moments | nothing | nothing |
 //! | counter, ddl, sequential, set, triples | nothing: each statement stands by itself, or is not undone by half | nothing | nothing |
+//! | foreign-keys, weak-counter | nothing: they choose their levels themselves | nothing | nothing |
 //!
 //! What *must* be found decides the exit status, as does what must not.
 
@@ -132,14 +133,22 @@ pub async fn run(arguments: &ControlArguments) -> Result<()> {
     Ok(())
 }
 
-fn judge(verdict: &Verdict, workload: &str, isolation: Isolation) -> Result<()> {
-    let (must, may) = expected(workload, isolation);
-    let names = verdict.names();
+/// Fails unless all that was found is something that the level permits.
+pub(crate) fn check_permitted(verdict: &Verdict, workload: &str, isolation: Isolation) -> Result<()> {
+    /// Write cycles, and reads of what is not committed.
+    const NEVER: [&str; 2] = ["G0", "G1"];
     ensure!(verdict.unknown.is_empty(), "the checker cannot tell");
-    let foreign = |name: &&&str| !may.iter().any(|allowed| name.starts_with(allowed));
-    if let Some(name) = names.iter().find(foreign) {
-        bail!("{name} must not be there");
+    let is_among = |name: &str, beginnings: &[&str]| beginnings.iter().any(|beginning| name.starts_with(beginning));
+    let may = expected(workload, isolation).1;
+    match verdict.names().into_iter().find(|name| is_among(name, &NEVER) || !is_among(name, may)) {
+        Some(name) => bail!("{name} must not be there"),
+        None => Ok(()),
     }
+}
+
+fn judge(verdict: &Verdict, workload: &str, isolation: Isolation) -> Result<()> {
+    check_permitted(verdict, workload, isolation)?;
+    let (must, names) = (expected(workload, isolation).0, verdict.names());
     let found = |wanted: &&str| names.iter().any(|name| name.starts_with(wanted));
     ensure!(must.is_empty() || must.iter().any(found), "one of {must:?} must be found, or the workload is blind");
     Ok(())

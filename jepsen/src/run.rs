@@ -16,8 +16,9 @@ use clap::Args;
 use pgwire_server::cli::parse_duration;
 
 use crate::checker::Verdict;
-use crate::client::{Database, ProcessDatabase, UrlDatabase};
+use crate::client::{AtIsolation, Database, Isolation, ProcessDatabase, UrlDatabase};
 use crate::cluster::{Cluster, ClusterConfig, Confinement, Namespaces, Volume};
+use crate::control::check_permitted;
 use crate::history::{History, Recorder};
 use crate::nemesis::{self, Fault, Plan};
 use crate::report;
@@ -41,6 +42,9 @@ pub struct RunArguments {
     /// What is done to the cluster meanwhile.
     #[arg(long, value_enum, default_value = "none")]
     pub nemesis: Fault,
+    /// The level that clients ask for. Below serializable, what that permits is reported and is no failure.
+    #[arg(long, value_enum, default_value = "serializable", conflicts_with = "url")]
+    pub isolation: Isolation,
     /// How many nodes.
     #[arg(long, default_value_t = 5)]
     pub nodes: usize,
@@ -101,15 +105,16 @@ pub async fn run(arguments: &RunArguments) -> Result<()> {
         report::write(output, &title, &history, &verdict)?;
     }
     println!("{} under {}: {verdict}", arguments.workload, arguments.nemesis.name());
-    ensure!(
-        verdict.is_valid(),
-        "not valid; again with: jepsen run --workload {} --nemesis {} --nodes {} --seed {seed}{}",
-        arguments.workload,
-        arguments.nemesis.name(),
-        arguments.nodes,
-        if arguments.containers { " --containers" } else { "" }
-    );
-    Ok(())
+    check_permitted(&verdict, &arguments.workload, arguments.isolation).with_context(|| {
+        format!(
+            "not valid; again with: jepsen run --workload {} --nemesis {} --isolation {} --nodes {} --seed {seed}{}",
+            arguments.workload,
+            arguments.nemesis.name(),
+            arguments.isolation.sql().replace(' ', "-"),
+            arguments.nodes,
+            if arguments.containers { " --containers" } else { "" }
+        )
+    })
 }
 
 async fn on_url(workload: &dyn Workload, url: &str, load: Load) -> Result<(History, Verdict)> {
@@ -138,11 +143,12 @@ async fn on_cluster(workload: &dyn Workload, arguments: &RunArguments, load: Loa
     if plan.fault.cuts_links() {
         println!("links are cut by {}", cluster.cutter());
     }
-    let database = ProcessDatabase::of(&cluster);
+    let (inner, isolation) = (&ProcessDatabase::of(&cluster), arguments.isolation);
+    let database = AtIsolation { inner, isolation, dialect: inner.dialect() };
     let recorder = Recorder::new();
     let broken = nemesis::run(&mut cluster, plan, &recorder);
     let result = workload::drive(workload, &database, load, &recorder, broken).await;
-    if !result.as_ref().is_ok_and(|(_, verdict)| verdict.is_valid()) {
+    if !result.as_ref().is_ok_and(|(_, verdict)| check_permitted(verdict, workload.name(), isolation).is_ok()) {
         cluster.print_logs();
         drop(cluster);
         println!("data and logs are kept in {}", directory.display());

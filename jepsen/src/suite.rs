@@ -16,6 +16,7 @@ mod hibernation;
 mod hostile;
 mod limits;
 mod load;
+mod locks;
 mod losses;
 mod memory;
 mod rebalance;
@@ -73,6 +74,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("asyncpg", |cluster, _| Box::pin(drivers::check(cluster, "asyncpg_check.py"))),
     ("sqlalchemy", |cluster, _| Box::pin(drivers::check(cluster, "sqlalchemy_check.py"))),
     ("differential against PostgreSQL", |cluster, _| Box::pin(differential::check(cluster))),
+    ("isolation levels beside PostgreSQL's", |cluster, _| Box::pin(differential::isolation(cluster))),
     ("the corpus of SQL", |cluster, _| Box::pin(corpus::check(cluster))),
     ("garbage on the ports", |cluster, _| Box::pin(hostile::garbage(cluster))),
     ("oversized messages", |cluster, _| Box::pin(hostile::oversized(cluster))),
@@ -90,6 +92,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("bank under kill -9", |cluster, _| Box::pin(faults::bank_under_kill(cluster))),
     ("register under SIGSTOP", |cluster, _| Box::pin(faults::register_under_pause(cluster))),
     ("bank under partition", |cluster, _| Box::pin(faults::bank_under_partition(cluster))),
+    ("locks outlive their leaseholder", |cluster, _| Box::pin(locks::check(cluster))),
     ("splits at once", |_, arguments| Box::pin(splits::at_once(arguments.clusters))),
     ("definitions are stopped", |_, _| Box::pin(definitions::stopped())),
     ("a minority refuses", |cluster, _| Box::pin(limits::minority(cluster))),

@@ -4,8 +4,9 @@
 //! |---|---|---|
 //! | [`bank`] | move money between accounts | the total, at every read |
 //! | [`comments`] | insert blindly into tables in different ranges | no causal reverse: who sees one sees all before it |
-//! | [`counter`] | add to counters | no addition is lost or made twice |
+//! | [`counter`] | add to counters; as `weak-counter` at all isolation levels, and under locks on other rows | no addition is lost or made twice |
 //! | [`ddl`] | insert and update rows while columns and indexes come and go | no row misses a default or an index entry |
+//! | [`foreign_keys`] | insert and delete parents and children, at all isolation levels | no orphan, and no unique value twice |
 //! | [`long_fork`] | write keys, and read groups of them | all readers agree on an order of the writes |
 //! | [`monotonic`] | add the highest number plus one | numbers rise with real time |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
@@ -29,6 +30,7 @@ mod clients;
 pub mod comments;
 pub mod counter;
 pub mod ddl;
+pub mod foreign_keys;
 pub mod long_fork;
 pub mod monotonic;
 pub mod register;
@@ -90,6 +92,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("comments", || Box::new(comments::Comments::default())),
     ("counter", || Box::new(counter::Counters::default())),
     ("ddl", || Box::new(ddl::SchemaChange)),
+    ("foreign-keys", || Box::new(foreign_keys::ForeignKeys)),
     ("long-fork", || Box::new(long_fork::LongFork::default())),
     ("monotonic", || Box::new(monotonic::Monotonic::default())),
     ("register", || Box::new(register::Registers::default())),
@@ -98,6 +101,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("sequential", || Box::new(sequential::Sequential::default())),
     ("set", || Box::new(set::Set)),
     ("triples", || Box::new(triples::Triples)),
+    ("weak-counter", || Box::new(counter::Counters { is_weak: true, ..Default::default() })),
     ("write-skew", || Box::new(write_skew::WriteSkew)),
 ];
 

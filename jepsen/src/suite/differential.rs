@@ -54,6 +54,13 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     Ok(format!("{said}; {}", compare_random(cluster, &postgres, 1).await?))
 }
 
+/// Sessions that take turns, at each isolation level.
+pub(super) async fn isolation(cluster: &mut Cluster) -> Result<String> {
+    let postgres = start_postgres(cluster, "isolation").await?;
+    let scenarios = concat!(env!("CARGO_MANIFEST_DIR"), "/isolation").to_owned();
+    drivers::run("isolation.py", ports(cluster, &postgres).into_iter().chain([scenarios]), BOUND).await
+}
+
 async fn compare_random(cluster: &Cluster, postgres: &Server, seed: u64) -> Result<String> {
     let which = [seed, STATEMENTS_A_SEED].map(|number| number.to_string());
     drivers::run("random_queries.py", ports(cluster, postgres).into_iter().chain(which), BOUND).await

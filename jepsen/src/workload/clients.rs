@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::Load;
 use crate::checker::Verdict;
-use crate::client::{Client, Database, Failure, Rows, run_all_anywhere, run_anywhere};
+use crate::client::{Client, Database, Failure, Isolation, Rows, run_all_anywhere, run_anywhere};
 use crate::history::{History, Kind, Recorder};
 
 /// An operation to be done.
@@ -117,6 +117,14 @@ impl<'a> Transaction<'a> {
         Ok(transaction)
     }
 
+    /// Begins one at a level that [`any_level`] has drawn.
+    pub async fn begin_at(client: &'a mut dyn Client, level: &Value) -> Result<Self, Trouble> {
+        let mut transaction = Transaction::begin(client).await?;
+        let level = level.as_str().expect("a level is drawn by its name");
+        transaction.run(&format!("SET TRANSACTION ISOLATION LEVEL {level}")).await?;
+        Ok(transaction)
+    }
+
     /// Runs a statement. Whatever goes wrong, the transaction has not happened, since nobody will commit it.
     pub async fn run(&mut self, sql: &str) -> Result<Rows, Trouble> {
         self.client.run(sql).await.map_err(|failure| Trouble { failure, is_definite: true })
@@ -128,6 +136,15 @@ impl<'a> Transaction<'a> {
 
     pub async fn commit(self) -> Result<(), Trouble> {
         Ok(self.client.run("COMMIT").await.map(drop)?)
+    }
+}
+
+/// An isolation level, as SQL has it; mostly the weakest.
+pub(super) fn any_level(random: &Random) -> &'static str {
+    match random.range(0, 4) {
+        0 => Isolation::Serializable.sql(),
+        1 => Isolation::RepeatableRead.sql(),
+        _ => Isolation::ReadCommitted.sql(),
     }
 }
 

@@ -2,6 +2,14 @@
 //!
 //! An addition is an UPDATE of one statement, which a gateway may well try again when an answer is lost: it must not count twice.
 //! A read lies between what was acknowledged before it began and what was asked for before it ended.
+//!
+//! As `weak-counter`, an addition is a transaction at any isolation level, in one of the ways that PostgreSQL's users rely on:
+//!
+//! | counter | how | what keeps it right |
+//! |---|---|---|
+//! | 0, 3, … | `SET n = n + …` | the lock on the row; when that is lost with a lease, the first committer wins |
+//! | 1, 4, … | the same, of a value that a join has read | the statement is executed again when the row has changed |
+//! | 2, 5, … | read, then written, under FOR UPDATE of a row in another table | that lock alone, whatever happens to its range |
 
 use std::collections::BTreeMap;
 
@@ -9,7 +17,7 @@ use async_trait::async_trait;
 use clock::Random;
 use serde_json::{Value, json};
 
-use super::clients::{self, Clients, Done, Step, Trouble, number};
+use super::clients::{self, Clients, Done, Step, Transaction, Trouble, any_level, number};
 use super::{Load, Workload};
 use crate::checker::Verdict;
 use crate::client::{Client, Database, Failure, Rows, run_anywhere, split};
@@ -20,11 +28,13 @@ use crate::history::{Event, History, Kind, Operation, Recorder};
 pub struct Counters {
     /// How many.
     pub keys: u64,
+    /// Additions are transactions at any isolation level.
+    pub is_weak: bool,
 }
 
 impl Default for Counters {
     fn default() -> Self {
-        Counters { keys: 6 }
+        Counters { keys: 6, is_weak: false }
     }
 }
 
@@ -33,16 +43,19 @@ const READ_ALL: &str = "SELECT id, n FROM counters ORDER BY id";
 #[async_trait]
 impl Workload for Counters {
     fn name(&self) -> &'static str {
-        "counter"
+        if self.is_weak { "weak-counter" } else { "counter" }
     }
 
     async fn set_up(&self, database: &dyn Database) -> Result<(), Failure> {
-        run_anywhere(database, "DROP TABLE IF EXISTS counters").await?;
-        run_anywhere(database, "CREATE TABLE IF NOT EXISTS counters (id int PRIMARY KEY, n bigint NOT NULL)").await?;
-        split(database, "counters", self.keys / 2).await?;
-        let rows: Vec<String> = (0..self.keys).map(|key| format!("({key}, 0)")).collect();
-        let insert = format!("INSERT INTO counters VALUES {} ON CONFLICT DO NOTHING", rows.join(", "));
-        run_anywhere(database, &insert).await?;
+        for table in ["counters"].into_iter().chain(self.is_weak.then_some("guards")) {
+            run_anywhere(database, &format!("DROP TABLE IF EXISTS {table}")).await?;
+            let create = format!("CREATE TABLE IF NOT EXISTS {table} (id int PRIMARY KEY, n bigint NOT NULL)");
+            run_anywhere(database, &create).await?;
+            split(database, table, self.keys / 2).await?;
+            let rows: Vec<String> = (0..self.keys).map(|key| format!("({key}, 0)")).collect();
+            let insert = format!("INSERT INTO {table} VALUES {} ON CONFLICT DO NOTHING", rows.join(", "));
+            run_anywhere(database, &insert).await?;
+        }
         Ok(())
     }
 
@@ -113,7 +126,8 @@ impl Clients for Counters {
         if random.chance(0.1) {
             return Step { f: "read", value: Value::Null };
         }
-        Step { f: "add", value: json!([random.range(0, self.keys), random.range(1, 4)]) }
+        let (key, by) = (random.range(0, self.keys), random.range(1, 4));
+        Step { f: "add", value: if self.is_weak { json!([key, by, any_level(random)]) } else { json!([key, by]) } }
     }
 
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
@@ -121,7 +135,24 @@ impl Clients for Counters {
             return Ok(Done::Ok(counts(&client.run(READ_ALL).await?)));
         }
         let (key, by) = (&step.value[0], &step.value[1]);
-        client.run(&format!("UPDATE counters SET n = n + {by} WHERE id = {key}")).await?;
+        let add = format!("UPDATE counters SET n = n + {by} WHERE id = {key}");
+        if !self.is_weak {
+            client.run(&add).await?;
+            return Ok(Done::Ok(step.value.clone()));
+        }
+        let mut transaction = Transaction::begin_at(client, &step.value[2]).await?;
+        let update = match key.as_u64().map(|key| key % 3) {
+            Some(0) => add,
+            Some(1) => format!("UPDATE counters c SET n = c.n + {by} FROM guards g WHERE c.id = {key} AND g.id = c.id"),
+            _ => {
+                transaction.run(&format!("SELECT n FROM guards WHERE id = {key} FOR UPDATE")).await?;
+                let read = transaction.run(&format!("SELECT n FROM counters WHERE id = {key}")).await?;
+                let n = read.first().and_then(|row| number(row, 0)).unwrap_or(0);
+                format!("UPDATE counters SET n = {n} + {by} WHERE id = {key}")
+            }
+        };
+        transaction.run(&update).await?;
+        transaction.commit().await?;
         Ok(Done::Ok(step.value.clone()))
     }
 }

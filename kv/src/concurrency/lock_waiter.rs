@@ -93,7 +93,7 @@ impl LockWaiter<'_> {
         let mut pause = self.push_delay;
         let mut seen_cycle: Option<Vec<u64>> = None;
         if batch.header.no_wait {
-            return self.push_once(&blocked).await;
+            return self.push_once(&blocked, batch).await;
         }
         loop {
             let patience = if blocked.pushes { pause } else { pause.max(FOLLOWERS_PAUSE) };
@@ -106,7 +106,7 @@ impl LockWaiter<'_> {
                 pause = self.push_delay;
                 continue;
             }
-            if blocked.pushes && self.push_holder(&blocked).await == Pushed::Cleared {
+            if blocked.pushes && self.push_holder(&blocked, batch).await == Pushed::Cleared {
                 return Ok(());
             }
             let mut next = None;
@@ -127,16 +127,18 @@ impl LockWaiter<'_> {
     }
 
     /// For a request that does not wait: only what is left over from the dead is cleared away.
-    async fn push_once(&self, blocked: &Blocked) -> Result<(), KvError> {
-        if self.push_holder(blocked).await == Pushed::Cleared {
+    async fn push_once(&self, blocked: &Blocked, batch: &BatchRequest) -> Result<(), KvError> {
+        if self.push_holder(blocked, batch).await == Pushed::Cleared {
             return Ok(());
         }
         Err(KvError::LockUnavailable(blocked.conflict()))
     }
 
-    async fn push_holder(&self, blocked: &Blocked) -> Pushed {
+    async fn push_holder(&self, blocked: &Blocked, batch: &BatchRequest) -> Pushed {
         let Some(holder) = blocked.holders.first() else { return Pushed::StillThere };
-        let push_to = push_target(&self.queued.request, holder);
+        // A batch without a timestamp reads at a later one each time: no holder is ever moved far enough for it.
+        let has_timestamp = batch.header.txn.is_some() || !batch.header.read_timestamp.is_min();
+        let push_to = if has_timestamp { push_target(&self.queued.request, holder) } else { Timestamp::MIN };
         // A lock that a client has asked for by name is not taken from it by whoever has the higher priority.
         let may_outrank = !push_to.is_min() || holder.holding.replicated == LockStrength::None;
         let push = PushTxn {
