@@ -15,10 +15,6 @@ pub(super) fn register(r: &mut Registry) {
     for ty in [PgType::Timestamp, PgType::TimestampTz] {
         r.set("generate_series", &[ty, ty, PgType::Interval].map(Arg::Is), Ret::Is(ty), series).stable();
     }
-    // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
-    r.set("pg_partition_ancestors", &[Arg::Is(PgType::Regclass)], Ret::Is(PgType::Regclass), |_, _| {
-        Ok(Box::new(std::iter::empty()))
-    });
 }
 
 fn series(call: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {

@@ -1,6 +1,6 @@
-//! Functions on the session and on types.
+//! Functions on the session, on types and on relations.
 
-use PgType::{Bool, Int4, Name, Regtype, Text, Uuid};
+use PgType::{Bool, Int4, Name, Regclass, Regtype, Text, Uuid};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
@@ -33,6 +33,8 @@ pub(super) fn register(r: &mut Registry) {
         .stable();
     r.polymorphic("pg_typeof", &[Arg::Any], Ret::Is(Regtype), |call, _| Ok(Datum::Oid(call.types[0].oid())))
         .called_on_null();
+    // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
+    r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
     r.strict("current_setting", &[Text], Text, |call, a| setting(&call.context.session.settings, &a[0], false))
         .stable();
     r.strict("current_setting", &[Text, Bool], Text, |call, a| {
