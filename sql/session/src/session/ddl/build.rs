@@ -21,7 +21,7 @@ use sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConst
 
 use super::free_name;
 use super::index_definition::{Element, IndexDefinition, refuse_unenforced};
-use super::kept::{bare_draft, draft, for_each_part, functions, kept};
+use super::kept::{as_condition, bare_draft, draft, for_each_part, functions, kept};
 use super::sequence::sequence_of_column;
 use super::user_type::{check_indexable, is_pseudo_type};
 use crate::session::Session;
@@ -308,6 +308,7 @@ impl TableBuilder<'_> {
     }
 
     fn predicate_column(&mut self, predicate: &Expr) -> Result<u32, SqlError> {
+        let predicate = &as_condition(predicate);
         let ty =
             Binder::immutable(functions(&self.context), &bare_draft(&self.table), predicate, "index predicate")?.ty;
         if ty.base != PgType::Bool {

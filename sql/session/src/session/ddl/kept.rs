@@ -98,3 +98,23 @@ pub(super) fn for_each_part(expr: &mut Expr, mut visit: impl FnMut(&mut Expr)) {
         ControlFlow::<Infallible>::Continue(())
     });
 }
+
+/// A condition that is of the type boolean wherever it is bound: a bare NULL or string would be taken for text.
+pub(super) fn as_condition(condition: &Expr) -> Expr {
+    let mut bare = condition;
+    while let Expr::Nested(inner) = bare {
+        bare = inner;
+    }
+    match bare {
+        Expr::Value(literal) if !matches!(literal.value, ast::Value::Boolean(_) | ast::Value::Number(..)) => {
+            Expr::Cast {
+                kind: ast::CastKind::DoubleColon,
+                expr: Box::new(bare.clone()),
+                data_type: ast::DataType::Boolean,
+                array: false,
+                format: None,
+            }
+        }
+        _ => condition.clone(),
+    }
+}
