@@ -14,6 +14,7 @@
 
 mod admin;
 mod checker;
+mod clocks;
 mod departure;
 mod explain;
 mod fence;
@@ -49,6 +50,7 @@ use tokio::sync::{oneshot, watch};
 
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
+pub use clocks::{ClockInfo, Solitude, error_bound};
 pub use explain::DecisionInfo;
 pub use sessions::SessionLookup;
 pub use zones::Conformance;
@@ -201,6 +203,7 @@ pub(crate) struct Shared {
     /// Held over the engine's write, so that none is overwritten by an older one.
     hints: tokio::sync::Mutex<Hints>,
     draining: AtomicBool,
+    solitude: Solitude,
     /// Whether it was asked to drain, and go on without clients.
     drain_asked: watch::Sender<bool>,
     /// Why the node's clock is fenced, once it is.
@@ -267,6 +270,7 @@ impl Node {
             protected: Mutex::default(),
             hints: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
+            solitude: Solitude::default(),
             drain_asked: watch::Sender::new(false),
             fenced: watch::Sender::new(None),
         });

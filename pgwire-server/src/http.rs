@@ -131,6 +131,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         hibernating: count(status.hibernating),
         disk_free_bytes: i64::try_from(status.free_bytes).unwrap_or(i64::MAX),
         live_nodes: count(live_nodes),
+        clock_error: status.clock_error,
         clock_fenced: status.clock_fault.is_some().into(),
         checks: [
             ("consistent", as_gauge(status.checks.consistent)),

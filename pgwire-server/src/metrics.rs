@@ -30,6 +30,7 @@ pub struct Metrics {
     live_nodes: Gauge<i64, std::sync::atomic::AtomicI64>,
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
+    clock_error: Gauge<f64, AtomicU64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -70,6 +71,8 @@ pub struct Readings {
     pub checks: [(&'static str, i64); 3],
     /// 1 while the node does not serve for its clock's sake.
     pub clock_fenced: i64,
+    /// How far its clock may be off.
+    pub clock_error: Duration,
 }
 
 impl Metrics {
@@ -93,6 +96,7 @@ impl Metrics {
             live_nodes: Gauge::default(),
             checks: Family::default(),
             clock_fenced: Gauge::default(),
+            clock_error: Gauge::default(),
             registry: Mutex::new(Registry::default()),
         };
         registry.register("sql_connections", "Open SQL connections", metrics.connections.clone());
@@ -138,6 +142,7 @@ impl Metrics {
             "1 while the node serves nothing since its clock must not be relied on",
             metrics.clock_fenced.clone(),
         );
+        registry.register("clock_error_seconds", "Half of what a commit waits, at most", metrics.clock_error.clone());
         *metrics.registry.lock() = registry;
         Arc::new(metrics)
     }
@@ -177,6 +182,7 @@ impl Metrics {
         self.disk_free_bytes.set(readings.disk_free_bytes);
         self.live_nodes.set(readings.live_nodes);
         self.clock_fenced.set(readings.clock_fenced);
+        self.clock_error.set(readings.clock_error.as_secs_f64());
         for (result, count) in readings.checks.into_iter().filter(|(result, _)| !result.is_empty()) {
             self.checks.get_or_create(&CheckLabel { result }).set(count);
         }

@@ -13,6 +13,7 @@ pub mod cluster_view;
 mod runtimes;
 mod sql_port;
 mod storage;
+mod time;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -42,6 +43,7 @@ use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
 pub use runtimes::Runtimes;
 pub(crate) use storage::Storage;
+pub use time::{MeasuredByDaemon, NodeTime, UNKEPT_CLOCK_ERROR};
 
 /// How long a node that cannot go on may take to end: an engine that failed may never let go of a thread.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(3);
@@ -69,9 +71,7 @@ pub struct NodeOptions {
     /// Where it stands.
     pub locality: Locality,
     /// Its clock.
-    pub time: Arc<dyn TimeSource>,
-    /// The bound on every node's clock error.
-    pub max_clock_error: Duration,
+    pub time: Arc<NodeTime>,
     /// The numbers of the layers below SQL.
     pub settings: kv::Settings,
     /// What its statements and sessions may hold together.
@@ -130,9 +130,10 @@ impl StartingNode {
     pub async fn open(options: NodeOptions, runtimes: &Runtimes) -> Result<StartingNode> {
         let scope = |runtime: &Runtime| Tasks::on(runtime.handle().clone()).scope();
         let (raft, clients, queries) = (scope(&runtimes.raft), scope(&runtimes.clients), scope(&runtimes.queries));
-        let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&options.time)));
-        let time = clock.clone().map_or_else(|| Arc::clone(&options.time), |clock| clock as Arc<dyn TimeSource>);
-        let (path, error, cache_bytes) = (options.data.clone(), options.max_clock_error, options.cache_bytes);
+        let time: Arc<dyn TimeSource> = options.time.clone();
+        let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&time)));
+        let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
+        let (path, error, cache_bytes) = (options.data.clone(), options.time.max_error(), options.cache_bytes);
         let mut storage = raft.blocking(move || Storage::open(&path, time, error, cache_bytes)).await?;
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), GrpcConfig::default());
         let bound = transport.serve(options.rpc_addr).await;
@@ -205,7 +206,8 @@ impl StartingNode {
             waiting,
         };
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
-        let sql = start_sql(&kv, &self.clients, &self.queries, &self.random, self.options.sql_memory_bytes).await?;
+        let (time, memory_bytes) = (self.options.time, self.options.sql_memory_bytes);
+        let sql = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory_bytes).await?;
         let shared = Arc::new(Shared {
             sql,
             cancels: CancelRegistry::new(kv.node_id(), self.random.fork("cancel")),
@@ -244,11 +246,13 @@ async fn drain(kv: Arc<Node>, clients: Arc<Shared>) {
 /// Transactions and SQL over a node's ranges.
 async fn start_sql(
     kv: &Node,
+    time: &Arc<NodeTime>,
     clients: &Tasks,
     queries: &Tasks,
     random: &Random,
     memory_bytes: usize,
 ) -> Result<SqlNode> {
+    time.learn_of(kv).await;
     let database = txn::Database::new(
         kv.sender(),
         Arc::clone(kv.hlc()),
@@ -259,7 +263,7 @@ async fn start_sql(
     );
     let sql = SqlNode::start(SqlNodeConfig {
         database,
-        cluster: cluster_view::of(&kv.admin()),
+        cluster: cluster_view::with_time(&kv.admin(), time),
         node_id: kv.node_id(),
         tasks: clients.clone(),
         query_tasks: queries.clone(),

@@ -4,17 +4,11 @@
 use std::time::Duration;
 
 use clock::Random;
-use sql::{Session, SqlError, SqlNode, SqlSettings};
+use sql::{Session, SqlError};
 
 mod support;
 
-use support::{in_runtime, run, session};
-
-async fn nodes() -> Vec<SqlNode> {
-    let settings =
-        SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, dropped_poll_ms: 20, ..SqlSettings::default() };
-    support::nodes(2, 11, settings).await
-}
+use support::{in_runtime, run, session, two_nodes};
 
 /// Runs the statements in a transaction, and lets others run between them.
 async fn transact(session: &mut Session, statements: &[String], pause: Duration) -> Result<(), SqlError> {
@@ -54,7 +48,7 @@ fn of_two_transactions_that_break_a_constraint_together_one_commits() {
         ("CREATE TABLE t (n int, r int4range, EXCLUDE USING gist (r WITH &&))".into(), one, other),
     ] {
         in_runtime(async {
-            let nodes = nodes().await;
+            let nodes = two_nodes().await;
             let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
             run(&mut a, &tables).await.expect("created");
             let (statements, pause) = ([first.to_owned(), second.to_owned()], Duration::from_millis(30));
@@ -75,7 +69,7 @@ fn of_two_transactions_that_break_a_constraint_together_one_commits() {
 fn no_child_is_left_without_its_parent() {
     for action in ["", "ON DELETE CASCADE ON UPDATE CASCADE", "ON DELETE SET NULL DEFERRABLE INITIALLY DEFERRED"] {
         in_runtime(async {
-            let nodes = nodes().await;
+            let nodes = two_nodes().await;
             let mut judge = session(&nodes[0]).await;
             let tables = format!(
                 "CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (id int PRIMARY KEY, p int REFERENCES p {action})"
@@ -119,7 +113,7 @@ fn no_child_is_left_without_its_parent() {
 #[test]
 fn a_foreign_key_that_one_node_adds_the_other_keeps() {
     in_runtime(async {
-        let nodes = nodes().await;
+        let nodes = two_nodes().await;
         let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
         let tables = "CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int); INSERT INTO p VALUES (1), (2)";
         run(&mut a, tables).await.expect("created");
@@ -142,7 +136,7 @@ fn a_foreign_key_that_one_node_adds_the_other_keeps() {
 #[test]
 fn a_row_that_is_locked_for_update_makes_its_writers_wait() {
     in_runtime(async {
-        let nodes = nodes().await;
+        let nodes = two_nodes().await;
         let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
         run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)")
             .await

@@ -55,6 +55,14 @@ impl ClusterView for OneRange {
             requests: Some(12),
         }]
     }
+    async fn clocks(&self) -> Vec<sql::ClockView> {
+        let (source, error_bound) = (Some("kernel"), Some(Duration::from_micros(1_500)));
+        vec![
+            sql::ClockView { node_id: 1, source, error_bound, offset_ns: Some(0) },
+            sql::ClockView { node_id: 2, source: None, error_bound, offset_ns: Some(-250_000) },
+            sql::ClockView { node_id: 3, ..sql::ClockView::default() },
+        ]
+    }
     fn set_session_lookup(&self, _: sql::SessionLookup) {}
     async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
         None

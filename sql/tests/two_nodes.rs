@@ -3,24 +3,17 @@
 
 use std::time::Duration;
 
+use sql::SqlError;
 use sql::types::Datum;
-use sql::{SqlError, SqlNode, SqlSettings};
 
 mod support;
 
-use support::{in_runtime, run, session};
-
-async fn nodes() -> (SqlNode, SqlNode) {
-    let settings =
-        SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, dropped_poll_ms: 20, ..SqlSettings::default() };
-    let mut nodes = support::nodes(2, 11, settings).await;
-    (nodes.remove(0), nodes.remove(0))
-}
+use support::{in_runtime, run, session, two_nodes};
 
 #[test]
 fn what_one_node_creates_alters_and_drops_the_other_sees() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b) = (session(&one).await, session(&two).await);
         run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int)").await.expect("created");
         run(&mut b, "INSERT INTO t VALUES (1, 1), (2, 2)").await.expect("the table is known at once");
@@ -41,7 +34,7 @@ fn what_one_node_creates_alters_and_drops_the_other_sees() {
 #[test]
 fn a_table_in_use_is_not_altered_under_its_user() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b) = (session(&one).await, session(&two).await);
         run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int)").await.expect("created");
         run(&mut b, "BEGIN; INSERT INTO t VALUES (1, 1)").await.expect("inserted");
@@ -68,7 +61,7 @@ fn a_change_within_a_transaction_sees_the_rows_of_those_it_waited_for() {
         ("ALTER TABLE t ALTER COLUMN m SET NOT NULL", "23502"),
     ] {
         in_runtime(async {
-            let (one, two) = nodes().await;
+            let [one, two] = two_nodes().await;
             let (mut a, mut b, mut c) = (session(&one).await, session(&two).await, session(&two).await);
             let tables =
                 "CREATE TABLE t (id int PRIMARY KEY, n int, m int); CREATE TABLE u (id int PRIMARY KEY, n int)";
@@ -90,7 +83,7 @@ fn a_change_within_a_transaction_sees_the_rows_of_those_it_waited_for() {
 #[test]
 fn a_dead_node_blocks_nobody_for_long() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b) = (session(&one).await, session(&two).await);
         run(&mut a, "CREATE TABLE t (id int PRIMARY KEY)").await.expect("created");
         run(&mut b, "INSERT INTO t VALUES (1)").await.expect("inserted");
@@ -113,7 +106,7 @@ fn a_definition_knows_the_table_that_another_node_has_just_created() {
         ];
         for text in texts {
             // Anew each time: clearing a dropped table takes the past of the one range away from running transactions.
-            let (one, two) = nodes().await;
+            let [one, two] = two_nodes().await;
             let (mut a, mut b) = (session(&one).await, session(&two).await);
             run(&mut a, "CREATE TABLE t (n int)").await.expect("there is none yet");
             run(&mut b, text).await.expect(text);
@@ -126,7 +119,7 @@ fn a_definition_knows_the_table_that_another_node_has_just_created() {
 #[test]
 fn two_nodes_do_not_create_one_name_twice() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b) = (session(&one).await, session(&two).await);
         let text = "CREATE TABLE t (id int PRIMARY KEY)";
         let (left, right) = tokio::join!(run(&mut a, text), run(&mut b, text));
@@ -139,7 +132,7 @@ fn two_nodes_do_not_create_one_name_twice() {
 #[test]
 fn a_table_whose_past_is_read_is_not_cleared_under_its_reader() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b, mut c) = (session(&one).await, session(&two).await, session(&two).await);
         run(&mut a, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)").await.expect("made");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -173,7 +166,7 @@ fn a_table_whose_past_is_read_is_not_cleared_under_its_reader() {
 #[test]
 fn a_temporary_table_is_its_sessions_alone_and_goes_with_it() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b, mut c) = (session(&one).await, session(&two).await, session(&one).await);
         run(&mut a, "CREATE TEMP TABLE t AS SELECT 1").await.expect("created");
         run(&mut b, "CREATE TEMP TABLE t AS SELECT 2").await.expect("the name is free");

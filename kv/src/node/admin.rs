@@ -13,6 +13,7 @@ use raft_groups::{Class, NodeId};
 
 use super::Shared;
 use super::checker::{CheckCounts, CheckInfo};
+use super::clocks::{ClockInfo, error_bound};
 use super::explain::DecisionInfo;
 use super::sessions::SessionLookup;
 use super::zones::Conformance;
@@ -88,6 +89,8 @@ pub struct StatusInfo {
     pub failure: Option<String>,
     /// Why its clock is fenced: it serves nothing, and its process is about to end. `None` while it is not.
     pub clock_fault: Option<String>,
+    /// How far its clock may be off at the moment.
+    pub clock_error: Duration,
     /// It refuses writes, since its disk is full.
     pub disk_full: bool,
     /// It takes no clients any more, and hands its leases over.
@@ -109,6 +112,9 @@ pub trait Admin: Send + Sync + 'static {
 
     /// The nodes of the cluster, by ID.
     fn nodes(&self) -> Vec<NodeInfo>;
+
+    /// Their clocks, read now.
+    async fn clocks(&self) -> Vec<ClockInfo>;
 
     /// Splits the range that contains the key at the key, for good. Returns the new right range, 0 when the key is a boundary already.
     ///
@@ -312,6 +318,10 @@ impl Admin for Shared {
         self.measured_ranges(span).await
     }
 
+    async fn clocks(&self) -> Vec<ClockInfo> {
+        self.read_clocks().await
+    }
+
     async fn check_replicas(&self, span: Span) -> Result<Vec<CheckInfo>, KvError> {
         self.check_span(span).await
     }
@@ -415,6 +425,7 @@ impl Admin for Shared {
             actions: self.maintenance.actions(),
             underreplicated: held.iter().filter(|(_, held)| is_short(held)).count(),
             failure: self.store.failure(),
+            clock_error: error_bound(self.hlc.interval()),
             clock_fault: self.hlc.fault().map(|fault| fault.to_string()),
             disk_full: self.store.disk().is_full().is_some(),
             draining: self.draining.load(Ordering::SeqCst),

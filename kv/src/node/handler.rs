@@ -101,7 +101,8 @@ impl Shared {
             let words = format!("the cluster has format {FORMAT_VERSION}, the node that wants to join has {found}");
             return Err(KvError::invalid(words));
         }
-        let node_id = self.allocate(NODE_ID_COUNTER).await?;
+        self.solitude.end();
+        let node_id = self.count(NODE_ID_COUNTER, 1).await?;
         if node_id == self.identity.node_id || self.registry.nodes().contains(&node_id) {
             // A store that was founded half by an earlier version counts from the start: past what is taken.
             return Err(KvError::invalid(format!(
@@ -119,9 +120,9 @@ impl Shared {
         })
     }
 
-    /// The next number of a counter.
-    async fn allocate(&self, counter: &str) -> Result<u64, KvError> {
-        let increment = Increment { key: keys::counter(counter), by: 1 };
+    /// Adds to a counter, and answers what it comes to.
+    pub(super) async fn count(&self, counter: &str, by: i64) -> Result<u64, KvError> {
+        let increment = Increment { key: keys::counter(counter), by };
         let requests = vec![RequestKind::Increment(increment).into()];
         let response = self.router.send(BatchRequest { header: BatchHeader::default(), requests }).await?;
         match response.responses.into_iter().next().and_then(|response| response.kind) {

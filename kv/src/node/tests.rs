@@ -13,6 +13,7 @@ mod merges;
 mod recovery;
 mod scans;
 mod settings;
+mod solitude;
 mod spread;
 mod upkeep;
 mod zones;

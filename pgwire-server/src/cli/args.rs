@@ -207,9 +207,11 @@ pub(super) struct Start {
     #[arg(long, default_value = "")]
     pub locality: String,
     /// How far the clock may be off, at most. Each commit waits about twice as long as this before it is acknowledged;
-    /// lower it (5ms, 1ms) where a time daemon keeps the clocks that close. It must be the same on all nodes.
-    #[arg(long, default_value = "250ms", value_parser = parse_duration)]
-    pub clock_error: Duration,
+    /// it must be the same on all nodes. With `auto` a single node waits for nothing until another one joins it, the bound is the
+    /// kernel's where a daemon such as chrony measures the clock's error, and 250ms elsewhere; that is also what `auto` counts as
+    /// beside nodes that are given a number. Give 0 only where all nodes share one host, and always will.
+    #[arg(long, default_value = "auto", value_parser = parse_clock_error)]
+    pub clock_error: ClockError,
     /// The clock is maintained by a daemon such as chrony, and the kernel knows its error: use that, up to --clock-error.
     #[arg(long)]
     pub maintained_clock: bool,
@@ -240,6 +242,19 @@ pub(super) struct Start {
     /// Let tests break this node's links, clock and disk through its HTTP port.
     #[arg(long, hide = true)]
     pub fault_hooks: bool,
+}
+
+/// `--clock-error`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClockError {
+    /// The node finds it out.
+    Auto,
+    /// The operator vouches for it.
+    AtMost(Duration),
+}
+
+fn parse_clock_error(text: &str) -> Result<ClockError, String> {
+    if text == "auto" { Ok(ClockError::Auto) } else { parse_duration(text).map(ClockError::AtMost) }
 }
 
 /// A duration with its unit: `250ms`, `2s`, `1m`, `800us`; `0` needs none.

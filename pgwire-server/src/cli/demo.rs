@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clock::SystemTime;
 use kv::locality::Locality;
 use raft_groups::NodeId;
 
 use super::args::Demo;
 use super::start::stop_signal;
 use crate::faults::LinkFault;
-use crate::node::{Beginning, NodeOptions, RunningNode, Runtimes, StartingNode};
+use crate::node::{Beginning, NodeOptions, NodeTime, RunningNode, Runtimes, StartingNode};
 
 /// Names of regions, until there are more of them than names.
 const REGIONS: [&str; 5] = ["amsterdam", "frankfurt", "dublin", "paris", "milan"];
@@ -79,8 +78,7 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         http_addr: local(demo.http_port + index),
         locality,
         // One process has one clock.
-        time: Arc::new(SystemTime::with_error(Duration::ZERO)),
-        max_clock_error: Duration::ZERO,
+        time: Arc::new(NodeTime::configured(Duration::ZERO)),
         settings: kv::Settings::default(),
         sql_memory_bytes: sql::DEFAULT_QUERY_MEMORY_BYTES,
         cache_bytes: kv::engine::DEFAULT_CACHE_BYTES,

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use clock::{Adjtimex, Interval, KernelClock, KernelTime, SystemTime, TimeSource};
+use clock::{Adjtimex, KernelClock, TimeSource};
+use kv::node::error_bound;
 
-use super::args::Start;
-use crate::node::{Beginning, NodeOptions, Runtimes, StartingNode};
+use super::args::{ClockError, Start};
+use crate::node::{Beginning, MeasuredByDaemon, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR};
 
 pub(super) fn run_single(start: Start) -> Result<()> {
     if !start.join.is_empty() {
@@ -28,7 +29,7 @@ pub(super) fn run(start: Start) -> Result<()> {
 fn run_node(start: Start, beginning: Beginning) -> Result<()> {
     check_exposure(&start)?;
     let options = options(start, beginning)?;
-    announce_clock_error(options.time.now());
+    let time = Arc::clone(&options.time);
     let runtimes = Runtimes::start()?;
     let result = runtimes.clients.block_on(async {
         let node = StartingNode::open(options, &runtimes).await?;
@@ -38,6 +39,7 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
             node = node.serve() => node?,
             signal = &mut stop => return signal,
         };
+        announce_clock_error(&time);
         tracing::info!(
             node_id = node.node_id(),
             sql = %node.sql_addr(),
@@ -97,12 +99,13 @@ fn check_exposure(start: &Start) -> Result<()> {
 }
 
 /// Each commit waits for about as long as the clock's interval is wide.
-fn announce_clock_error(interval: Interval) {
-    let error = Duration::from_nanos((interval.latest_ns - interval.earliest_ns) / 2);
+fn announce_clock_error(time: &NodeTime) {
+    let error = error_bound(time.now());
+    tracing::info!(source = time.source(), bound_us = error.as_micros(), "the error bound of the clock");
     if error >= Duration::from_millis(50) {
         tracing::warn!(
-            "clock error bound {} ms: each commit waits up to {} ms before it is acknowledged. Where a time daemon keeps the clocks \
-             closer, lower it on all nodes, for example --clock-error 1ms",
+            "clock error bound {} ms: each commit waits up to {} ms before it is acknowledged. Have a time daemon such as \
+             chrony keep the clock, and start the node with --clock-error auto",
             error.as_millis(),
             2 * error.as_millis()
         );
@@ -118,6 +121,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         node_dead_after_ms: u64::try_from(start.node_dead_after.as_millis())?,
         ..kv::Settings::default()
     };
+    let maintained = start.maintained_clock.then(|| Arc::new(Adjtimex) as _);
     Ok(NodeOptions {
         data: start.data,
         sql_addr: start.sql_addr,
@@ -125,8 +129,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         advertise_addr: start.advertise_addr,
         http_addr: start.http_addr,
         locality,
-        time: time_source(start.clock_error, start.maintained_clock.then(|| Arc::new(Adjtimex) as _))?,
-        max_clock_error: start.clock_error,
+        time: Arc::new(time_source(start.clock_error, maintained, matches!(beginning, Beginning::Bootstrap))?),
         settings,
         sql_memory_bytes: usize::try_from(u64::from(start.max_sql_memory_mib) << 20)?,
         cache_bytes: u64::from(start.cache_mib) << 20,
@@ -136,20 +139,22 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
     })
 }
 
-/// The clock with the error bound that was configured, or, where a daemon maintains it, with the one that the kernel vouches
-/// for.
-fn time_source(error: Duration, maintained: Option<Arc<dyn KernelClock>>) -> Result<Arc<dyn TimeSource>> {
-    let Some(kernel) = maintained else { return Ok(Arc::new(SystemTime::with_error(error))) };
-    let time = KernelTime::start(kernel, error).with_context(|| {
-        format!(
-            "--maintained-clock asks for a clock that the kernel knows to be within --clock-error ({} ms): run a time daemon such \
-             as chrony, raise --clock-error on all nodes, or leave --maintained-clock out",
-            error.as_micros() as f64 / 1_000.0
-        )
-    })?;
-    let interval = time.now();
-    tracing::info!(bound_us = (interval.latest_ns - interval.earliest_ns) / 2_000, "the kernel vouches for the clock");
-    Ok(Arc::new(time))
+/// The clock with the error bound that was configured or is found out, or, where the operator says that a daemon maintains it,
+/// with the one that the kernel vouches for.
+fn time_source(asked: ClockError, maintained: Option<Arc<dyn KernelClock>>, is_single: bool) -> Result<NodeTime> {
+    let max_error = if let ClockError::AtMost(error) = asked { error } else { UNKEPT_CLOCK_ERROR };
+    let time = match (maintained, asked) {
+        (None, ClockError::Auto) => NodeTime::automatic(Arc::new(MeasuredByDaemon)),
+        (None, ClockError::AtMost(_)) => NodeTime::configured(max_error),
+        (Some(kernel), _) => NodeTime::maintained(kernel, max_error).with_context(|| {
+            format!(
+                "--maintained-clock asks for a clock that the kernel knows to be within --clock-error ({} ms): run a time daemon such \
+                 as chrony, raise --clock-error on all nodes, or leave --maintained-clock out",
+                max_error.as_micros() as f64 / 1_000.0
+            )
+        })?,
+    };
+    Ok(if is_single && asked == ClockError::Auto { time.exact_while_alone() } else { time })
 }
 
 #[cfg(test)]

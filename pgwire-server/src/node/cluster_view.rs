@@ -9,14 +9,23 @@ use kv::api::{Span, TxnId};
 use kv::node::{Admin, SessionLookup, SettingError};
 use kv::settings::InvalidSetting;
 use kv::zone::Zone;
-use sql::{CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, SqlError};
+use sql::{
+    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, SqlError,
+};
+
+use super::NodeTime;
 
 /// Does not keep the node: a plan that is still being torn down may hold the view.
-struct View(Weak<dyn Admin>);
+struct View(Weak<dyn Admin>, Option<Arc<NodeTime>>);
 
 /// The view on a node's cluster.
 pub fn of(admin: &Arc<dyn Admin>) -> Arc<dyn ClusterView> {
-    Arc::new(View(Arc::downgrade(admin)))
+    Arc::new(View(Arc::downgrade(admin), None))
+}
+
+/// The same, where it is known where the bound of the node's clock comes from.
+pub(super) fn with_time(admin: &Arc<dyn Admin>, time: &Arc<NodeTime>) -> Arc<dyn ClusterView> {
+    Arc::new(View(Arc::downgrade(admin), Some(Arc::clone(time))))
 }
 
 impl View {
@@ -87,6 +96,16 @@ impl ClusterView for View {
                 requests: node.status.as_ref().map(|status| status.requests),
             })
             .collect()
+    }
+
+    async fn clocks(&self) -> Vec<ClockView> {
+        let Ok(admin) = self.admin() else { return Vec::new() };
+        let own = admin.status().node_id;
+        let view = |kv::node::ClockInfo { node_id, error_bound, offset_ns }| {
+            let source = self.1.as_ref().filter(|_| node_id == own).map(|time| time.source());
+            ClockView { node_id, source, error_bound, offset_ns }
+        };
+        admin.clocks().await.into_iter().map(view).collect()
     }
 
     async fn split_at(&self, key: Bytes) -> Result<(), SqlError> {

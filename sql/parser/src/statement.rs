@@ -65,6 +65,8 @@ pub enum StatementKind {
     ShowRanges { table: Option<ast::ObjectName>, locality: Option<String>, hot: bool },
     /// `SHOW RANGE <id> WHY`.
     ExplainRange { range_id: u64 },
+    /// `SHOW CLOCK`.
+    ShowClock,
     /// `SHOW NODES`.
     ShowNodes,
     /// `CHECK REPLICAS [FROM TABLE t]`.
@@ -214,6 +216,7 @@ impl Statement {
             StatementKind::ShowSetting { .. }
             | StatementKind::ShowNodes
             | StatementKind::ShowCluster
+            | StatementKind::ShowClock
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::SetTransactionTime

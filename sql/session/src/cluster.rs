@@ -1,5 +1,7 @@
 //! What SQL asks of the cluster beside data, and what it is told.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use kv::zone::Zone;
@@ -26,6 +28,9 @@ pub trait ClusterView: Send + Sync + 'static {
 
     /// The nodes of the cluster.
     fn nodes(&self) -> Vec<NodeView>;
+
+    /// Their clocks, read now.
+    async fn clocks(&self) -> Vec<ClockView>;
 
     /// Says who answers other nodes about this node's sessions. Only the first call counts.
     fn set_session_lookup(&self, lookup: SessionLookup);
@@ -80,6 +85,19 @@ pub trait ClusterView: Send + Sync + 'static {
     /// # Errors
     /// 42704 for an unknown name, 22023 for a value that does not fit; as a write.
     async fn set_setting(&self, name: &str, value: Option<&str>) -> Result<(), SqlError>;
+}
+
+/// The clock of one node, as `SHOW CLOCK` prints it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClockView {
+    /// Whose it is.
+    pub node_id: u64,
+    /// Where its error bound comes from; known of this node's only.
+    pub source: Option<&'static str>,
+    /// How far it may be off, if it answers.
+    pub error_bound: Option<Duration>,
+    /// How far it is ahead of this node's, in nanoseconds, if it answers.
+    pub offset_ns: Option<i64>,
 }
 
 /// What the check of a range came to, as `CHECK REPLICAS` prints it.

@@ -26,6 +26,9 @@ impl ClusterView for OneRange {
     fn nodes(&self) -> Vec<NodeView> {
         Vec::new()
     }
+    async fn clocks(&self) -> Vec<sql::ClockView> {
+        Vec::new()
+    }
     fn set_session_lookup(&self, _: sql::SessionLookup) {}
     async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
         None
@@ -63,7 +66,15 @@ pub async fn nodes(count: u64, seed: u64, settings: SqlSettings) -> Vec<SqlNode>
     nodes_on(count, seed, settings, tasks.clone(), tasks).await
 }
 
-/// Likewise, with their tasks and queries there.
+/// Two nodes that soon hear of each other's definitions.
+pub async fn two_nodes() -> [SqlNode; 2] {
+    let settings =
+        SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, dropped_poll_ms: 20, ..SqlSettings::default() };
+    let mut nodes = nodes(2, 11, settings).await;
+    [nodes.remove(0), nodes.remove(0)]
+}
+
+/// As many nodes as asked for, with their tasks and queries there.
 pub async fn nodes_on(count: u64, seed: u64, settings: SqlSettings, tasks: Tasks, query_tasks: Tasks) -> Vec<SqlNode> {
     nodes_behind(count, seed, settings, tasks, query_tasks, |_, range| range).await
 }

@@ -6,7 +6,7 @@ use clock::KernelReading;
 
 use super::*;
 
-const M: Duration = Duration::from_millis(10);
+const M: ClockError = ClockError::AtMost(Duration::from_millis(10));
 
 struct Told(KernelReading);
 
@@ -16,13 +16,13 @@ impl KernelClock for Told {
     }
 }
 
-fn with_kernel(synchronised: bool, max_error_ms: u64) -> Result<Arc<dyn TimeSource>> {
+fn with_kernel(synchronised: bool, max_error_ms: u64) -> Result<NodeTime> {
     let reading = KernelReading {
         max_error: Duration::from_millis(max_error_ms),
         offset: Duration::from_millis(1),
         synchronised,
     };
-    time_source(M, Some(Arc::new(Told(reading))))
+    time_source(M, Some(Arc::new(Told(reading))), false)
 }
 
 fn width_us(time: &dyn TimeSource) -> u64 {
@@ -33,8 +33,8 @@ fn width_us(time: &dyn TimeSource) -> u64 {
 #[test]
 fn a_maintained_clock_has_the_kernels_bound() {
     let time = with_kernel(true, 2).expect("the kernel vouches for 3.05 ms");
-    assert_eq!(width_us(&*time), 2 * 3_050);
-    assert_eq!(width_us(&*time_source(M, None).expect("configured")), 20_000, "otherwise it is as configured");
+    assert_eq!(width_us(&time), 2 * 3_050);
+    assert_eq!(width_us(&time_source(M, None, true).expect("configured")), 20_000, "otherwise it is as configured");
 }
 
 #[test]

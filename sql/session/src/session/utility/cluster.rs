@@ -9,11 +9,11 @@ use sql_error::{SqlError, code};
 use sql_execute::RowStream;
 use sql_execute::check_table::check_table;
 use sql_parser::{Statement, StatementKind};
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, Interval, PgType};
 use sqlparser::ast;
 
 use super::super::{Outcome, RowsTag, Session};
-use crate::cluster::NodeView;
+use crate::cluster::{ClockView, NodeView};
 
 /// What the rows of such a statement consist of; `None` when it has none.
 pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
@@ -33,6 +33,11 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
         StatementKind::ShowCluster => {
             Some(["nodes", "live_nodes", "replicas", "leases", "bytes", "requests_per_second"].map(number).into())
         }
+        StatementKind::ShowClock => {
+            let spans =
+                ["error_bound", "commit_wait", "clock_offset"].map(|name| Column::computed(name, PgType::Interval));
+            Some([number("node_id"), text("source")].into_iter().chain(spans).collect())
+        }
         StatementKind::CheckTable { .. } => Some(["problem", "key", "detail"].map(text).into()),
         StatementKind::CheckReplicas { .. } => {
             Some(Arc::from([number("range_id"), text("start_key"), text("end_key"), text("status"), text("detail")]))
@@ -49,6 +54,21 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
         }
         _ => None,
     }
+}
+
+/// A commit waits from the latest time that it may be until that is the earliest: for twice the bound.
+fn clock_row(clock: ClockView) -> Row {
+    let span = |micros: Option<i64>| {
+        micros.map_or(Datum::Null, |micros| Datum::Interval(Interval { micros, ..Interval::default() }))
+    };
+    let bound_us = clock.error_bound.and_then(|bound| i64::try_from(bound.as_micros()).ok());
+    vec![
+        Datum::Int8(clock.node_id as i64),
+        clock.source.map_or(Datum::Null, Datum::from),
+        span(bound_us),
+        span(bound_us.map(|bound_us| 2 * bound_us)),
+        span(clock.offset_ns.map(|offset_ns| offset_ns / 1_000)),
+    ]
 }
 
 impl Session {
@@ -70,6 +90,9 @@ impl Session {
             StatementKind::ShowZoneViolations => (self.zone_violations().await?, "SHOW"),
             StatementKind::ShowCriticalLocalities => (self.critical_localities().await?, "SHOW"),
             StatementKind::ShowCluster => (vec![self.cluster_totals()], "SHOW"),
+            StatementKind::ShowClock => {
+                (self.shared.cluster.clocks().await.into_iter().map(clock_row).collect(), "SHOW")
+            }
             StatementKind::CheckTable { table } => {
                 let (running, table) = (self.running(params.clone()), self.shown_table(table)?);
                 (check_table(&running, &table).await?, "CHECK TABLE")

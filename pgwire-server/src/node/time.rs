@@ -1,0 +1,147 @@
+//! A node's clock, and where its error bound comes from. Each commit waits for twice that bound.
+//!
+//! | | the bound |
+//! |---|---|
+//! | started as a single node, and no other has ever asked to join | none: see [`Solitude`] |
+//! | a daemon keeps the clock, and tells the kernel how far off it may be | the kernel's, as it changes |
+//! | otherwise | the cluster's maximum |
+//!
+//! That is `--clock-error auto`. The maximum is the same in all three cases, so that any of them can be in one cluster. Where the
+//! operator gives a bound, that is the maximum, and nothing is found out.
+//!
+//! Nodes on one host have one clock too, but do not make use of it: each would have to hear of a node of another host, or of one that
+//! has moved there, before that serves, and one that is cut off hears of nothing.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use clock::{Adjtimex, ClockFault, Interval, KernelClock, KernelReading, KernelTime, SystemTime, TimeSource};
+use kv::node::Solitude;
+
+/// How far a clock that nobody keeps is taken to be off at most.
+pub const UNKEPT_CLOCK_ERROR: Duration = Duration::from_millis(250);
+
+/// The operating system's wall clock, with the smallest error bound that is known to hold.
+pub struct NodeTime {
+    max_error: Duration,
+    kernel: Kernel,
+    /// Whether it is to be exact while its node is alone.
+    may_be_alone: bool,
+    solitude: OnceLock<Solitude>,
+}
+
+/// What is made of the kernel's word.
+enum Kernel {
+    Unasked,
+    /// It counts while there is one. Meanwhile the bound is the maximum.
+    Offered(KernelTime),
+    /// The node does not serve without it.
+    Required(KernelTime),
+}
+
+impl NodeTime {
+    /// With the bound that the operator gives.
+    pub fn configured(max_error: Duration) -> Self {
+        NodeTime { max_error, kernel: Kernel::Unasked, may_be_alone: false, solitude: OnceLock::new() }
+    }
+
+    /// With the kernel's bound, for which the operator vouches, and never without.
+    ///
+    /// # Errors
+    /// Why the kernel has none within the maximum.
+    pub fn maintained(kernel: Arc<dyn KernelClock>, max_error: Duration) -> Result<Self, ClockFault> {
+        let kernel = Kernel::Required(KernelTime::start(kernel, max_error)?);
+        Ok(NodeTime { kernel, ..NodeTime::configured(max_error) })
+    }
+
+    /// With the kernel's bound whenever it has one, if it has one now.
+    pub fn automatic(kernel: Arc<dyn KernelClock>) -> Self {
+        let kernel = KernelTime::start(kernel, UNKEPT_CLOCK_ERROR).map_or(Kernel::Unasked, Kernel::Offered);
+        NodeTime { kernel, ..NodeTime::configured(UNKEPT_CLOCK_ERROR) }
+    }
+
+    /// The same, and exact once it is told that its node is alone, for as long as that lasts.
+    #[must_use]
+    pub fn exact_while_alone(self) -> Self {
+        NodeTime { may_be_alone: true, ..self }
+    }
+
+    /// The bound on every node's clock error.
+    pub fn max_error(&self) -> Duration {
+        self.max_error
+    }
+
+    /// Finds out whether its node is alone, if that counts, and returns once commits no longer wait then.
+    pub(super) async fn learn_of(&self, node: &kv::node::Node) {
+        if !self.may_be_alone {
+            return;
+        }
+        match node.solitude().await {
+            Ok(Some(solitude)) => _ = self.solitude.set(solitude),
+            Ok(None) => return,
+            Err(error) => return tracing::warn!(%error, "whether this node is alone is not known: commits wait"),
+        }
+        // Its timestamps so far lie ahead by the bound that it had. A clock that fails is for the node to tell of.
+        if let Ok(newest) = node.hlc().now() {
+            let _ = tokio::time::timeout(2 * self.max_error, node.hlc().wait_until_past(newest)).await;
+        }
+    }
+
+    /// Where its bound comes from at the moment, as `SHOW CLOCK` says it.
+    pub fn source(&self) -> &'static str {
+        match &self.kernel {
+            _ if self.is_alone() => "single node",
+            Kernel::Offered(time) if time.fault().is_none() => "kernel",
+            Kernel::Required(_) => "kernel",
+            Kernel::Unasked | Kernel::Offered(_) => "configured",
+        }
+    }
+
+    fn is_alone(&self) -> bool {
+        self.solitude.get().is_some_and(Solitude::lasts)
+    }
+}
+
+impl TimeSource for NodeTime {
+    fn now(&self) -> Interval {
+        match &self.kernel {
+            _ if self.is_alone() => SystemTime::with_error(Duration::ZERO).now(),
+            Kernel::Offered(time) | Kernel::Required(time) => time.now(),
+            Kernel::Unasked => SystemTime::with_error(self.max_error).now(),
+        }
+    }
+
+    fn fault(&self) -> Option<ClockFault> {
+        if let Kernel::Required(time) = &self.kernel { time.fault() } else { None }
+    }
+}
+
+/// The kernel's word, where it is that of a daemon which measures the clock's error.
+///
+/// chrony and ntpd tell the kernel their distance from the reference clock, and beside it an estimate of the error. systemd-timesyncd
+/// calls the clock synchronised too, but sets both to zero however far its server is: what the kernel has then is no bound.
+#[derive(Clone, Copy, Debug)]
+pub struct MeasuredByDaemon;
+
+impl KernelClock for MeasuredByDaemon {
+    fn read(&self) -> io::Result<KernelReading> {
+        // SAFETY: all zeroes is a valid timex, and with `modes` 0 the call only writes to it. If it fails, the estimate stays zero.
+        let estimate_us = unsafe {
+            let mut timex: libc::timex = std::mem::zeroed();
+            libc::adjtimex(&raw mut timex);
+            timex.esterror
+        };
+        let estimate = Duration::from_micros(u64::try_from(estimate_us).unwrap_or(0));
+        Adjtimex.read().map(|reading| if_measured(reading, estimate))
+    }
+}
+
+/// An estimate that nobody has set is 16 seconds, and so above the maximum.
+fn if_measured(reading: KernelReading, estimate: Duration) -> KernelReading {
+    let is_measured = !estimate.is_zero() && estimate <= reading.max_error;
+    KernelReading { synchronised: reading.synchronised && is_measured, ..reading }
+}
+
+#[cfg(test)]
+mod tests;
