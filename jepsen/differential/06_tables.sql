@@ -119,7 +119,6 @@ CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1';
 CREATE EXTENSION pgcrypto;
 -- refused: there are no notifications
 LISTEN x;
--- refused: there are no cursors in SQL
 DECLARE c CURSOR FOR SELECT 1;
 -- refused: rows are locked, not tables
 LOCK TABLE types;

@@ -46,11 +46,8 @@ SECURITY LABEL ON TABLE rt IS 'x';
 NOTIFY chan;
 -- refused: there are no notifications
 UNLISTEN *;
--- refused: there are no cursors in SQL
 MOVE c;
--- refused: there are no cursors in SQL
 FETCH c;
--- refused: there are no cursors in SQL
 CLOSE c;
 -- refused: tables split by themselves
 CREATE TABLE part (x int) PARTITION BY RANGE (x);
@@ -205,7 +202,6 @@ INSERT INTO rt (id) SELECT 62 ON CONFLICT DO NOTHING;
 INSERT INTO rt (id, n) VALUES (63, 1) ON CONFLICT (id) WHERE n > 0 DO NOTHING;
 UPDATE ONLY rt SET n = 5 WHERE id = 60;
 UPDATE rt SET (n) = ROW(6) WHERE id = 60;
--- refused: there are no cursors in SQL
 UPDATE rt SET n = 1 WHERE CURRENT OF c;
 DELETE FROM ONLY rt WHERE id = 60;
 DELETE FROM rt r WHERE r.id = 61;

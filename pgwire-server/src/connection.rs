@@ -176,6 +176,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Ok(Err(Failure::Wire(error))) => return Err(error),
                 // It was cancelled for that, most likely.
                 Ok(Err(Failure::Sql(_))) if self.shutdown_listener.is_announced() => return self.dismiss().await,
+                Ok(Err(Failure::Sql(error))) if error.code == sql::code::TRANSACTION_TIMEOUT => {
+                    return self.end_with(&error).await;
+                }
                 Ok(Err(Failure::Sql(error))) => self.fail(&error, simple).await?,
                 Err(_) => return self.end_after_panic().await,
             }
@@ -189,8 +192,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// state the conversation is in is not known. The panic's hook has said where it was.
     async fn end_after_panic(&mut self) -> Result<(), WireError> {
         tracing::error!("a connection panicked and is ended");
-        self.shared.metrics.statement_failed(INTERNAL_ERROR);
-        self.framed.send(&backend::error("FATAL", &SqlError::new(INTERNAL_ERROR, "internal error")));
+        self.end_with(&SqlError::new(INTERNAL_ERROR, "internal error")).await
+    }
+
+    /// Tells the client of an error that ends its connection.
+    async fn end_with(&mut self, error: &SqlError) -> Result<(), WireError> {
+        self.shared.metrics.statement_failed(error.code);
+        self.framed.send(&backend::error("FATAL", error));
         Ok(self.framed.flush().await?)
     }
 
@@ -200,13 +208,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(self.framed.flush().await?)
     }
 
-    /// The next message; none once the client has left, or has kept its transaction waiting for too long, or the node stops.
+    /// The next message; none once the client has left, or it or its transaction has taken too long, or the node stops.
     async fn next_message(&mut self) -> Result<Option<Frontend>, WireError> {
-        let limit = match self.session.transaction_status() {
-            TransactionStatus::Idle => None,
-            _ if !self.is_ready => None,
-            _ => self.session.timeouts().idle_in_transaction,
+        let (timeouts, mut transaction) = (self.session.timeouts(), self.session.transaction_deadline());
+        let (limit, code, name) = match self.session.transaction_status() {
+            TransactionStatus::Idle => (timeouts.idle_session, "57P05", "idle-session"),
+            _ => (timeouts.idle_in_transaction, "25P03", "idle-in-transaction"),
         };
+        let limit = limit.filter(|_| self.is_ready);
         let too_long = async {
             match limit {
                 Some(limit) => tokio::time::sleep(limit).await,
@@ -219,11 +228,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.dismiss().await?;
                 None
             }
+            error = transaction.reached() => {
+                self.end_with(&error).await?;
+                None
+            }
             message = self.framed.read() => message?,
             () = too_long => {
-                let said = "terminating connection due to idle-in-transaction timeout";
-                self.framed.send(&backend::error("FATAL", &SqlError::new("25P03", said)));
-                self.framed.flush().await?;
+                self.end_with(&SqlError::new(code, format!("terminating connection due to {name} timeout"))).await?;
                 None
             }
         };

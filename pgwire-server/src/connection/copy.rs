@@ -19,6 +19,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let message = tokio::select! {
                 biased;
                 () = cancel.cancelled() => return Err(canceled().into()),
+                error = copy.timed_out() => return Err(error.into()),
                 message = self.framed.read() => message?,
             };
             let Some(message) = message else {

@@ -91,7 +91,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     pub(super) async fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
         let prepared = self.session.prepared(&bind.statement)?;
-        if !bind.portal.is_empty() && self.portals.contains_key(&bind.portal) {
+        if !bind.portal.is_empty()
+            && (self.portals.contains_key(&bind.portal) || self.session.cursor_columns(&bind.portal).is_some())
+        {
             return Err(SqlError::new("42P03", format!("portal \"{}\" already exists", bind.portal)).into());
         }
         let given: usize = bind.parameters.iter().flatten().map(Bytes::len).sum();
@@ -108,19 +110,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     pub(super) fn describe(&mut self, target: &Target) -> Result<(), Failure> {
-        let (prepared, formats) = match target {
+        let (columns, formats) = match target {
             Target::Statement(name) => {
                 let prepared = self.session.prepared(name)?;
                 let oids = prepared.params.iter().map(|ty| ty.oid()).collect();
                 self.framed.send(&ParameterDescription::new(oids));
-                (prepared, Vec::new())
+                (self.session.columns_of(&prepared), Vec::new())
             }
-            Target::Portal(name) => {
-                let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
-                (Arc::clone(&portal.prepared), portal.formats.clone())
-            }
+            Target::Portal(name) => match self.portals.get(name) {
+                Some(portal) => (self.session.columns_of(&portal.prepared), portal.formats.clone()),
+                // To the protocol, a cursor is a portal.
+                None => (Some(self.session.cursor_columns(name).ok_or_else(|| no_portal(name))?), Vec::new()),
+            },
         };
-        match &prepared.columns {
+        match &columns {
             Some(columns) => {
                 let formats = Formats::of(&formats, columns.len())?;
                 self.framed.send(&describe_columns(columns, &formats));
@@ -132,7 +135,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     pub(super) async fn execute_portal(&mut self, name: &str, max_rows: u32) -> Result<(), Failure> {
         // The portal is taken out while it runs: an error must not leave it half run.
-        let mut portal = self.portals.remove(name).ok_or_else(|| no_portal(name))?;
+        let mut portal = self.portals.remove(name).ok_or_else(|| match self.session.cursor_columns(name) {
+            Some(_) => SqlError::unsupported("an Execute message for a cursor").hint("Use FETCH."),
+            None => no_portal(name),
+        })?;
         let cancel = self.begin_cancellable();
         let result = self.run_portal(&mut portal, max_rows, &cancel).await;
         self.end_cancellable();
@@ -246,7 +252,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) fn close(&mut self, target: Target) {
         match target {
             Target::Statement(name) => self.session.close_prepared(&name),
-            Target::Portal(name) => drop(self.portals.remove(&name)),
+            Target::Portal(name) => {
+                if self.portals.remove(&name).is_none() {
+                    self.session.close_cursor(&name);
+                }
+            }
         }
         self.framed.send(&CloseComplete::new());
     }

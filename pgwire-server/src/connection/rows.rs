@@ -37,15 +37,10 @@ impl Scratch {
 pub(super) struct Formats(Arc<[i16]>);
 
 impl Formats {
-    /// All columns in text.
-    pub fn text(columns: usize) -> Self {
-        Formats(vec![0; columns].into())
-    }
-
     /// The formats a Bind asks for: none for all text, one for all columns, or one each.
     pub fn of(requested: &[i16], columns: usize) -> Result<Self, SqlError> {
         match requested {
-            [] => Ok(Formats::text(columns)),
+            [] => Ok(Formats(vec![0; columns].into())),
             [one] => Ok(Formats(vec![*one; columns].into())),
             each if each.len() == columns => Ok(Formats(each.into())),
             each => {

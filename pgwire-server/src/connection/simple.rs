@@ -51,7 +51,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let work = self.session.execute(&prepared, Vec::new(), options);
         let outcome = watched(&mut self.framed, cancel, work).await?;
-        self.send_outcome(outcome, is_last, cancel).await
+        self.send_outcome(outcome, self.session.fetches_binary(&prepared), is_last, cancel).await
     }
 
     /// Cuts a text into statements.
@@ -71,6 +71,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     async fn send_outcome(
         &mut self,
         outcome: Outcome,
+        is_binary: bool,
         is_last: bool,
         cancel: &sql::CancelToken,
     ) -> Result<(), Failure> {
@@ -81,24 +82,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             Outcome::Command { tag } => tag,
             Outcome::Rows { columns, mut rows, tag } => {
-                let formats = Formats::text(columns.len());
+                let formats = Formats::of(&[i16::from(is_binary)], columns.len())?;
                 self.send_row_description(&columns, &formats);
-                let count = self.send_rows(&columns, &formats, &mut rows, cancel).await?;
-                drop(rows);
-                if is_last {
-                    self.session.sync().await?;
-                }
-                tag.render(count)
+                tag.render(self.send_rows(&columns, &formats, &mut rows, cancel).await?)
             }
-            Outcome::CopyIn(copy) => {
-                let tag = Box::pin(self.copy_in(*copy, cancel)).await?;
-                if is_last {
-                    self.session.sync().await?;
-                }
-                tag
-            }
+            Outcome::CopyIn(copy) => Box::pin(self.copy_in(*copy, cancel)).await?,
             Outcome::CopyOut { columns, data } => Box::pin(self.copy_out(columns, data, cancel)).await?,
         };
+        if is_last {
+            // A client that has heard the last tag may take the transaction for committed.
+            self.session.sync().await?;
+        }
         self.send_notices();
         self.framed.send(&CommandComplete::new(tag));
         self.shared.metrics.statement_done(self.begun.elapsed());

@@ -64,6 +64,12 @@ impl Client {
         self.send(b'Q', format!("{text}\0").as_bytes()).await;
     }
 
+    /// Sends a simple query; what it hears of that, as [`Client::until`] tells it.
+    pub async fn ask(&mut self, text: &str) -> Vec<String> {
+        self.query(text).await;
+        self.until(b'Z').await
+    }
+
     /// The next message: its type and body.
     pub async fn message(&mut self) -> Option<(u8, Bytes)> {
         let kind = self.0.read_u8().await.ok()?;

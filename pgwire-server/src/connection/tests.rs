@@ -1,5 +1,8 @@
 //! What connections hold is counted, and bounded by what they send.
 
+mod cursors;
+mod timeouts;
+
 use std::time::Duration;
 
 use bytes::BufMut;

@@ -63,8 +63,6 @@ pub struct Binder<'a> {
     pub tables: BTreeSet<u32>,
     /// The sequences that were named in calls, by ID.
     pub sequences: BTreeSet<u32>,
-    /// A function that was called and moves sequences.
-    pub moves_sequences: Option<&'static str>,
     /// Whether a query says FOR UPDATE.
     pub locks_rows: bool,
     /// Whether a WITH query changes rows.
@@ -94,7 +92,6 @@ impl<'a> Binder<'a> {
             columns: Vec::new(),
             tables: BTreeSet::new(),
             sequences: BTreeSet::new(),
-            moves_sequences: None,
             locks_rows: false,
             has_steps: false,
             view_levels: 0,

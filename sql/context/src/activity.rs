@@ -47,6 +47,8 @@ pub struct State {
     pub statement: Option<Arc<str>>,
     /// Its prepared statements that have names.
     pub prepared: BTreeMap<String, PreparedStatement>,
+    /// Its cursors.
+    pub cursors: BTreeMap<String, OpenCursor>,
 }
 
 /// `pg_stat_activity.state`.
@@ -72,6 +74,21 @@ pub struct PreparedStatement {
     pub params: Vec<PgType>,
     /// It was prepared by PREPARE, not by the protocol.
     pub is_from_sql: bool,
+}
+
+/// A row of `pg_cursors`.
+#[derive(Debug)]
+pub struct OpenCursor {
+    /// The whole text that its DECLARE came with.
+    pub text: Arc<str>,
+    /// WITH HOLD.
+    pub is_holdable: bool,
+    /// BINARY.
+    pub is_binary: bool,
+    /// It can go back.
+    pub is_scrollable: bool,
+    /// When it was declared, in microseconds since the Unix epoch.
+    pub created_micros: Option<i64>,
 }
 
 impl Sessions {

@@ -14,5 +14,5 @@ mod view;
 
 pub use cancel::CancelToken;
 pub use column::{Column, Row};
-pub use timeouts::{Deadline, Timeouts, timed_out};
+pub use timeouts::{Deadline, Timeouts};
 pub use view::{AskedSettings, RowIds, SERVER_VERSION, SessionBase, SessionView, VERSION};

@@ -1,4 +1,4 @@
-//! How long a session lets things take: `statement_timeout`, `lock_timeout`, `idle_in_transaction_session_timeout`.
+//! How long a session lets things take: a statement, a wait for a lock, a transaction, and its client's silence.
 //!
 //! Times are written in milliseconds or with one of PostgreSQL's units, and shown in the largest unit that fits. A statement's time
 //! runs from its start until its last row is fetched. Like a cancellation, its end never cuts a commit, nor does it in PostgreSQL,
@@ -22,6 +22,10 @@ pub struct Timeouts {
     pub lock: Option<Duration>,
     /// `idle_in_transaction_session_timeout`.
     pub idle_in_transaction: Option<Duration>,
+    /// `idle_session_timeout`.
+    pub idle_session: Option<Duration>,
+    /// `transaction_timeout`, as PostgreSQL 17 has it.
+    pub transaction: Option<Duration>,
 }
 
 /// Units and their length in milliseconds, but for the microsecond.
@@ -34,6 +38,8 @@ impl Timeouts {
             "statement_timeout" => Some(&mut self.statement),
             "lock_timeout" => Some(&mut self.lock),
             "idle_in_transaction_session_timeout" => Some(&mut self.idle_in_transaction),
+            "idle_session_timeout" => Some(&mut self.idle_session),
+            "transaction_timeout" => Some(&mut self.transaction),
             _ => None,
         }
     }
@@ -63,37 +69,54 @@ pub fn show_ms(ms: u64) -> String {
 
 /// When a statement has to be over.
 #[derive(Debug)]
-pub struct Deadline(Option<Pin<Box<Sleep>>>);
+pub struct Deadline {
+    end: Option<Pin<Box<Sleep>>>,
+    /// It is the time of its transaction that is up then.
+    is_of_transaction: bool,
+}
 
 impl Deadline {
     /// That long from now, or never.
     pub fn after(limit: Option<Duration>) -> Self {
-        Deadline(limit.map(|limit| Box::pin(tokio::time::sleep(limit))))
+        Deadline { end: limit.map(|limit| Box::pin(tokio::time::sleep(limit))), is_of_transaction: false }
     }
 
     /// That long from a moment, which is now if it is not given; or never.
     pub fn since(begun: Option<Instant>, limit: Option<Duration>) -> Self {
         match (begun, limit) {
             // A limit beyond all time is none.
-            (Some(begun), Some(limit)) => {
-                Deadline(begun.checked_add(limit).map(|end| Box::pin(tokio::time::sleep_until(end))))
-            }
+            (Some(begun), Some(limit)) => Deadline::at(begun.checked_add(limit), false),
             (_, limit) => Deadline::after(limit),
         }
     }
 
-    /// Returns when the time is up.
-    pub async fn reached(&mut self) {
-        match &mut self.0 {
+    fn at(end: Option<Instant>, is_of_transaction: bool) -> Self {
+        Deadline { end: end.map(|end| Box::pin(tokio::time::sleep_until(end))), is_of_transaction }
+    }
+
+    /// The same, or when its transaction has to be over if that is no later.
+    #[must_use]
+    pub fn within(self, transaction_end: Option<Instant>) -> Self {
+        let comes_first = |end: &Instant| self.end.as_ref().is_none_or(|own| *end <= own.deadline());
+        if transaction_end.as_ref().is_some_and(comes_first) { Deadline::at(transaction_end, true) } else { self }
+    }
+
+    /// Returns when the time is up, with the error for that: 57014, or 25P04, which ends the session.
+    pub async fn reached(&mut self) -> SqlError {
+        match &mut self.end {
             Some(sleep) => sleep.await,
             None => std::future::pending().await,
         }
+        if self.is_of_transaction {
+            return SqlError::new(code::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout");
+        }
+        SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
     }
 
     /// What some work comes to, unless it is cancelled or the time is up first.
     ///
     /// # Errors
-    /// Those of the work; 57014.
+    /// Those of the work; 57014, 25P04.
     pub async fn hold<T>(
         &mut self,
         cancel: &CancelToken,
@@ -102,14 +125,14 @@ impl Deadline {
         tokio::select! {
             biased;
             () = cancel.cancelled() => Err(SqlError::cancelled()),
-            () = self.reached() => Err(timed_out()),
+            error = self.reached() => Err(error),
             result = work => result,
         }
     }
 
     /// Whether the time is ever up.
     pub fn is_set(&self) -> bool {
-        self.0.is_some()
+        self.end.is_some()
     }
 
     /// The stream, ended by an error when the time is up.
@@ -121,16 +144,11 @@ impl Deadline {
             let (mut deadline, mut stream) = state?;
             tokio::select! {
                 biased;
-                () = deadline.reached() => Some((Err(timed_out()), None)),
+                error = deadline.reached() => Some((Err(error), None)),
                 item = stream.next() => item.map(|item| (item, Some((deadline, stream)))),
             }
         })
     }
-}
-
-/// What a statement fails with whose time is up.
-pub fn timed_out() -> SqlError {
-    SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
 }
 
 #[cfg(test)]

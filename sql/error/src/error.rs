@@ -28,13 +28,16 @@ pub mod code {
     pub const INVALID_FOREIGN_KEY: &str = "42830";
     pub const UNIQUE_VIOLATION: &str = "23505";
     pub const CHECK_VIOLATION: &str = "23514";
+    pub const INVALID_CURSOR_STATE: &str = "24000";
     pub const ACTIVE_SQL_TRANSACTION: &str = "25001";
     pub const READ_ONLY_SQL_TRANSACTION: &str = "25006";
     pub const NO_ACTIVE_SQL_TRANSACTION: &str = "25P01";
     pub const IN_FAILED_SQL_TRANSACTION: &str = "25P02";
+    pub const TRANSACTION_TIMEOUT: &str = "25P04";
     pub const INVALID_SQL_STATEMENT_NAME: &str = "26000";
     pub const DEPENDENT_OBJECTS_STILL_EXIST: &str = "2BP01";
     pub const INVALID_AUTHORIZATION_SPECIFICATION: &str = "28000";
+    pub const INVALID_CURSOR_NAME: &str = "34000";
     pub const INVALID_CATALOG_NAME: &str = "3D000";
     pub const INVALID_SCHEMA_NAME: &str = "3F000";
     pub const INVALID_SAVEPOINT_SPECIFICATION: &str = "3B001";
@@ -66,12 +69,14 @@ pub mod code {
     pub const UNDEFINED_FUNCTION: &str = "42883";
     pub const UNDEFINED_TABLE: &str = "42P01";
     pub const UNDEFINED_PARAMETER: &str = "42P02";
+    pub const DUPLICATE_CURSOR: &str = "42P03";
     pub const DUPLICATE_DATABASE: &str = "42P04";
     pub const DUPLICATE_PREPARED_STATEMENT: &str = "42P05";
     pub const DUPLICATE_SCHEMA: &str = "42P06";
     pub const DUPLICATE_TABLE: &str = "42P07";
     pub const INVALID_COLUMN_DEFINITION: &str = "42611";
     pub const INVALID_COLUMN_REFERENCE: &str = "42P10";
+    pub const INVALID_CURSOR_DEFINITION: &str = "42P11";
     pub const INVALID_TABLE_DEFINITION: &str = "42P16";
     pub const INVALID_OBJECT_DEFINITION: &str = "42P17";
     pub const INDETERMINATE_DATATYPE: &str = "42P18";
@@ -153,6 +158,16 @@ impl SqlError {
     pub fn no_cluster_setting(name: &str) -> Self {
         SqlError::new(code::UNDEFINED_OBJECT, format!("unrecognized cluster setting \"{name}\""))
             .hint("SHOW CLUSTER SETTINGS lists them.")
+    }
+
+    /// The session has no cursor of this name.
+    pub fn no_cursor(name: &str) -> Self {
+        SqlError::new(code::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
+    }
+
+    /// Something would write in a transaction that only reads.
+    pub fn read_only(what: impl fmt::Display) -> Self {
+        SqlError::new(code::READ_ONLY_SQL_TRANSACTION, format!("cannot execute {what} in a read-only transaction"))
     }
 
     /// A broken promise inside: never the client's fault.

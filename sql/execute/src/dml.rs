@@ -20,6 +20,7 @@
 pub mod change;
 pub mod clauses;
 pub mod constraints;
+mod current_of;
 pub mod exclusion;
 pub mod foreign_key;
 pub mod insert;

@@ -11,6 +11,7 @@ pub mod check_table;
 pub mod codec;
 mod columns;
 pub mod copy;
+mod cursor_position;
 pub mod deferred;
 pub mod dml;
 mod engine;
@@ -22,6 +23,7 @@ mod running;
 mod sequences;
 
 pub use columns::ColumnRows;
+pub use cursor_position::{CursorPosition, CursorTargets};
 pub use rows::{Batch, Cell, KeptRows, RowStream, Rows};
 pub use running::{Resources, Running};
 pub use sequences::{NodeSequences, SessionSequences};

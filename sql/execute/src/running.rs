@@ -12,6 +12,7 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Transaction;
 
+use crate::cursor_position::CursorPosition;
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
 use crate::{KeptRows, SessionSequences};
@@ -57,6 +58,10 @@ pub struct Running {
     pub sequences: Arc<SessionSequences>,
     /// What its transaction leaves to be checked at the commit.
     pub deferred: Arc<DeferredChecks>,
+    /// Where the session's cursors stand.
+    pub cursors: Vec<Arc<CursorPosition>>,
+    /// Its transaction may change nothing but temporary objects.
+    pub is_read_only: bool,
     /// The rows of its WITH queries that were executed before it.
     pub steps: Vec<Arc<KeptRows>>,
     /// What all statements of the node share.
@@ -82,10 +87,22 @@ impl Running {
     pub async fn prepare_sequences(&self, exprs: &[Expr], times: usize) -> Result<(), SqlError> {
         for expr in exprs {
             if let Some(id) = expr.drawn_sequence() {
-                self.sequences.prepare(self.sequence(id)?, times).await?;
+                self.sequences.prepare(self.sequence_to_move(id, "nextval")?, times).await?;
             }
         }
         Ok(())
+    }
+
+    /// The sequence of this OID, for a function that moves it.
+    ///
+    /// # Errors
+    /// As [`Running::sequence`]; 25006.
+    pub fn sequence_to_move(&self, id: u32, function: &str) -> Result<&Arc<SequenceDescriptor>, SqlError> {
+        let sequence = self.sequence(id)?;
+        if self.is_read_only && !self.catalog.is_temporary(sequence.schema_id) {
+            return Err(SqlError::read_only(format!("{function}()")));
+        }
+        Ok(sequence)
     }
 
     /// The sequence of this OID: 42809 if it is a table's, 42P01 if it is nothing's.

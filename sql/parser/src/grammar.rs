@@ -12,6 +12,7 @@ mod call;
 mod cluster;
 mod constraint;
 mod copy;
+mod cursor;
 mod definition;
 mod dialect;
 mod dml;

@@ -32,6 +32,7 @@
 //! Sources: PostgreSQL 15 manual, "SQL Syntax" and "SQL Commands".
 
 mod annotations;
+mod cursor_statement;
 mod grammar;
 mod levels;
 mod lexer;
@@ -43,6 +44,7 @@ mod tests;
 mod type_statement;
 
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, Inference, ROWS_FROM, subscripted_target};
+pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of};
 pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;

@@ -7,6 +7,7 @@ use sql_error::stack::Deep;
 use sqlparser::ast::{self, Expr, Ident, ObjectName};
 
 use crate::annotations::Annotations;
+use crate::cursor_statement::CursorStatement;
 
 /// One parsed statement.
 #[derive(Clone, Debug)]
@@ -57,6 +58,8 @@ pub enum StatementKind {
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
+    /// DECLARE, FETCH, MOVE or CLOSE.
+    Cursor(CursorStatement),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.
@@ -220,6 +223,7 @@ impl Statement {
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::SetTransactionTime
+            | StatementKind::Cursor(CursorStatement::Fetch { .. } | CursorStatement::Close { .. })
             | StatementKind::Maintenance { .. } => true,
             StatementKind::Sql(statement) => matches!(
                 statement,

@@ -4,6 +4,7 @@ mod as_of;
 mod conflict;
 mod constraints;
 mod copy;
+mod cursor;
 mod ddl;
 mod execute;
 mod outcome;
@@ -103,6 +104,8 @@ pub struct Session {
     open: Open,
     /// By name, each with what its name and its place take.
     prepared: BTreeMap<String, (Arc<Prepared>, Hold)>,
+    /// The cursors that have outlived their transactions.
+    held_cursors: cursor::Cursors,
     memory: ClientMemory,
     /// The settings'.
     settings_hold: Hold,
@@ -110,6 +113,8 @@ pub struct Session {
     deferred: Arc<DeferredChecks>,
     /// Whether it has ever made a temporary object.
     has_temporary: bool,
+    /// Whether it has ever made a table that says what to do ON COMMIT.
+    has_commit_actions: bool,
     notices: Vec<Notice>,
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
@@ -150,11 +155,13 @@ impl Session {
             activity,
             open: Open::default(),
             prepared: BTreeMap::new(),
+            held_cursors: BTreeMap::new(),
             settings_hold: memory.nothing(),
             memory,
             sequences,
             deferred: Arc::default(),
             has_temporary: false,
+            has_commit_actions: false,
             notices: Vec::new(),
             report: None,
             parameter_changes: Vec::new(),
@@ -185,7 +192,20 @@ impl Session {
 
     /// When a statement that is executed so has to be over.
     fn deadline(&self, options: &ExecuteOptions) -> Deadline {
-        Deadline::since(options.begun, self.settings.timeouts().statement)
+        Deadline::since(options.begun, self.settings.timeouts().statement).within(self.open.ends_by)
+    }
+
+    /// When the open transaction has to be over, if ever.
+    pub fn transaction_deadline(&self) -> Deadline {
+        Deadline::after(None).within(self.open.ends_by)
+    }
+
+    /// Has the time of the transaction run from that moment, or from now, unless it runs already or has no limit. As in PostgreSQL,
+    /// another limit does not change a time that runs, and a transaction that has failed for good has none.
+    fn time_transaction(&mut self, begun: Option<tokio::time::Instant>) {
+        let limit = self.settings.timeouts().transaction.filter(|_| !self.open.failed || self.open.ends_by.is_some());
+        let from_now_on = |limit| begun.unwrap_or_else(tokio::time::Instant::now).checked_add(limit);
+        self.open.ends_by = limit.and_then(|limit| self.open.ends_by.or_else(|| from_now_on(limit)));
     }
 
     /// Binds a statement to the catalog. `param_types` are those the client fixed; more parameters than that are inferred.
@@ -199,6 +219,7 @@ impl Session {
         options: &ExecuteOptions,
     ) -> Result<Arc<Prepared>, SqlError> {
         self.activity.runs(&statement.sql, None);
+        self.time_transaction(options.begun);
         let mut deadline = self.deadline(options);
         deadline.hold(&options.cancel, self.prepare_at_length(statement, param_types)).await
     }

@@ -179,7 +179,7 @@ impl Binder<'_> {
                 && given.iter().zip(wanted).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit))
         };
         let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(wanted));
-        let (name, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
+        let (_, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
         if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
             let (catalog, session) = (self.context.catalog, self.context.session);
             let id = catalog.sequence_named(session.database_id, &session.search_path, sequence)?.id;
@@ -187,9 +187,6 @@ impl Binder<'_> {
         }
         if let Some(Datum::Oid(id)) = args.first().and_then(Expr::as_const) {
             self.sequences.insert(*id);
-        }
-        if matches!(effect, Effect::NextVal | Effect::SetVal) {
-            self.moves_sequences = Some(name);
         }
         Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
     }

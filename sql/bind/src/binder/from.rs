@@ -65,11 +65,6 @@ impl Binder<'_> {
     fn read(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
         let (rel, mut item) = match &table.view {
             Some(view) if !view.is_materialized => self.expand_view(table, view)?,
-            Some(view) if !view.is_populated && !self.is_defining_view() => {
-                let message = format!("materialized view \"{}\" has not been populated", table.name);
-                let hint = "Use the REFRESH MATERIALIZED VIEW command.";
-                return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
-            }
             _ => self.scan(table)?,
         };
         self.note_read(table, &mut item);

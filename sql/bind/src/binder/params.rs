@@ -21,6 +21,11 @@ impl ParamTypes {
         *self.0[number].insert(known.unwrap_or(wanted))
     }
 
+    /// How many there are so far.
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -93,7 +93,6 @@ impl Binder<'_> {
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
         self.sequences.append(&mut inner.sequences);
-        self.moves_sequences = self.moves_sequences.or(inner.moves_sequences);
         self.locks_rows |= inner.locks_rows;
         self.view_levels = self.view_levels.max(inner.view_levels);
         // A place in the view's text is none in the statement's.
@@ -116,11 +115,6 @@ impl Binder<'_> {
         let names = view.columns.iter().map(|column| column.name.clone()).collect();
         let columns = self.named_columns(names, &computed.iter().map(|(id, _)| *id).collect::<Vec<_>>());
         Ok((rel.map(computed), Item { columns, lockable: Lockable::Hidden("a view"), ..Item::default() }))
-    }
-
-    /// Whether the query is bound to make a view of it, and not to be executed.
-    pub(super) fn is_defining_view(&self) -> bool {
-        self.views.uses.is_some()
     }
 
     pub(super) fn is_within_view(&self) -> bool {

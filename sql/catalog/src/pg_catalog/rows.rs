@@ -60,6 +60,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_settings" => cluster::pg_settings,
         "pg_stat_activity" => cluster::pg_stat_activity,
         "pg_prepared_statements" => cluster::pg_prepared_statements,
+        "pg_cursors" => cluster::pg_cursors,
         "pg_stat_database" => cluster::pg_stat_database,
         "pg_stat_user_tables" | "pg_stat_all_tables" => relation::pg_stat_tables,
         _ => return None,

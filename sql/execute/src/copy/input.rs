@@ -8,7 +8,7 @@ use sql_bind::Binder;
 use sql_bind::tree::Constraints;
 use sql_catalog::Table;
 use sql_context::memory::{Hold, PIECE_BYTES};
-use sql_context::{Deadline, Row, timed_out};
+use sql_context::{Deadline, Row};
 use sql_error::{SqlError, code, shortened};
 use sql_types::parse_text;
 
@@ -120,17 +120,22 @@ impl CopyIn {
         self.flush_in_time().await?;
         tokio::select! {
             biased;
-            () = self.deadline.reached() => return Err(timed_out()),
+            error = self.deadline.reached() => return Err(error),
             checked = end_statement(&self.running, self.unchecked) => checked?,
         }
         Ok(format!("COPY {}", self.lines))
+    }
+
+    /// Returns when its time is up, with the error for that: for whoever waits for the client's data.
+    pub async fn timed_out(&mut self) -> SqlError {
+        self.deadline.reached().await
     }
 
     async fn flush_in_time(&mut self) -> Result<(), SqlError> {
         let mut deadline = std::mem::replace(&mut self.deadline, Deadline::after(None));
         let result = tokio::select! {
             biased;
-            () = deadline.reached() => Err(timed_out()),
+            error = deadline.reached() => Err(error),
             result = self.flush() => result,
         };
         self.deadline = deadline;

@@ -19,6 +19,7 @@ use sqlparser::ast;
 use txn::{KeyValue, LockStrength};
 
 use super::clauses::{Assignments, Changed, Returning, Target};
+use super::current_of::CurrentOf;
 use super::pending::Pending;
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use super::rules::Rules;
@@ -38,6 +39,7 @@ pub struct ChangePlan {
     /// Where they are read directly: makes the new values of an old row.
     direct: Option<Projection>,
     change: RowChange,
+    current_of: Option<CurrentOf>,
     /// What is returned of each row.
     pub returning: Option<Returning>,
 }
@@ -79,10 +81,13 @@ impl ChangePlan {
         if !clauses.others.is_empty() {
             rel = rel.join(JoinKind::Inner, binder.sources_beside_target(clauses.others)?, Vec::new());
         }
-        let rel = rel.filter(binder.conditions(clauses.condition, Clause::Row("WHERE"))?);
+        let cursor = clauses.condition.and_then(sql_parser::current_of);
+        let rel = rel.filter(binder.conditions(clauses.condition.filter(|_| cursor.is_none()), Clause::Row("WHERE"))?);
         let (assignments, values) =
             Assignments::bind(clauses.assignments.unwrap_or_default(), &table, &columns, binder)?;
         let returning = Returning::bind(clauses.returning, &columns, binder)?;
+        let (current_of, on_key) = cursor.map(|cursor| CurrentOf::bind(cursor, &table, &columns, binder)).unzip();
+        let rel = rel.filter(on_key.unwrap_or_default());
         let is_direct = clauses.others.is_empty()
             && columns[0] == 0
             && !binder.has_steps
@@ -98,7 +103,7 @@ impl ChangePlan {
         };
         let (rules, assignments) = (Rules::bind(&table, binder.context)?, clauses.assignments.map(|_| assignments));
         let source = QueryPlan::new(rel, outputs, binder.columns.clone());
-        Ok(ChangePlan { table, source, direct, change: RowChange { rules, assignments }, returning })
+        Ok(ChangePlan { table, source, direct, change: RowChange { rules, assignments }, current_of, returning })
     }
 
     /// `UPDATE` or `DELETE`.
@@ -108,6 +113,15 @@ impl ChangePlan {
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         let mut changed = Changed::nothing(running);
+        let positioned;
+        let running = match &self.current_of {
+            None => running,
+            Some(cursor) => {
+                positioned = cursor.positioned(running, &self.table)?.map(Box::new);
+                let Some(running) = &positioned else { return Ok(changed) };
+                running
+            }
+        };
         match &self.direct {
             Some(new_values) => self.execute_directly(running, new_values, &mut changed, pending).await?,
             None => Box::pin(self.execute_by_query(running, &mut changed, pending)).await?,

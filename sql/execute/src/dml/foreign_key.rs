@@ -234,6 +234,19 @@ pub fn related_tables(catalog: &Catalog, table: &Table, removes_keys: bool) -> B
     related
 }
 
+/// The OIDs of tables, and of those whose rows the actions of foreign keys may change along with theirs.
+pub fn changed_along(catalog: &Catalog, tables: &[u32]) -> BTreeSet<u32> {
+    let (mut changed, mut todo) = (BTreeSet::new(), tables.to_vec());
+    while let Some(table) = todo.pop() {
+        if changed.insert(table) {
+            let acting =
+                catalog.references_to(table).filter(|(_, key)| key.on_delete.writes() || key.on_update.writes());
+            todo.extend(acting.map(|(referring, _)| referring.id));
+        }
+    }
+    changed
+}
+
 /// Whether there is something at each of these keys.
 async fn are_there(running: &Running, keys: Vec<Bytes>) -> Result<Vec<bool>, SqlError> {
     const KEYS_MAX: usize = 1024;

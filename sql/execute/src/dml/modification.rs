@@ -53,6 +53,11 @@ impl Modification {
         }
     }
 
+    /// What stands before the number of rows in its command tag. That of INSERT has the place of a row's OID, which no row has.
+    pub fn tag(&self) -> &'static str {
+        if matches!(self, Modification::Insert(_)) { "INSERT 0" } else { self.verb() }
+    }
+
     /// The table that is changed, and what finds or makes the rows.
     pub fn parts(&self) -> (&Table, &Arc<QueryPlan>) {
         match self {
@@ -122,6 +127,11 @@ impl WithSteps {
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
+    }
+
+    /// Those that change rows.
+    pub fn changes(&self) -> impl Iterator<Item = &Modification> {
+        self.steps.iter().filter_map(|(_, step)| if let Step::Change(change) = step { Some(&**change) } else { None })
     }
 
     /// Executes them before a query, which finds their rows in `running` then. After an error the caller takes back what was written.

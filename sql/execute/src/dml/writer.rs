@@ -16,6 +16,7 @@ use super::pending::Pending;
 use super::rules::Rules;
 use crate::Running;
 use crate::codec::{Entry, index_entry, row_key, row_value};
+use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
 
 /// Writes rows of one table for one statement. New rows are those that its rules have admitted.
@@ -73,7 +74,10 @@ impl<'a> Writer<'a> {
             .try_for_each(|change| self.rules.compute_virtual(&mut change.old, self.running.functions()))?;
         for Replacement { key, old, new } in &*changes {
             let has_moved = self.add_row(new, Some(key), &mut claims, &mut puts)?;
-            stale.extend(has_moved.then(|| key.clone()));
+            if has_moved {
+                stale.push(key.clone());
+                self.tell_cursors(key, Departure::Moved)?;
+            }
             for index in &self.table.indexes {
                 match (index_entry(self.table, index, old)?, index_entry(self.table, index, new)?) {
                     (Some(before), Some(after)) if before.key == after.key => {
@@ -103,7 +107,12 @@ impl<'a> Writer<'a> {
             }
         }
         note_removal(self.running, self.table, row, None, self.pending)?;
+        self.tell_cursors(key, Departure::Deleted)?;
         Ok(self.running.transaction.delete(key.clone()).await?)
+    }
+
+    fn tell_cursors(&self, key: &Bytes, departure: Departure) -> Result<(), SqlError> {
+        self.running.cursors.iter().try_for_each(|cursor| cursor.note(self.table, key, departure))
     }
 
     /// Answers whether the row's key is another than it was.

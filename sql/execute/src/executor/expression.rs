@@ -92,13 +92,13 @@ impl<'p> Execution<'p> {
 
 async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
     let number = |place: usize| args[place].as_i64().unwrap_or_default();
-    let (sequences, sequence) = (&running.sequences, || running.sequence(number(0) as u32));
+    let (sequences, sequence) = (&running.sequences, |function| running.sequence_to_move(number(0) as u32, function));
     Ok(Datum::Int8(match effect {
-        Effect::NextVal => sequences.next(sequence()?).await?,
-        Effect::CurrVal => sequences.current(sequence()?.id)?,
+        Effect::NextVal => sequences.next(sequence("nextval")?).await?,
+        Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?.id)?,
         Effect::LastVal => sequences.last()?,
         Effect::SetVal => {
-            sequences.set(sequence()?, number(1), args.get(2) != Some(&Datum::Bool(false))).await?;
+            sequences.set(sequence("setval")?, number(1), args.get(2) != Some(&Datum::Bool(false))).await?;
             number(1)
         }
         Effect::ClockTimestamp => {

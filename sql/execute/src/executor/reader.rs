@@ -14,6 +14,7 @@ use futures::future::try_join_all;
 use sql_bind::tree::Scan;
 use sql_catalog::Table;
 use sql_context::memory::PIECE_BYTES;
+use sql_error::{SqlError, code};
 use txn::{KeyValue, LockStrength, OwnWrites, ScanRequest, Transaction};
 
 use super::spans::Span;
@@ -57,6 +58,11 @@ impl<'p> Reader<'p> {
         lock: LockStrength,
         run: &mut Execution<'p>,
     ) -> Result<Self> {
+        if table.view.as_ref().is_some_and(|view| !view.is_populated) {
+            let message = format!("materialized view \"{}\" has not been populated", table.name);
+            let hint = "Use the REFRESH MATERIALIZED VIEW command.";
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+        }
         let mut spans = run.spans(table, access).await?;
         if access.reverse {
             spans.reverse();

@@ -13,6 +13,7 @@ use super::from::{alias, table};
 use super::query::query_of;
 use super::{Grammar, Result};
 use crate::annotations::Inference;
+use crate::cursor_statement::CURRENT_OF;
 use crate::levels::check_kept;
 
 impl Grammar<'_, '_> {
@@ -188,7 +189,10 @@ impl Grammar<'_, '_> {
     }
 
     fn changed_rows(&mut self) -> Result<Option<Expr>> {
-        self.refuse("where current of", "WHERE CURRENT OF")?;
+        if self.take("where current of") {
+            let value = Box::new(Expr::Identifier(self.name()?));
+            return Ok(Some(Expr::Prefixed { prefix: CURRENT_OF.into(), value }));
+        }
         self.behind("where", Self::expression)
     }
 

@@ -9,19 +9,15 @@ use super::{Grammar, Result};
 use crate::statement::StatementKind;
 
 /// PostgreSQL's commands that Meridian does not have.
-const ABSENT_COMMANDS: [&str; 19] = [
+const ABSENT_COMMANDS: [&str; 15] = [
     "call",
-    "close",
     "comment on",
     "commit prepared",
-    "declare",
     "do",
-    "fetch",
     "grant",
     "import foreign schema",
     "listen",
     "load",
-    "move",
     "notify",
     "prepare transaction '",
     "reassign owned",
@@ -92,6 +88,7 @@ impl Grammar<'_, '_> {
             ("begin" | "start", _) => self.begin(),
             ("commit" | "end" | "rollback" | "abort", _) => self.end_of_transaction(),
             ("savepoint" | "release", _) => self.savepoint(),
+            ("declare" | "fetch" | "move" | "close", _) => return self.cursor_statement(),
             ("prepare", _) => self.prepare(),
             ("execute", _) => self.execute(),
             ("deallocate", _) => self.deallocate(),

@@ -1,6 +1,7 @@
 //! COPY: which table or query it is about.
 
 use sql_bind::{Binder, find_table, name_parts, normalize};
+use sql_catalog::RelationRef;
 use sql_error::{SqlError, code};
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
 use sql_execute::dml::clauses::{find_column, written_table};
@@ -19,6 +20,9 @@ impl Session {
             return Err(SqlError::unsupported("COPY from and to files of the server"));
         }
         let options = CopyOptions::read(options)?;
+        if let CopySource::Table { table_name, .. } = source {
+            self.check_copied(table_name, *to)?;
+        }
         if *to {
             return self.copy_out(statement, source, options).await;
         }
@@ -56,6 +60,26 @@ impl Session {
             table.has_primary_key || table.indexes.iter().any(|index| index.unique || index.exclusion.is_some());
         CopyIn::new(self.running(std::sync::Arc::from([])), table, targets, options, fresh && !unique)
             .map(|copy| Outcome::CopyIn(Box::new(copy)))
+    }
+
+    /// Refuses a relation that is no table. One that is not there is left to whoever looks for it next.
+    fn check_copied(&self, name: &ast::ObjectName, is_source: bool) -> Result<(), SqlError> {
+        let (running, parts) = (self.running(std::sync::Arc::from([])), name_parts(name)?);
+        let (catalog, view, parts) =
+            (&running.catalog, &running.view, Vec::from_iter(parts.iter().map(String::as_str)));
+        let kind =
+            match catalog.resolve(view.database_id, &view.search_path, &parts) {
+                Ok(Some(RelationRef::Sequence(_))) => "sequence",
+                Ok(Some(RelationRef::Table(id)))
+                    if let Some(view) = catalog.table(id).and_then(|table| table.view.as_ref()) =>
+                {
+                    if view.is_materialized { "materialized view" } else { "view" }
+                }
+                _ => return Ok(()),
+            };
+        let (way, name) = (if is_source { "from" } else { "to" }, parts.last().copied().unwrap_or_default());
+        let error = SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot copy {way} {kind} \"{name}\""));
+        Err(if is_source && kind != "sequence" { error.hint("Try the COPY (SELECT ...) TO variant.") } else { error })
     }
 
     /// The columns of a table that COPY FROM would take back; none, for all, of anything else.

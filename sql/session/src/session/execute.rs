@@ -10,7 +10,7 @@ use sql_error::{RetryScope, SqlError, code};
 use sql_execute::RowStream;
 use sql_execute::dml::clauses::Changed;
 use sql_functions::FunctionContext;
-use sql_parser::{Statement, StatementKind};
+use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
@@ -46,12 +46,19 @@ impl Session {
             ));
         }
         self.activity.runs(&prepared.statement.sql, self.now_micros());
+        self.time_transaction(options.begun);
         let result = match self.adopt_as_of(&prepared.statement).await {
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),
         };
         match result {
-            Ok(outcome) => Ok(outcome),
+            Ok(outcome) => {
+                if self.open.explicit {
+                    // The statement may have set the limit, or begun the next transaction of a chain.
+                    self.time_transaction(None);
+                }
+                Ok(outcome)
+            }
             Err(error) => {
                 let error = self.in_words(error).await;
                 self.fail().await;
@@ -72,7 +79,12 @@ impl Session {
                 Some(done) => done,
                 None => self.attempt(prepared, params.into(), options).await,
             },
-            _ => self.attempt(prepared, params.into(), options).await,
+            kind => {
+                if let StatementKind::Cursor(CursorStatement::Declare { options: cursor, .. }) = kind {
+                    self.check_cursor_lasts(*cursor, options)?;
+                }
+                self.attempt(prepared, params.into(), options).await
+            }
         }
     }
 
@@ -149,6 +161,12 @@ impl Session {
                 let failed = self.open.failed;
                 if !self.open.explicit {
                     self.no_transaction();
+                }
+                if !failed
+                    && !self.open.cursors.is_empty()
+                    && let Err(error) = Box::pin(self.complete_holdable_cursors(options)).await
+                {
+                    return Some(Err(error));
                 }
                 if failed {
                     self.roll_back().await;
@@ -351,11 +369,15 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         self.check_writable(planned, statement)?;
+        if !self.open.cursors.is_empty() {
+            Box::pin(self.shield_cursors(planned, statement)).await?;
+        }
         let columns = || planned.columns.clone().unwrap_or_else(|| Arc::from([]));
         // Boxed where the way is long or rare, so that the future of a read or an update by key stays small: it is moved each time.
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
+            Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
             Plan::Rows(source) => {
                 let mut running = self.running_plan(planned, params);
                 if !planned.with.is_empty() {
@@ -373,8 +395,7 @@ impl Session {
             }
             Plan::Modify(modification) => {
                 let changed = planned.with.modify(self.running_plan(planned, params), modification).await?;
-                let verb = modification.verb();
-                Ok(written(changed, planned, if verb == "INSERT" { "INSERT 0" } else { verb }))
+                Ok(written(changed, planned, modification.tag()))
             }
         }
     }
@@ -382,10 +403,10 @@ impl Session {
     /// Refuses a plan that writes in a transaction that only reads.
     pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
         if self.is_read_only()
+            && (!planned.writes_only_temporary || self.open.as_of.is_some())
             && let Some(what) = planned.writes(statement)
         {
-            let message = format!("cannot execute {what} in a read-only transaction");
-            return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
+            return Err(SqlError::read_only(what));
         }
         Ok(())
     }
@@ -513,7 +534,7 @@ impl Planned {
     pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
         let writes = match &self.plan {
             Plan::Empty => false,
-            Plan::Rows(_) => return self.query_writes.clone(),
+            Plan::Rows(_) | Plan::Cursor(_) => return self.query_writes.map(str::to_owned),
             Plan::Modify(modification) => return Some(modification.verb().to_owned()),
             Plan::Utility
                 if matches!(

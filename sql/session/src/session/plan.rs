@@ -1,18 +1,22 @@
 //! From a statement to what executes it.
 
+mod cursor;
+
 use std::sync::Arc;
 
-use sql_bind::{Binder, Query, find_table, name_parts};
+use sql_bind::{Binder, Query, find_relation, find_table, name_parts};
 use sql_context::Column;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::dml::foreign_key::related_tables;
 use sql_execute::dml::modification::{Modification, WithSteps};
 use sql_functions::FunctionContext;
-use sql_parser::{Statement, StatementKind, TableStatement};
+use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
 use sql_plan::QueryPlan;
 use sql_types::PgType;
 use sqlparser::ast::{self, SetExpr};
+
+pub(crate) use cursor::CursorPlan;
 
 /// What executes a statement.
 pub(crate) enum Plan {
@@ -22,6 +26,7 @@ pub(crate) enum Plan {
     Utility,
     Rows(Arc<QueryPlan>),
     Modify(Box<Modification>),
+    Cursor(Box<CursorPlan>),
 }
 
 /// A plan, and what it was made for.
@@ -30,7 +35,11 @@ pub(crate) struct Planned {
     /// What is executed before it.
     pub with: WithSteps,
     /// Of a query: what in it changes or locks something, in the words of an error.
-    pub query_writes: Option<String>,
+    pub query_writes: Option<&'static str>,
+    /// The tables whose rows it says that it changes, by ID.
+    pub changed: Vec<u32>,
+    /// It changes or locks rows, and only such of temporary tables: a transaction that only reads may do that.
+    pub writes_only_temporary: bool,
     /// Of a query: it is executed to its end before the first row is handed out.
     pub is_eager: bool,
     pub params: Vec<PgType>,
@@ -76,6 +85,9 @@ impl Planned {
                 StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
                     plan_query(query, &mut WithSteps::default(), &mut binder).map(|_| None)?
                 }
+                StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
+                    Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, &mut binder)?)), None))
+                }
                 StatementKind::CheckTable { table } => {
                     let table = find_table(context.catalog, context.session, &name_parts(table)?)?;
                     binder.tables = related_tables(context.catalog, &table, false);
@@ -84,15 +96,20 @@ impl Planned {
                 _ => None,
             };
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
-            let query_writes = match binder.moves_sequences {
-                _ if binder.has_steps => Some("SELECT".to_owned()),
-                _ if binder.locks_rows => Some("SELECT FOR UPDATE".to_owned()),
-                function => function.map(|function| format!("{function}()")),
+            let query_writes =
+                binder.has_steps.then_some("SELECT").or(binder.locks_rows.then_some("SELECT FOR UPDATE"));
+            let changed = changed_tables(&plan, &with, statement, context);
+            let mut written = changed.iter().chain(binder.tables.iter().filter(|_| binder.locks_rows)).peekable();
+            let is_temporary = |id: &u32| {
+                context.catalog.table(*id).is_some_and(|table| context.catalog.is_temporary(table.schema_id))
             };
+            let writes_only_temporary = written.peek().is_some() && written.all(is_temporary);
             Ok(Planned {
                 plan,
                 with,
                 query_writes,
+                changed,
+                writes_only_temporary,
                 is_eager: binder.has_steps || binder.locks_rows,
                 params: binder.params.finish()?,
                 columns,
@@ -103,6 +120,21 @@ impl Planned {
             })
         })
     }
+}
+
+/// See [`Planned::changed`].
+fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context: FunctionContext<'_>) -> Vec<u32> {
+    let own = match (plan, statement.ast()) {
+        (Plan::Modify(modification), _) => Some(modification.parts().0.id),
+        (_, Some(ast::Statement::Copy { to: false, source: ast::CopySource::Table { table_name, .. }, .. })) => {
+            // If there is none, COPY says so when it is executed.
+            let table =
+                name_parts(table_name).and_then(|parts| find_relation(context.catalog, context.session, &parts));
+            table.ok().map(|table| table.id)
+        }
+        _ => None,
+    };
+    own.into_iter().chain(with.changes().map(|change| change.parts().0.id)).collect()
 }
 
 /// A plan, and the columns that it gives.

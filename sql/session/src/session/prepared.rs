@@ -62,12 +62,18 @@ impl Prepared {
 
     /// Whether executing it may change rows that other statements of its transaction are still reading.
     pub fn may_change_rows(&self) -> bool {
-        let planned = self.planned.load();
-        match &planned.plan {
-            Plan::Empty | Plan::Rows(_) => !planned.with.is_empty(),
+        self.planned.load().may_change_rows(&self.statement)
+    }
+}
+
+impl Planned {
+    /// See [`Prepared::may_change_rows`].
+    pub(super) fn may_change_rows(&self, statement: &Statement) -> bool {
+        match &self.plan {
+            Plan::Empty | Plan::Rows(_) | Plan::Cursor(_) => !self.with.is_empty(),
             Plan::Modify(_) => true,
-            Plan::Utility if matches!(**self.statement.kind, StatementKind::Table(_)) => true,
-            Plan::Utility => self.statement.ast().is_some_and(|statement| {
+            Plan::Utility if matches!(**statement.kind, StatementKind::Table(_)) => true,
+            Plan::Utility => statement.ast().is_some_and(|statement| {
                 !matches!(
                     statement,
                     ast::Statement::StartTransaction { .. }

@@ -33,6 +33,8 @@ pub(super) struct Savepoint {
     ddl: Option<DdlState>,
     /// How many tables were locked.
     locked: usize,
+    /// How many statements were completed.
+    statements: u64,
     /// What the savepoint itself takes.
     _hold: Hold,
 }
@@ -59,6 +61,7 @@ impl Session {
             constraint_modes: self.deferred.modes(),
             ddl,
             locked: self.open.locked.len(),
+            statements: self.open.statements,
             _hold: hold,
         });
         // From here on the transaction cannot be begun anew behind the client's back.
@@ -86,6 +89,7 @@ impl Session {
         self.require_block("ROLLBACK TO SAVEPOINT")?;
         let at = self.find_savepoint(name)?;
         self.open.savepoints.truncate(at + 1);
+        self.take_cursors_back_to(self.open.savepoints[at].statements);
         let savepoint = &self.open.savepoints[at];
         let (mark, locked) = (savepoint.mark, savepoint.locked);
         let handle = self.open.handle.as_mut().ok_or_else(|| SqlError::internal("a savepoint without transaction"))?;
@@ -123,7 +127,7 @@ impl Session {
         now.is_some_and(made) && !self.open.savepoints.iter().any(|savepoint| savepoint.ddl.as_ref().is_some_and(made))
     }
 
-    fn require_block(&self, what: &str) -> Result<(), SqlError> {
+    pub(super) fn require_block(&self, what: &str) -> Result<(), SqlError> {
         if self.open.explicit {
             return Ok(());
         }

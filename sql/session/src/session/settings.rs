@@ -36,6 +36,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("enable_seqscan", "on"),
     ("extra_float_digits", "1"),
     ("idle_in_transaction_session_timeout", "0"),
+    ("idle_session_timeout", "0"),
     ("in_hot_standby", "off"),
     ("integer_datetimes", "on"),
     ("IntervalStyle", "postgres"),
@@ -66,6 +67,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("TimeZone", "UTC"),
     ("transaction_isolation", "serializable"),
     ("transaction_read_only", "off"),
+    ("transaction_timeout", "0"),
     ("work_mem", "4MB"),
     ("xmloption", "content"),
 ];

@@ -22,6 +22,7 @@ use txn::{CommitOutcome, Database, Timestamp, Transaction, TxnOptions};
 
 use super::Session;
 use super::as_of::AsOf;
+use super::cursor::Cursors;
 use super::savepoint::Savepoint;
 use super::table_locks::TableLocks;
 
@@ -46,6 +47,10 @@ pub(crate) struct Open {
     pub savepoints: Vec<Savepoint>,
     /// Indexes (table, index) that were made and undone by going back to a savepoint: cleared when the transaction ends.
     pub abandoned: BTreeSet<(u32, u32)>,
+    /// When it has to be over.
+    pub ends_by: Option<tokio::time::Instant>,
+    /// The cursors that it has declared.
+    pub cursors: Cursors,
     /// The transaction proper.
     pub handle: Option<Handle>,
 }
@@ -204,6 +209,8 @@ impl Session {
             params,
             sequences: self.sequences.clone(),
             deferred: self.deferred.clone(),
+            cursors: self.cursor_positions(),
+            is_read_only: self.is_read_only(),
             steps: Vec::new(),
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
@@ -213,9 +220,9 @@ impl Session {
 
     /// Commits what is open, explicit or not. Whatever becomes of it, nothing is open afterwards. Tells how a transaction proper
     /// was committed that did not change the catalog.
-    pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
+    pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
-            && (self.has_temporary || !self.deferred.is_empty())
+            && (self.has_commit_actions || !self.deferred.is_empty())
             && let Err(error) = Box::pin(contained_async(0, self.before_commit())).await
         {
             self.roll_back().await;

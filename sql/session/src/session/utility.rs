@@ -51,6 +51,7 @@ impl Session {
             }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
+            StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
             | StatementKind::ShowObjects { .. }
@@ -68,6 +69,7 @@ impl Session {
             }
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.close_all_prepared();
+            self.close_all_cursors();
             self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
         }
         if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
@@ -260,7 +262,7 @@ pub(crate) fn done(tag: impl Into<String>) -> Result<Outcome, SqlError> {
     Ok(Outcome::Command { tag: tag.into() })
 }
 
-fn plain(name: &ast::ObjectName) -> String {
+pub(super) fn plain(name: &ast::ObjectName) -> String {
     name.0.iter().filter_map(|part| part.as_ident()).map(normalize).collect::<Vec<_>>().join(".")
 }
 

@@ -164,6 +164,22 @@ pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> 
     rows.finish()
 }
 
+pub(super) fn pg_cursors(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["name", "statement", "is_holdable", "is_binary", "is_scrollable", "creation_time"]);
+    for (name, cursor) in &context.session.activity.state.lock().cursors {
+        rows.push([
+            text(name.as_str()),
+            text(&*cursor.text),
+            Datum::Bool(cursor.is_holdable),
+            Datum::Bool(cursor.is_binary),
+            Datum::Bool(cursor.is_scrollable),
+            cursor.created_micros.map_or(Datum::Null, Datum::TimestampTz),
+        ]);
+    }
+    rows.finish()
+}
+
 /// The databases with none of their statistics, which nobody keeps.
 pub(super) fn pg_stat_database(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["datid", "datname"]);

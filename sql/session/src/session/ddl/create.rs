@@ -83,6 +83,7 @@ impl Session {
             Some(ast::OnCommit::Drop) => Some(OnCommit::Drop),
             _ => None,
         };
+        self.has_commit_actions |= on_commit.is_some();
         Ok(Some(TableDescriptor { options, on_commit, ..self.blank_table(schema_id, name).await? }))
     }
 

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{Descriptor, OnCommit, SchemaDescriptor};
+use sql_catalog::{Descriptor, OnCommit, RelationRef, SchemaDescriptor};
 use sql_error::{SqlError, code};
 use sqlparser::ast::ObjectName;
 
@@ -49,7 +49,10 @@ impl Session {
     /// Does what the session's tables say for ON COMMIT.
     pub(in crate::session) async fn act_on_commit(&mut self) -> Result<(), SqlError> {
         let (handle, catalog, view) = self.ddl();
-        let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) else { return Ok(()) };
+        let schema = catalog.schema(view.database_id, &view.temporary_schema);
+        let own = schema.into_iter().flat_map(|schema| catalog.relations_in(schema.id));
+        let own = own
+            .filter_map(|(_, relation)| if let RelationRef::Table(id) = relation { catalog.table(id) } else { None });
         let is_due = |table: &&Arc<sql_catalog::Table>| match table.on_commit {
             Some(OnCommit::Drop) => true,
             Some(OnCommit::DeleteRows) => {
@@ -58,7 +61,7 @@ impl Session {
             }
             None => false,
         };
-        let due: Vec<_> = catalog.tables().filter(|table| table.schema_id == schema.id).filter(is_due).collect();
+        let due: Vec<_> = own.filter(is_due).collect();
         for table in due {
             if table.on_commit == Some(OnCommit::Drop) {
                 self.drop_with_dependents(table.id).await?;

@@ -113,7 +113,7 @@ impl Session {
                 }
                 modifying(executor::explain(source, &running), modification.verb(), &table.name, done)
             }
-            Plan::Empty | Plan::Utility => {
+            Plan::Empty | Plan::Utility | Plan::Cursor(_) => {
                 let message = "only SELECT, VALUES, INSERT, UPDATE, DELETE, MERGE and EXECUTE can be explained";
                 return Err(SqlError::syntax(message));
             }

@@ -1,0 +1,54 @@
+//! DECLARE, FETCH, MOVE and CLOSE, and the condition by which UPDATE and DELETE name a cursor.
+
+use sqlparser::ast::{Expr, Ident, Query};
+
+/// The prefix of the expression that stands for `CURRENT OF name`. No client can write it, and it binds as nothing else.
+pub(crate) const CURRENT_OF: &str = "CURRENT OF";
+
+/// The cursor that a condition names, if it is `CURRENT OF name`.
+pub fn current_of(condition: &Expr) -> Option<&Ident> {
+    match condition {
+        Expr::Prefixed { prefix, value } if let Expr::Identifier(name) = &**value => {
+            (prefix.value == CURRENT_OF).then_some(name)
+        }
+        _ => None,
+    }
+}
+
+/// A statement about a cursor.
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+#[derive(Clone, Debug)]
+pub enum CursorStatement {
+    /// `DECLARE name … CURSOR … FOR query`.
+    Declare { name: Ident, options: CursorOptions, query: Box<Query> },
+    /// `{FETCH | MOVE} direction FROM name`.
+    Fetch { name: Ident, direction: Direction, is_move: bool },
+    /// `CLOSE name`; no name for ALL.
+    Close { name: Option<Ident> },
+}
+
+/// What DECLARE says of a cursor beside its query.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CursorOptions {
+    /// BINARY.
+    pub is_binary: bool,
+    /// INSENSITIVE, which every cursor is: it counts only in that it rules out FOR UPDATE.
+    pub is_insensitive: bool,
+    /// SCROLL or NO SCROLL, if either is said.
+    pub scrolls: Option<bool>,
+    /// WITH HOLD.
+    pub is_holdable: bool,
+}
+
+/// Where a cursor is to go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// Over so many rows, at least one; [`u64::MAX`] for ALL.
+    Forward(u64),
+    /// Likewise.
+    Backward(u64),
+    /// To the row of this number, counted from the end if it is negative.
+    Absolute(i64),
+    /// To the row that lies so far from the one at hand.
+    Relative(i64),
+}

@@ -1,0 +1,276 @@
+//! Cursors: DECLARE, FETCH, MOVE, CLOSE.
+//!
+//! ```text
+//!   DECLARE ─▶ streams, as a suspended portal does ─▶ complete: its rows are kept ─ COMMIT, WITH HOLD ─▶ the session's
+//!                 └ a statement is about to change one of its tables; COMMIT ┘
+//!   of its transaction until then: gone with that, and with a savepoint before it that is rolled back to
+//! ```
+//!
+//! Invariants:
+//! - A cursor gives the rows as they were when it was declared. A query that reads on would see what later statements of its transaction
+//!   write, so it is read to its end before one of them may change a table that it reads.
+//! - Nothing is begun anew beneath a cursor. DECLARE counts as a statement, after which the transaction is not; while its query
+//!   reads on no statement is ([`txn::Transaction::read_on`]); and FETCH itself never is.
+//!
+//! As in PostgreSQL, going back to a savepoint undoes neither FETCH nor CLOSE, and a cursor in which FETCH has failed can only be
+//! closed. Unlike there, rows are computed in batches and ahead of FETCH, and FOR UPDATE locks all of them at once.
+//!
+//! Source: the PostgreSQL 15 manual on these statements.
+
+mod rows;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_bind::normalize;
+use sql_context::Column;
+use sql_context::activity::{Activity, OpenCursor};
+use sql_context::memory::Hold;
+use sql_error::stack::contained_async;
+use sql_error::{RetryScope, SqlError, code};
+use sql_execute::dml::foreign_key::changed_along;
+use sql_execute::{CursorPosition, KeptRows, RowStream, Running, executor};
+use sql_parser::{CursorOptions, CursorStatement, Direction, Statement, StatementKind};
+use sql_types::Datum;
+use sqlparser::ast;
+use txn::CommitOutcome;
+
+use super::plan::{CursorPlan, Planned};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, done};
+use rows::CursorRows;
+
+/// What a cursor takes, beside its text and its rows.
+const CURSOR_BYTES: usize = 1 << 10;
+
+/// So many cursors of a session may stream. Each has one of the node's threads for queries; further ones keep their rows instead.
+const STREAMING_MAX: usize = 16;
+
+/// Cursors by name.
+pub(super) type Cursors = BTreeMap<String, Cursor>;
+
+/// An open cursor.
+pub(crate) struct Cursor {
+    options: CursorOptions,
+    /// Those that the client sees.
+    columns: Arc<[Column]>,
+    rows: CursorRows,
+    /// A FETCH or a MOVE has failed, or was cut short.
+    is_failed: bool,
+    /// The tables that its query reads, by ID.
+    tables: Vec<u32>,
+    /// The number of its DECLARE among the statements of its transaction.
+    declared_by: u64,
+    position: Arc<CursorPosition>,
+    listing: Listing,
+}
+
+/// A cursor's row in `pg_cursors`, for as long as this lasts.
+struct Listing {
+    activity: Arc<Activity>,
+    name: String,
+    _hold: Hold,
+}
+
+impl Drop for Listing {
+    fn drop(&mut self) {
+        self.activity.state.lock().cursors.remove(&self.name);
+    }
+}
+
+impl Session {
+    /// What the rows of the cursor of this name consist of, if there is one.
+    pub fn cursor_columns(&self, name: &str) -> Option<Arc<[Column]>> {
+        self.cursor(name).map(|cursor| cursor.columns.clone())
+    }
+
+    /// Closes the cursor of this name. Whether there was one.
+    pub fn close_cursor(&mut self, name: &str) -> bool {
+        self.open.cursors.remove(name).or_else(|| self.held_cursors.remove(name)).is_some()
+    }
+
+    /// What the rows of a statement would consist of if it were executed now: those of FETCH and EXECUTE depend on what they name.
+    pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[Column]>> {
+        match prepared.statement.ast() {
+            Some(ast::Statement::Execute { name: Some(name), .. }) => {
+                self.prepared(&super::utility::plain(name)).ok()?.columns.clone()
+            }
+            _ => self.fetched_by(prepared).map(|cursor| cursor.columns.clone()).or_else(|| prepared.columns.clone()),
+        }
+    }
+
+    /// Whether a statement fetches from a BINARY cursor, which counts where the client has no way to ask for a format.
+    pub fn fetches_binary(&self, prepared: &Prepared) -> bool {
+        self.fetched_by(prepared).is_some_and(|cursor| cursor.options.is_binary)
+    }
+
+    fn fetched_by(&self, prepared: &Prepared) -> Option<&Cursor> {
+        match &**prepared.statement.kind {
+            StatementKind::Cursor(CursorStatement::Fetch { name, is_move: false, .. }) => self.cursor(&normalize(name)),
+            _ => None,
+        }
+    }
+
+    fn cursor(&self, name: &str) -> Option<&Cursor> {
+        self.open.cursors.get(name).or_else(|| self.held_cursors.get(name))
+    }
+
+    /// Where all cursors stand.
+    pub(super) fn cursor_positions(&self) -> Vec<Arc<CursorPosition>> {
+        self.open.cursors.values().chain(self.held_cursors.values()).map(|cursor| cursor.position.clone()).collect()
+    }
+
+    /// Refuses a cursor that would be gone before anybody could fetch from it.
+    pub(super) fn check_cursor_lasts(&self, cursor: CursorOptions, options: &ExecuteOptions) -> Result<(), SqlError> {
+        if cursor.is_holdable || !options.end_of_implicit { Ok(()) } else { self.require_block("DECLARE CURSOR") }
+    }
+
+    /// DECLARE.
+    pub(super) async fn declare(
+        &mut self,
+        plan: &CursorPlan,
+        planned: &Planned,
+        statement: &Statement,
+        params: &Arc<[Datum]>,
+    ) -> Result<Outcome, SqlError> {
+        let CursorPlan { name, options, query, columns, targets } = plan;
+        if self.cursor(name).is_some() {
+            return Err(SqlError::new(code::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
+        }
+        let hold = self.memory.hold(CURSOR_BYTES + statement.text.len() + sql_types::row_bytes(params))?;
+        let running = Running { cursors: Vec::new(), ..self.running_plan(planned, params) };
+        let streaming = self.open.cursors.values().filter(|cursor| cursor.rows.is_streaming()).count();
+        let streams = self.open.explicit && !planned.is_eager && streaming < STREAMING_MAX;
+        // From before its first read: the query goes on by itself, and is not there to be executed again when it meets a conflict.
+        let read_on = streams.then(|| running.transaction.read_on());
+        let stream =
+            executor::execute(query, &running).await.map(|rows| rows.holding((read_on, statement.hold.clone())));
+        let streams = streams && stream.as_ref().is_ok_and(|rows| !rows.is_ready());
+        let scrolls = options.scrolls.or(targets.are_locked.then_some(false));
+        let mut rows = CursorRows::new(stream, scrolls, &self.memory);
+        if options.is_holdable && !self.open.explicit {
+            rows.complete().await?;
+        } else if !streams {
+            rows.read_ahead().await?;
+        }
+        let listed = OpenCursor {
+            text: statement.text.clone(),
+            is_holdable: options.is_holdable,
+            is_binary: options.is_binary,
+            is_scrollable: rows.scrolls(),
+            created_micros: self.now_micros(),
+        };
+        self.activity.state.lock().cursors.insert(name.clone(), listed);
+        let cursor = Cursor {
+            options: *options,
+            columns: columns.clone(),
+            rows,
+            is_failed: false,
+            tables: planned.tables.clone(),
+            declared_by: self.open.statements,
+            position: CursorPosition::new(name, Some(targets.clone()), &self.memory),
+            listing: Listing { activity: self.activity.clone(), name: name.clone(), _hold: hold },
+        };
+        self.open.cursors.insert(name.clone(), cursor);
+        done("DECLARE CURSOR")
+    }
+
+    /// FETCH, MOVE, CLOSE.
+    pub(super) async fn use_cursor(&mut self, statement: &CursorStatement) -> Result<Outcome, SqlError> {
+        match statement {
+            CursorStatement::Fetch { name, direction, is_move } => {
+                let fetched = self.fetch(&normalize(name), *direction, *is_move).await;
+                fetched.map_err(|error| error.retrying(RetryScope::None))
+            }
+            CursorStatement::Close { name: Some(name) } if self.close_cursor(&normalize(name)) => done("CLOSE CURSOR"),
+            CursorStatement::Close { name: Some(name) } => Err(SqlError::no_cursor(&normalize(name))),
+            CursorStatement::Close { name: None } => {
+                self.close_all_cursors();
+                done("CLOSE CURSOR ALL")
+            }
+            CursorStatement::Declare { .. } => Err(SqlError::internal("DECLARE has no plan")),
+        }
+    }
+
+    pub(super) fn close_all_cursors(&mut self) {
+        self.open.cursors.clear();
+        self.held_cursors.clear();
+    }
+
+    async fn fetch(&mut self, name: &str, direction: Direction, is_move: bool) -> Result<Outcome, SqlError> {
+        let cursor = self.open.cursors.get_mut(name).or_else(|| self.held_cursors.get_mut(name));
+        let cursor = cursor.ok_or_else(|| SqlError::no_cursor(name))?;
+        if std::mem::replace(&mut cursor.is_failed, true) {
+            let message = format!("portal \"{name}\" cannot be run");
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        let (columns, mut fetched) = (cursor.columns.clone(), KeptRows::new(&self.memory));
+        let mut take = |row: &[Datum]| fetched.push(row[..columns.len()].to_vec());
+        cursor.position.move_to(None);
+        let count = cursor.rows.go(direction, if is_move { None } else { Some(&mut take) }).await?;
+        cursor.position.move_to(cursor.rows.current().map(|row| &row[columns.len()..]));
+        cursor.is_failed = false;
+        if let Some(listed) = cursor.listing.activity.state.lock().cursors.get_mut(name) {
+            listed.is_scrollable = cursor.rows.scrolls();
+        }
+        if is_move {
+            return done(format!("MOVE {count}"));
+        }
+        Ok(Outcome::Rows { columns, rows: RowStream::kept(fetched), tag: RowsTag::Counted("FETCH") })
+    }
+
+    /// Before a statement runs, or runs again: keeps what it is going to write from the cursors of its transaction.
+    pub(super) async fn shield_cursors(&mut self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
+        self.take_cursors_back_to(self.open.statements);
+        // EXECUTE comes here again, with the plan of what it executes.
+        if !planned.may_change_rows(statement) || matches!(statement.ast(), Some(ast::Statement::Execute { .. })) {
+            return Ok(());
+        }
+        let Some(handle) = &self.open.handle else { return Ok(()) };
+        // A definition does not say beforehand which tables it changes.
+        let changed = changed_along(handle.catalog(), &planned.changed);
+        let is_touched = |tables: &[u32]| changed.is_empty() || tables.iter().any(|table| changed.contains(table));
+        for cursor in self.open.cursors.values_mut() {
+            if cursor.rows.is_streaming() && is_touched(&cursor.tables) {
+                let context =
+                    format!("while cursor \"{}\" keeps the rows that it has yet to give", cursor.listing.name);
+                cursor.rows.read_ahead().await.map_err(|error| error.retrying(RetryScope::None).context(context))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What the statements of the transaction have done from the one of this number on is undone.
+    pub(super) fn take_cursors_back_to(&mut self, statement: u64) {
+        self.open.cursors.retain(|_, cursor| cursor.declared_by < statement);
+        self.open.cursors.values().for_each(|cursor| cursor.position.go_back_to(statement));
+    }
+
+    /// Before COMMIT: the cursors that outlive the transaction compute their rows. If one fails, the transaction is rolled back.
+    pub(super) async fn complete_holdable_cursors(&mut self, options: &ExecuteOptions) -> Result<(), SqlError> {
+        let mut deadline = self.deadline(options);
+        self.open.cursors.retain(|_, cursor| cursor.options.is_holdable && !cursor.is_failed);
+        let complete = async {
+            for cursor in self.open.cursors.values_mut() {
+                cursor.rows.complete().await?;
+            }
+            Ok(())
+        };
+        let completed = deadline.hold(&options.cancel, contained_async(0, complete)).await;
+        if completed.is_err() {
+            self.roll_back().await;
+        }
+        completed
+    }
+
+    /// Commits what is open, as [`Session::commit_open`] does. Its cursors WITH HOLD, which are complete, become the session's.
+    pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
+        let mut cursors = std::mem::take(&mut self.open.cursors);
+        cursors.retain(|_, cursor| cursor.options.is_holdable);
+        let committed = self.commit_open().await?;
+        for (name, cursor) in cursors {
+            let position = CursorPosition::new(&name, None, &self.memory);
+            self.held_cursors.insert(name, Cursor { position, ..cursor });
+        }
+        Ok(committed)
+    }
+}

@@ -1,0 +1,80 @@
+//! The plan of DECLARE: a query that gives, behind its own columns, the keys of the stored rows that each row is made of.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{ColumnId, Node, Rel};
+use sql_bind::{Binder, Query, normalize};
+use sql_context::Column;
+use sql_error::{SqlError, code};
+use sql_execute::CursorTargets;
+use sql_execute::dml::modification::WithSteps;
+use sql_parser::CursorOptions;
+use sql_plan::QueryPlan;
+use sqlparser::ast;
+
+/// A planned DECLARE.
+pub(crate) struct CursorPlan {
+    pub name: String,
+    pub options: CursorOptions,
+    pub query: Arc<QueryPlan>,
+    /// Those that the client sees.
+    pub columns: Arc<[Column]>,
+    pub targets: CursorTargets,
+}
+
+impl CursorPlan {
+    pub(super) fn bind(
+        name: &ast::Ident,
+        options: CursorOptions,
+        query: &ast::Query,
+        binder: &mut Binder<'_>,
+    ) -> Result<Self, SqlError> {
+        let Query { rel, outputs } = binder
+            .with_steps(query.with.as_ref(), &mut WithSteps::default(), |binder| binder.query_behind_with(query))?;
+        if binder.has_steps {
+            let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+        if !query.locks.is_empty() {
+            check_may_lock(options)?;
+        }
+        let outputs = binder.resolve_outputs(outputs)?;
+        let (columns, (targets, keys)) = (binder.describe(&outputs), targets_of(&rel));
+        let outputs = outputs.into_iter().map(|output| output.expr).chain(keys.into_iter().map(|id| binder.column(id)));
+        let outputs = outputs.collect();
+        let query = QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns));
+        Ok(CursorPlan { name: normalize(name), options, query, columns, targets })
+    }
+}
+
+fn check_may_lock(options: CursorOptions) -> Result<(), SqlError> {
+    let (error, kind) = if options.is_holdable {
+        (SqlError::unsupported("DECLARE CURSOR WITH HOLD ... FOR UPDATE"), "Holdable")
+    } else if options.scrolls == Some(true) {
+        (SqlError::unsupported("DECLARE SCROLL CURSOR ... FOR UPDATE"), "Scrollable")
+    } else if options.is_insensitive {
+        let message = "DECLARE INSENSITIVE CURSOR ... FOR UPDATE is not valid";
+        (SqlError::new(code::INVALID_CURSOR_DEFINITION, message), "Insensitive")
+    } else {
+        return Ok(());
+    };
+    Err(error.detail(format!("{kind} cursors must be READ ONLY.")))
+}
+
+/// The tables that a query locks, or the one that it reads row for row; and the columns of their keys.
+fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
+    while let Node::Filter(_) | Node::Map(_) | Node::Sort(..) | Node::Limit(..) = rel.node {
+        rel = &rel.inputs[0];
+    }
+    match &rel.node {
+        Node::Lock(locked) => (
+            CursorTargets { tables: locked.iter().map(|one| one.table.clone()).collect(), are_locked: true },
+            locked.iter().flat_map(|one| &one.key).copied().collect(),
+        ),
+        Node::Scan(scan) => (
+            CursorTargets { tables: vec![scan.table.clone()], are_locked: false },
+            scan.table.primary_positions.iter().map(|position| scan.first + position).collect(),
+        ),
+        _ => Default::default(),
+    }
+}
