@@ -63,8 +63,6 @@ pub struct Binder<'a> {
     pub tables: BTreeSet<u32>,
     /// The sequences that were named in calls, by ID.
     pub sequences: BTreeSet<u32>,
-    /// A function that was called and moves sequences.
-    pub moves_sequences: Option<&'static str>,
     /// A locking clause of one of its queries, as it is written.
     pub locks_rows: Option<&'static str>,
     /// Whether it takes advisory locks, or gives them up.
@@ -96,7 +94,6 @@ impl<'a> Binder<'a> {
             columns: Vec::new(),
             tables: BTreeSet::new(),
             sequences: BTreeSet::new(),
-            moves_sequences: None,
             locks_rows: None,
             uses_advisory_locks: false,
             has_steps: false,

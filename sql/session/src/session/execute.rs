@@ -10,7 +10,7 @@ use sql_error::{RetryScope, SqlError, code};
 use sql_execute::RowStream;
 use sql_execute::dml::clauses::Changed;
 use sql_functions::FunctionContext;
-use sql_parser::{Statement, StatementKind};
+use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
@@ -47,12 +47,19 @@ impl Session {
         }
         self.activity.runs(&prepared.statement.sql, self.now_micros());
         self.settings.show_isolation(self.isolation());
+        self.time_transaction(options.begun);
         let result = match self.adopt_as_of(&prepared.statement).await {
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),
         };
         match result {
-            Ok(outcome) => Ok(outcome),
+            Ok(outcome) => {
+                if self.open.explicit {
+                    // The statement may have set the limit, or begun the next transaction of a chain.
+                    self.time_transaction(None);
+                }
+                Ok(outcome)
+            }
             Err(error) => {
                 let error = self.in_words(error).await;
                 self.fail().await;
@@ -73,7 +80,12 @@ impl Session {
                 Some(done) => done,
                 None => self.attempt(prepared, params.into(), options).await,
             },
-            _ => self.attempt(prepared, params.into(), options).await,
+            kind => {
+                if let StatementKind::Cursor(CursorStatement::Declare { options: cursor, .. }) = kind {
+                    self.check_cursor_lasts(*cursor, options)?;
+                }
+                self.attempt(prepared, params.into(), options).await
+            }
         }
     }
 
@@ -85,6 +97,7 @@ impl Session {
         let committed = if self.open.explicit { Ok(None) } else { self.commit().await };
         self.rest();
         let Err(error) = committed else { return Ok(()) };
+        self.release_advisory_locks().await;
         Err(self.in_words(error).await)
     }
 
@@ -151,6 +164,12 @@ impl Session {
                 if !self.open.explicit {
                     self.no_transaction();
                 }
+                if !failed
+                    && !self.open.cursors.is_empty()
+                    && let Err(error) = Box::pin(self.complete_holdable_cursors(options)).await
+                {
+                    return Some(Err(error));
+                }
                 if failed {
                     self.roll_back().await;
                 } else if let Err(error) = self.commit().await {
@@ -216,9 +235,8 @@ impl Session {
                     }
                     let attempts = self.open.attempts;
                     let begun = self.shared.database.now()?;
-                    match self.commit_open().await {
+                    match self.commit().await {
                         Ok(committed) => {
-                            self.release_advisory_locks().await;
                             // It has committed, whether or not that can be told.
                             let told = report.zip(committed.filter(|committed| committed.wrote));
                             let told = told
@@ -271,6 +289,13 @@ impl Session {
         self.advisory_locks.check_still_held()?;
         let advisory_mark = self.advisory_locks.mark();
         let planned = deadline.hold(&options.cancel, self.begin(prepared)).await?;
+        if !self.open.cursors.is_empty()
+            && self.isolation().runs_as == txn::Isolation::ReadCommitted
+            && planned.writes(&prepared.statement).is_some()
+        {
+            // The snapshot stays while a cursor reads on. A query can live with that; a write would meet conflicts.
+            deadline.hold(&options.cancel, Box::pin(self.read_cursors_ahead(|_| true))).await?;
+        }
         let reread = prepared.reread(params, || self.view())?;
         let params = reread.as_ref().unwrap_or(params);
         let lock_timeout = self.settings.timeouts().lock;
@@ -332,11 +357,15 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         self.check_writable(planned, statement)?;
+        if !self.open.cursors.is_empty() {
+            Box::pin(self.shield_cursors(planned, statement)).await?;
+        }
         let columns = || planned.columns.clone().unwrap_or_else(|| Arc::from([]));
         // Boxed where the way is long or rare, so that the future of a read or an update by key stays small: it is moved each time.
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
+            Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
             Plan::Rows(source) => {
                 let mut running = self.running_plan(planned, params);
                 if !planned.with.is_empty() {
@@ -354,8 +383,7 @@ impl Session {
             }
             Plan::Modify(modification) => {
                 let changed = planned.with.modify(self.running_plan(planned, params), modification).await?;
-                let verb = modification.verb();
-                Ok(written(changed, planned, if verb == "INSERT" { "INSERT 0" } else { verb }))
+                Ok(written(changed, planned, modification.tag()))
             }
         }
     }
@@ -363,10 +391,10 @@ impl Session {
     /// Refuses a plan that writes in a transaction that only reads.
     pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
         if self.is_read_only()
+            && (!planned.writes_only_temporary || self.open.as_of.is_some())
             && let Some(what) = planned.writes(statement)
         {
-            let message = format!("cannot execute {what} in a read-only transaction");
-            return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
+            return Err(SqlError::read_only(what));
         }
         Ok(())
     }
@@ -475,59 +503,6 @@ fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {
             rows: RowStream::kept(changed.returned),
             tag: RowsTag::Counted(word),
         },
-    }
-}
-
-impl Planned {
-    /// Whether the statement looks for tables and their like only as it is executed.
-    fn resolves_names_late(&self, statement: &Statement) -> bool {
-        use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
-        matches!(self.plan, Plan::Utility)
-            && match &**statement.kind {
-                ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
-                SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
-                _ => self.writes(statement).is_some(),
-            }
-    }
-
-    /// What in it writes, in words; none when nothing does.
-    pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
-        use ast::LockTableMode::{AccessShare, RowExclusive, RowShare};
-        let writes = match &self.plan {
-            Plan::Empty => false,
-            Plan::Rows(_) => return self.query_writes.clone(),
-            Plan::Modify(modification) => return Some(modification.verb().to_owned()),
-            Plan::Utility
-                if matches!(
-                    &**statement.kind,
-                    StatementKind::SetClusterSetting { .. }
-                        | StatementKind::ConfigureZone { .. }
-                        | StatementKind::Table(_)
-                        | StatementKind::Type(_)
-                        | StatementKind::PartitionBy { .. }
-                ) =>
-            {
-                true
-            }
-            Plan::Utility => !matches!(
-                statement.ast(),
-                None | Some(
-                    ast::Statement::Set(_)
-                        | ast::Statement::Reset(_)
-                        | ast::Statement::Prepare { .. }
-                        | ast::Statement::Execute { .. }
-                        | ast::Statement::Deallocate { .. }
-                        | ast::Statement::Discard { .. }
-                        | ast::Statement::Explain { .. }
-                        | ast::Statement::Lock(ast::Lock {
-                            lock_mode: Some(AccessShare | RowShare | RowExclusive),
-                            ..
-                        })
-                        | ast::Statement::Copy { to: true, .. }
-                )
-            ),
-        };
-        writes.then(|| statement.verb())
     }
 }
 

@@ -1,18 +1,22 @@
 //! From a statement to what executes it.
 
+mod cursor;
+
 use std::sync::Arc;
 
-use sql_bind::{Binder, Query, find_table, name_parts};
+use sql_bind::{Binder, Query, find_relation, find_table, name_parts};
 use sql_context::Column;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::dml::foreign_key::related_tables;
 use sql_execute::dml::modification::{Modification, WithSteps};
 use sql_functions::FunctionContext;
-use sql_parser::{Statement, StatementKind, TableStatement};
+use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
 use sql_plan::QueryPlan;
 use sql_types::PgType;
 use sqlparser::ast::{self, SetExpr};
+
+pub(crate) use cursor::CursorPlan;
 
 /// What executes a statement.
 pub(crate) enum Plan {
@@ -22,6 +26,7 @@ pub(crate) enum Plan {
     Utility,
     Rows(Arc<QueryPlan>),
     Modify(Box<Modification>),
+    Cursor(Box<CursorPlan>),
 }
 
 /// A plan, and what it was made for.
@@ -31,6 +36,10 @@ pub(crate) struct Planned {
     pub with: WithSteps,
     /// Of a query: what in it changes or locks something, in the words of an error.
     pub query_writes: Option<String>,
+    /// The tables whose rows it says that it changes, by ID.
+    pub changed: Vec<u32>,
+    /// It changes or locks rows, and only such of temporary tables: a transaction that only reads may do that.
+    pub writes_only_temporary: bool,
     /// Of a query: it is executed to its end before the first row is handed out.
     pub is_eager: bool,
     pub params: Vec<PgType>,
@@ -76,6 +85,9 @@ impl Planned {
                 StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
                     plan_query(query, &mut WithSteps::default(), &mut binder).map(|_| None)?
                 }
+                StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
+                    Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, &mut binder)?)), None))
+                }
                 StatementKind::CheckTable { table } => {
                     let table = find_table(context.catalog, context.session, &name_parts(table)?)?;
                     binder.tables = related_tables(context.catalog, &table, false);
@@ -84,15 +96,21 @@ impl Planned {
                 _ => None,
             };
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
-            let query_writes = match binder.moves_sequences {
-                _ if binder.has_steps => Some("SELECT".to_owned()),
-                _ if let Some(clause) = binder.locks_rows => Some(format!("SELECT {clause}")),
-                function => function.map(|function| format!("{function}()")),
+            let locking = binder.locks_rows.map(|clause| format!("SELECT {clause}"));
+            let query_writes = binder.has_steps.then(|| "SELECT".to_owned()).or(locking);
+            let changed = changed_tables(&plan, &with, statement, context);
+            let mut written =
+                changed.iter().chain(binder.tables.iter().filter(|_| binder.locks_rows.is_some())).peekable();
+            let is_temporary = |id: &u32| {
+                context.catalog.table(*id).is_some_and(|table| context.catalog.is_temporary(table.schema_id))
             };
+            let writes_only_temporary = written.peek().is_some() && written.all(is_temporary);
             Ok(Planned {
                 plan,
                 with,
                 query_writes,
+                changed,
+                writes_only_temporary,
                 is_eager: binder.has_steps || binder.locks_rows.is_some() || binder.uses_advisory_locks,
                 params: binder.params.finish()?,
                 columns,
@@ -103,6 +121,21 @@ impl Planned {
             })
         })
     }
+}
+
+/// See [`Planned::changed`].
+fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context: FunctionContext<'_>) -> Vec<u32> {
+    let own = match (plan, statement.ast()) {
+        (Plan::Modify(modification), _) => Some(modification.parts().0.id),
+        (_, Some(ast::Statement::Copy { to: false, source: ast::CopySource::Table { table_name, .. }, .. })) => {
+            // If there is none, COPY says so when it is executed.
+            let table =
+                name_parts(table_name).and_then(|parts| find_relation(context.catalog, context.session, &parts));
+            table.ok().map(|table| table.id)
+        }
+        _ => None,
+    };
+    own.into_iter().chain(with.changes().map(|change| change.parts().0.id)).collect()
 }
 
 /// A plan, and the columns that it gives.
@@ -144,4 +177,57 @@ fn plan_modification(statement: &ast::Statement, binder: &mut Binder<'_>) -> Res
         let columns = modification.returning().map(|returning| returning.columns.clone());
         (Plan::Modify(Box::new(modification)), columns)
     }))
+}
+
+impl Planned {
+    /// Whether the statement looks for tables and their like only as it is executed.
+    pub(super) fn resolves_names_late(&self, statement: &Statement) -> bool {
+        use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
+        matches!(self.plan, Plan::Utility)
+            && match &**statement.kind {
+                ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
+                SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
+                _ => self.writes(statement).is_some(),
+            }
+    }
+
+    /// What in it writes, in words; none when nothing does.
+    pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
+        use ast::LockTableMode::{AccessShare, RowExclusive, RowShare};
+        let writes = match &self.plan {
+            Plan::Empty => false,
+            Plan::Rows(_) | Plan::Cursor(_) => return self.query_writes.clone(),
+            Plan::Modify(modification) => return Some(modification.verb().to_owned()),
+            Plan::Utility
+                if matches!(
+                    &**statement.kind,
+                    StatementKind::SetClusterSetting { .. }
+                        | StatementKind::ConfigureZone { .. }
+                        | StatementKind::Table(_)
+                        | StatementKind::Type(_)
+                        | StatementKind::PartitionBy { .. }
+                ) =>
+            {
+                true
+            }
+            Plan::Utility => !matches!(
+                statement.ast(),
+                None | Some(
+                    ast::Statement::Set(_)
+                        | ast::Statement::Reset(_)
+                        | ast::Statement::Prepare { .. }
+                        | ast::Statement::Execute { .. }
+                        | ast::Statement::Deallocate { .. }
+                        | ast::Statement::Discard { .. }
+                        | ast::Statement::Explain { .. }
+                        | ast::Statement::Lock(ast::Lock {
+                            lock_mode: Some(AccessShare | RowShare | RowExclusive),
+                            ..
+                        })
+                        | ast::Statement::Copy { to: true, .. }
+                )
+            ),
+        };
+        writes.then(|| statement.verb())
+    }
 }

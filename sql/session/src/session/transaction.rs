@@ -22,6 +22,7 @@ use txn::{CommitOutcome, Database, Timestamp, Transaction, TxnOptions};
 
 use super::Session;
 use super::as_of::AsOf;
+use super::cursor::Cursors;
 use super::savepoint::Savepoint;
 use super::settings::IsolationLevel;
 use super::table_locks::TableLocks;
@@ -49,6 +50,10 @@ pub(crate) struct Open {
     pub savepoints: Vec<Savepoint>,
     /// Indexes (table, index) that were made and undone by going back to a savepoint: cleared when the transaction ends.
     pub abandoned: BTreeSet<(u32, u32)>,
+    /// When it has to be over.
+    pub ends_by: Option<tokio::time::Instant>,
+    /// The cursors that it has declared.
+    pub cursors: Cursors,
     /// The transaction proper.
     pub handle: Option<Handle>,
 }
@@ -212,6 +217,8 @@ impl Session {
             sequences: self.sequences.clone(),
             deferred: self.deferred.clone(),
             advisory_locks: self.advisory_locks.clone(),
+            cursors: self.cursor_positions(),
+            is_read_only: self.is_read_only(),
             steps: Vec::new(),
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
@@ -221,16 +228,9 @@ impl Session {
 
     /// Commits what is open, explicit or not. Whatever becomes of it, nothing is open afterwards. Tells how a transaction proper
     /// was committed that did not change the catalog.
-    pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
-        let committed = self.commit_open().await;
-        self.release_advisory_locks().await;
-        committed
-    }
-
-    /// The same, but for its advisory locks.
     pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
-            && (self.has_temporary || !self.deferred.is_empty() || !self.advisory_locks.is_empty())
+            && (self.has_commit_actions || !self.deferred.is_empty() || !self.advisory_locks.is_empty())
             && let Err(error) = Box::pin(contained_async(0, self.before_commit())).await
         {
             self.roll_back().await;
