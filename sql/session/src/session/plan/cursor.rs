@@ -67,7 +67,7 @@ fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
         rel = &rel.inputs[0];
     }
     match &rel.node {
-        Node::Lock(locked) => (
+        Node::Lock(locked, _) => (
             CursorTargets { tables: locked.iter().map(|one| one.table.clone()).collect(), are_locked: true },
             locked.iter().flat_map(|one| &one.key).copied().collect(),
         ),
