@@ -14,7 +14,7 @@ pub use describe::describe;
 pub use explain::{Explain, Explained, Explanation};
 pub use nodes::{Drained, MembershipSet, NodeList, NodeRecord, SetMembership};
 
-use crate::api::{BatchRequest, BatchResponse, TxnId, WireError};
+use crate::api::{BatchRequest, BatchResponse, WireError};
 use crate::consistency::Piece;
 use crate::descriptor::RangeDescriptor;
 use crate::liveness::NodeDescriptor;
@@ -25,11 +25,11 @@ use crate::settings::SettingRow;
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
-    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20")]
+    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21")]
     pub kind: Option<NodeRequestKind>,
 }
 
-/// The kinds of request.
+/// The kinds of request. Earlier builds give tag 19 another meaning.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum NodeRequestKind {
     /// A batch for a range of which the node holds a replica.
@@ -86,23 +86,23 @@ pub enum NodeRequestKind {
     /// The leader of a range has stopped its group: stop yours.
     #[prost(message, tag = "18")]
     Hibernate(Hibernate),
-    /// Which of your sessions runs this transaction?
-    #[prost(message, tag = "19")]
-    FindSession(TxnId),
     /// Answer once you have replicas of these ranges for good.
     #[prost(message, tag = "20")]
     AwaitReplicas(AwaitReplicas),
+    /// A question of the SQL layer, for yours.
+    #[prost(bytes = "bytes", tag = "21")]
+    Peer(Bytes),
 }
 
 /// An answer from node to node.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeAnswer {
     /// Which one.
-    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
+    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16")]
     pub kind: Option<NodeAnswerKind>,
 }
 
-/// The kinds of answer.
+/// The kinds of answer. Earlier builds give tag 15 another meaning.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum NodeAnswerKind {
     /// To a batch that was evaluated.
@@ -147,9 +147,9 @@ pub enum NodeAnswerKind {
     /// To the question why.
     #[prost(message, tag = "14")]
     Explained(Explained),
-    /// A session in words; empty for none.
-    #[prost(string, tag = "15")]
-    Session(String),
+    /// To a question of the SQL layer.
+    #[prost(bytes = "bytes", tag = "16")]
+    Peer(Bytes),
 }
 
 /// See [`NodeRequestKind::Ping`].

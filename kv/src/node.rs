@@ -27,10 +27,10 @@ mod learners;
 mod lease_shedding;
 mod maintenance;
 mod merge;
+mod peers;
 mod protection;
 mod range_view;
 mod replicate_queue;
-mod sessions;
 mod zones;
 
 #[cfg(test)]
@@ -50,7 +50,7 @@ use tokio::sync::{oneshot, watch};
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use explain::DecisionInfo;
-pub use sessions::SessionLookup;
+pub use peers::PeerHandler;
 pub use zones::Conformance;
 
 use crate::Settings;
@@ -191,8 +191,8 @@ pub(crate) struct Shared {
     zones: zones::KnownZones,
     maintenance: maintenance::Maintenance,
     checker: checker::Checker,
-    /// Set once the node has sessions.
-    sessions: OnceLock<SessionLookup>,
+    /// Set once the node serves SQL.
+    peer_handler: OnceLock<PeerHandler>,
     /// From when on this node's readers read, once it has any.
     protected: Mutex<Option<Timestamp>>,
     /// Addresses that other nodes may be found at.
@@ -263,7 +263,7 @@ impl Node {
             maintenance: maintenance::Maintenance::default(),
             checker: checker::Checker::new(config.random.fork(&format!("checker {node_id}"))),
             join,
-            sessions: OnceLock::new(),
+            peer_handler: OnceLock::new(),
             protected: Mutex::default(),
             hints: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),

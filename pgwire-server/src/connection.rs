@@ -36,7 +36,6 @@ use pgwire::messages::startup::ParameterStatus;
 use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::cancel::{CancelKey, CancelRegistry};
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
@@ -48,8 +47,6 @@ use shutdown::ShutdownListener;
 pub struct Shared {
     /// Where sessions are opened.
     pub sql: SqlNode,
-    /// Which connection a request for cancellation means.
-    pub cancels: CancelRegistry,
     /// Where connections run.
     pub tasks: Tasks,
     /// What is counted.
@@ -62,7 +59,7 @@ impl Shared {
     /// Says goodbye to all clients, and returns once they have left, or have had time enough to hear it.
     pub async fn stop(&self) {
         self.shutdown.announce();
-        self.cancels.cancel_all();
+        self.sql.cancel_all();
         self.shutdown.all_left().await;
     }
 }
@@ -102,7 +99,6 @@ struct Connection<S> {
     framed: Framed<S>,
     session: Session,
     shared: Arc<Shared>,
-    key: CancelKey,
     shutdown_listener: ShutdownListener,
     portals: HashMap<String, Portal>,
     scratch: Scratch,
@@ -121,25 +117,21 @@ where
 {
     let mut framed = Framed::new(socket, &shared.sql.client_memory());
     let mut shutdown_listener = shared.shutdown.listen();
-    let key = shared.cancels.register();
     let session = tokio::select! {
         biased;
-        session = startup::start(&mut framed, Arc::clone(&shared), key) => session,
+        session = startup::start(&mut framed, Arc::clone(&shared)) => session,
         () = shutdown_listener.announced() => {
             framed.send(&backend::error("FATAL", &shutdown::shutting_down()));
             let _ = framed.flush().await;
             None
         }
     };
-    let Some(session) = session else {
-        shared.cancels.remove(key);
-        return;
-    };
+    let Some(session) = session else { return };
+    framed.give_up_at(session.termination().clone());
     let mut connection = Connection {
         framed,
         session,
         shared: Arc::clone(&shared),
-        key,
         shutdown_listener,
         portals: HashMap::new(),
         scratch: Scratch::default(),
@@ -152,13 +144,12 @@ where
     }
     connection.portals.clear();
     connection.session.close().await;
-    shared.cancels.remove(key);
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Handles messages until the client leaves or the connection fails.
     async fn run(&mut self) -> Result<(), WireError> {
-        startup::welcome(&mut self.framed, &self.session, self.key);
+        startup::welcome(&mut self.framed, &self.session);
         self.ready().await?;
         let mut slice = TimeSlice::begin();
         while let Some(message) = self.next_message().await? {
@@ -175,7 +166,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Ok(Ok(())) => {}
                 Ok(Err(Failure::Wire(error))) => return Err(error),
                 // It was cancelled for that, most likely.
-                Ok(Err(Failure::Sql(_))) if self.shutdown_listener.is_announced() => return self.dismiss().await,
+                Ok(Err(Failure::Sql(_))) if self.is_dismissed() => return self.dismiss().await,
                 Ok(Err(Failure::Sql(error))) => self.fail(&error, simple).await?,
                 Err(_) => return self.end_after_panic().await,
             }
@@ -194,13 +185,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(self.framed.flush().await?)
     }
 
-    /// Tells the client that the node stops.
+    /// Whether the node stops, or the session was told to end.
+    fn is_dismissed(&self) -> bool {
+        self.shutdown_listener.is_announced() || self.session.termination().is_cancelled()
+    }
+
+    /// Tells the client which of the two it is.
     async fn dismiss(&mut self) -> Result<(), WireError> {
-        self.framed.send(&backend::error("FATAL", &shutdown::terminating()));
+        let reason = self.session.termination_reason().unwrap_or_else(SqlError::terminated);
+        self.framed.send(&backend::error("FATAL", &reason));
         Ok(self.framed.flush().await?)
     }
 
-    /// The next message; none once the client has left, or has kept its transaction waiting for too long, or the node stops.
+    /// The next message; none once the client has left, or has kept its transaction waiting for too long, or is dismissed.
     async fn next_message(&mut self) -> Result<Option<Frontend>, WireError> {
         let limit = match self.session.transaction_status() {
             TransactionStatus::Idle => None,
@@ -216,6 +213,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let message = tokio::select! {
             biased;
             () = self.shutdown_listener.announced() => {
+                self.dismiss().await?;
+                None
+            }
+            // What the client has sent ahead, a COMMIT perhaps, is not looked at once the session is to end.
+            () = self.session.termination().cancelled() => {
                 self.dismiss().await?;
                 None
             }

@@ -35,7 +35,6 @@ use sql::{SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
-use crate::cancel::CancelRegistry;
 use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState};
@@ -208,7 +207,6 @@ impl StartingNode {
         let sql = start_sql(&kv, &self.clients, &self.queries, &self.random, self.options.sql_memory_bytes).await?;
         let shared = Arc::new(Shared {
             sql,
-            cancels: CancelRegistry::new(kv.node_id(), self.random.fork("cancel")),
             tasks: connections.clone(),
             metrics: Arc::clone(&metrics),
             shutdown: Shutdown::default(),

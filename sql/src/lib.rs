@@ -31,10 +31,11 @@ pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
 pub use sql_context::{CancelToken, Column, Row, SessionView, Timeouts};
 pub use sql_error::{SqlError, code};
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
+pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork};
 pub use sql_execute::{Cell, RowStream, Rows};
 pub use sql_parser::Statement;
 pub use sql_session::cluster::{
-    CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SessionLookup, SettingView,
+    CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };
 pub use sql_session::{
     DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::peer_message::Signal;
 use sql_context::memory::ClientMemory;
 use sql_error::SqlError;
 use sql_session::{Session, SessionParams, Shared, SqlNodeConfig};
@@ -31,6 +32,24 @@ impl SqlNode {
     /// Bytes that all statements and sessions hold together, beyond what each may anyway.
     pub fn held_bytes(&self) -> usize {
         self.shared.resources.memory.reserved_bytes()
+    }
+
+    /// How many sessions are open.
+    pub fn session_count(&self) -> usize {
+        self.shared.sessions.all().len()
+    }
+
+    /// Cancels the statement that a session of any node runs, if this is its [`Session::cancel_key`].
+    ///
+    /// # Errors
+    /// 58000 when its node does not answer.
+    pub async fn cancel(&self, backend_pid: u32, secret: i32) -> Result<(), SqlError> {
+        self.shared.resources.peers.signal(backend_pid, Signal::CancelWith(secret)).await.map(drop)
+    }
+
+    /// Cancels whatever the sessions of this node run.
+    pub fn cancel_all(&self) {
+        self.shared.sessions.all().iter().for_each(|session| session.cancel());
     }
 
     /// Opens a session.

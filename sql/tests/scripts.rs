@@ -17,11 +17,23 @@ use goldenscript::{Command, Context};
 use kv::zone::Zone;
 use sql::types::{Datum, to_text};
 use sql::{
-    CheckView, ClusterView, ConformanceView, CopyIn, DecisionView, ExecuteOptions, NodeView, Outcome, RangeView,
-    Session, SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig, SqlSettings,
+    CheckView, ClusterView, ConformanceView, CopyIn, DecisionView, ExecuteOptions, NodeView, Outcome, Peer,
+    PeerHandler, PeerNetwork, RangeView, Session, SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig,
+    SqlSettings,
 };
 
 struct OneRange;
+
+#[async_trait]
+impl PeerNetwork for OneRange {
+    fn peers(&self) -> Vec<Peer> {
+        Vec::new()
+    }
+    fn set_peer_handler(&self, _: PeerHandler) {}
+    async fn ask_peer(&self, _: u64, _: Bytes, _: Duration) -> Result<Bytes, String> {
+        Err("there is no other node".to_owned())
+    }
+}
 
 #[async_trait]
 impl ClusterView for OneRange {
@@ -54,10 +66,6 @@ impl ClusterView for OneRange {
             bytes: Some(70),
             requests: Some(12),
         }]
-    }
-    fn set_session_lookup(&self, _: sql::SessionLookup) {}
-    async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
-        None
     }
     async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
         Ok(())
@@ -144,12 +152,8 @@ impl goldenscript::Runner for Runner {
         let (runtime, sessions, copying) = (&self.runtime, &mut self.sessions, &mut self.copying);
         runtime.block_on(async {
             if !sessions.contains_key(&name) {
-                let params = SessionParams {
-                    user: "postgres".into(),
-                    database: "postgres".into(),
-                    backend_pid: 1,
-                    ..SessionParams::default()
-                };
+                let params =
+                    SessionParams { user: "postgres".into(), database: "postgres".into(), ..SessionParams::default() };
                 sessions.insert(name.clone(), node.open_session(params).await?);
             }
             let session = sessions.get_mut(&name).expect("it was opened above");

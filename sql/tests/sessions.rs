@@ -135,8 +135,7 @@ fn a_lock_is_waited_for_as_long_as_the_session_says() {
         run(&mut b, "SET lock_timeout = '40ms'").await.expect("set");
         let error = run(&mut b, "UPDATE t SET n = 2").await.expect_err("it does not wait for long");
         assert_eq!((error.code, &error.message[..]), ("55P03", "canceling statement due to lock timeout"));
-        let why =
-            "It waited for key (id)=(1) of table \"t\", held by process 0 with the statement \"UPDATE t SET n = 1\".";
+        let why = "It waited for key (id)=(1) of table \"t\", held by process 1048577 with the statement \"UPDATE t SET n = 1\".";
         assert_eq!((error.detail.as_deref(), error.table.as_deref()), (Some(why), Some("t")));
         run(&mut b, "SET lock_timeout = 0").await.expect("set");
         let (waited, ended) = tokio::join!(run(&mut b, "UPDATE t SET n = n + 1"), async {
@@ -173,14 +172,14 @@ fn a_deadlock_names_the_row_and_the_other_statement() {
                 result
             }
         );
-        let (error, row, other) = match (left, right) {
-            (Err(error), Ok(_)) => (error, 2, second),
-            (Ok(_), Err(error)) => (error, 1, first),
+        let (error, row, other, pid) = match (left, right) {
+            (Err(error), Ok(_)) => (error, 2, second, b.cancel_key().0),
+            (Ok(_), Err(error)) => (error, 1, first, a.cancel_key().0),
             both => panic!("one of them gives way: {both:?}"),
         };
         assert_eq!((error.code, &error.message[..]), ("40P01", "deadlock detected"));
         let why = format!(
-            "The transaction waited for key (id)=({row}) of table \"t\", held by process 0 with the statement \"{other}\", which \
+            "The transaction waited for key (id)=({row}) of table \"t\", held by process {pid} with the statement \"{other}\", which \
              waited for it in turn."
         );
         assert_eq!(error.detail, Some(why));

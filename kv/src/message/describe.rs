@@ -45,7 +45,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::Hibernate(at) => format!("range {} hibernates at {}", at.range_id, at.index),
         NodeRequestKind::AwaitReplicas(wanted) => format!("have you replicas of {:?}?", wanted.range_ids),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
-        NodeRequestKind::FindSession(txn) => format!("who runs {txn}?"),
+        NodeRequestKind::Peer(question) => format!("a question of {} bytes for SQL", question.len()),
         NodeRequestKind::Explain(explain) => format!("why is range {} where it is?", explain.range_id),
         NodeRequestKind::ReadChecked(read) => {
             format!("what does range {} look like from {} on?", read.check.range_id, read.start.escape_ascii())
@@ -123,7 +123,7 @@ fn answer_words(kind: &NodeAnswerKind) -> String {
         NodeAnswerKind::Nodes(list) => format!("{} nodes", list.nodes.len()),
         NodeAnswerKind::MembershipSet(set) => format!("it has {} replicas", set.replicas),
         NodeAnswerKind::Drained(drained) => format!("{} leases are left", drained.leases),
-        NodeAnswerKind::Session(words) => format!("{words:?}"),
+        NodeAnswerKind::Peer(answer) => format!("an answer of {} bytes from SQL", answer.len()),
         NodeAnswerKind::Explained(explained) => format!("{} decisions", explained.decisions.len()),
         NodeAnswerKind::Piece(piece) => format!("{} entries, {:08x}", piece.digest.entries, piece.digest.crc),
     }

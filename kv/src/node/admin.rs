@@ -14,9 +14,9 @@ use raft_groups::{Class, NodeId};
 use super::Shared;
 use super::checker::{CheckCounts, CheckInfo};
 use super::explain::DecisionInfo;
-use super::sessions::SessionLookup;
+use super::peers::PeerHandler;
 use super::zones::Conformance;
-use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange};
+use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -142,11 +142,14 @@ pub trait Admin: Send + Sync + 'static {
     /// `Invalid` when there is no such range; as [`Admin::ranges`].
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionInfo>, KvError>;
 
-    /// Says who answers other nodes about this node's sessions. Only the first call counts.
-    fn set_session_lookup(&self, lookup: SessionLookup);
+    /// Says who answers the SQL layers of other nodes. Only the first call counts.
+    fn set_peer_handler(&self, handler: PeerHandler);
 
-    /// The other node that runs a transaction, and its words for the session; `None` unless one says so within a moment.
-    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)>;
+    /// Asks the SQL layer of another node, once.
+    ///
+    /// # Errors
+    /// Why there is no answer within `timeout`, in words for people. The question may have arrived all the same.
+    async fn ask_peer(&self, node: u64, question: Bytes, timeout: Duration) -> Result<Bytes, String>;
 
     /// Keeps what is needed to read at this timestamp or later from garbage collection, in place of what was said before.
     fn protect(&self, from: Timestamp);
@@ -316,12 +319,12 @@ impl Admin for Shared {
         self.check_span(span).await
     }
 
-    fn set_session_lookup(&self, lookup: SessionLookup) {
-        self.sessions.get_or_init(|| lookup);
+    fn set_peer_handler(&self, handler: PeerHandler) {
+        self.peer_handler.get_or_init(|| handler);
     }
 
-    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)> {
-        self.ask_for_session(txn).await
+    async fn ask_peer(&self, node: u64, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
+        self.call_peer(node, question, timeout).await
     }
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionInfo>, KvError> {

@@ -71,7 +71,7 @@ impl Handler for KvHandler {
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
             NodeRequestKind::Drain(_) => NodeAnswerKind::Drained(node.drain().await),
-            NodeRequestKind::FindSession(txn) => NodeAnswerKind::Session(node.own_session(txn)),
+            NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question)?),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
             NodeRequestKind::PrepareMerge(right) => {
                 node.store.prepare_merge(&right).await?;

@@ -62,11 +62,6 @@ impl ShutdownListener {
     }
 }
 
-/// What a client is told whose session ends with the node.
-pub fn terminating() -> SqlError {
-    SqlError::new("57P01", "terminating connection due to administrator command")
-}
-
 /// What a client is told who comes too late.
 pub fn shutting_down() -> SqlError {
     SqlError::new("57P03", "the database system is shutting down")

@@ -108,8 +108,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Makes the statement that is about to run one that can be cancelled.
     pub(super) fn begin_cancellable(&mut self) -> sql::CancelToken {
         self.begun = tokio::time::Instant::now();
-        let token = sql::CancelToken::new();
-        self.shared.cancels.set(self.key, Some(token.clone()));
+        let token = self.session.begin_cancellable();
         if self.shutdown_listener.is_announced() {
             token.cancel();
         }
@@ -118,6 +117,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// The statement has ended.
     pub(super) fn end_cancellable(&mut self) {
-        self.shared.cancels.set(self.key, None);
+        self.session.end_cancellable();
     }
 }

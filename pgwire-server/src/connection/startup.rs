@@ -8,18 +8,17 @@ use sql::{Session, SessionParams, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{PROTOCOL_VIOLATION, Shared};
-use crate::cancel::CancelKey;
 use crate::wire::{Framed, StartupPacket, WireError, backend};
 
 /// A client that has not started its session within this time is let go.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Opens the session that the client asks for. `None`: there is nothing more to do on this connection.
-pub(super) async fn start<S>(framed: &mut Framed<S>, shared: Arc<Shared>, key: CancelKey) -> Option<Session>
+pub(super) async fn start<S>(framed: &mut Framed<S>, shared: Arc<Shared>) -> Option<Session>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let result = match tokio::time::timeout(STARTUP_TIMEOUT, negotiate(framed, shared, key)).await {
+    let result = match tokio::time::timeout(STARTUP_TIMEOUT, negotiate(framed, shared)).await {
         Ok(result) => result,
         Err(_) => return None,
     };
@@ -32,7 +31,7 @@ where
     None
 }
 
-async fn negotiate<S>(framed: &mut Framed<S>, shared: Arc<Shared>, key: CancelKey) -> Result<Option<Session>, SqlError>
+async fn negotiate<S>(framed: &mut Framed<S>, shared: Arc<Shared>) -> Result<Option<Session>, SqlError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -45,12 +44,15 @@ where
                 }
             }
             Ok(Some(StartupPacket::Cancel { process_id, secret })) => {
-                shared.cancels.cancel(CancelKey { process_id, secret });
+                // The protocol has no answer to it, so only the log can be told.
+                if let Err(error) = shared.sql.cancel(process_id.cast_unsigned(), secret).await {
+                    tracing::warn!(%error, process_id, "a request to cancel a statement may not have arrived");
+                }
                 return Ok(None);
             }
             Ok(Some(StartupPacket::Start { minor, parameters })) => {
                 negotiate_version(framed, minor, &parameters);
-                return open(shared, parameters, key).await.map(Some);
+                return open(shared, parameters).await.map(Some);
             }
             Ok(None) | Err(WireError::Io(_)) => return Ok(None),
             Err(error @ WireError::UnsupportedProtocol { .. }) => {
@@ -73,8 +75,8 @@ where
     }
 }
 
-async fn open(shared: Arc<Shared>, parameters: Vec<(String, String)>, key: CancelKey) -> Result<Session, SqlError> {
-    let mut params = SessionParams { backend_pid: key.process_id as u32, ..SessionParams::default() };
+async fn open(shared: Arc<Shared>, parameters: Vec<(String, String)>) -> Result<Session, SqlError> {
+    let mut params = SessionParams::default();
     for (name, value) in parameters {
         match name.as_str() {
             "user" => params.user = value,
@@ -139,7 +141,7 @@ fn split_words(text: &str) -> Vec<String> {
 }
 
 /// Tells a client whose session is open what it must know.
-pub(super) fn welcome<S>(framed: &mut Framed<S>, session: &Session, key: CancelKey)
+pub(super) fn welcome<S>(framed: &mut Framed<S>, session: &Session)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -147,5 +149,6 @@ where
     for (name, value) in session.reported_parameters() {
         framed.send(&ParameterStatus::new(name, value));
     }
-    framed.send(&BackendKeyData::new(key.process_id, SecretKey::I32(key.secret)));
+    let (backend_pid, secret) = session.cancel_key();
+    framed.send(&BackendKeyData::new(backend_pid.cast_signed(), SecretKey::I32(secret)));
 }

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use clock::{Random, Tasks};
+use clock::Tasks;
 use sql::SqlSettings;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use super::{Shared, Shutdown, serve};
-use crate::cancel::CancelRegistry;
 use crate::metrics::Metrics;
 
 #[path = "../../../sql/tests/support/mod.rs"]
@@ -22,7 +21,6 @@ pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
     let sql = support::nodes(1, 7, settings).await.remove(0);
     Arc::new(Shared {
         sql,
-        cancels: CancelRegistry::new(1, Random::from_seed(7)),
         tasks: Tasks::deterministic(tokio::runtime::Handle::current()),
         metrics: Metrics::new(),
         shutdown: Shutdown::default(),

@@ -1,15 +1,21 @@
-//! The cluster as SQL asks for it: `SHOW RANGES`, `SHOW RANGE … WHY`, `SHOW NODES`, `SPLIT AT`, `CHECK REPLICAS`, zones, cluster settings.
+//! The cluster as SQL asks for it: `SHOW RANGES`, `SHOW RANGE … WHY`, `SHOW NODES`, `SPLIT AT`, `CHECK REPLICAS`, zones, cluster settings,
+//! and the way to the other nodes' sessions.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{Span, TxnId};
-use kv::node::{Admin, SessionLookup, SettingError};
+use kv::api::Span;
+use kv::liveness::Membership;
+use kv::node::{Admin, SettingError};
 use kv::settings::InvalidSetting;
 use kv::zone::Zone;
-use sql::{CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, SqlError};
+use sql::{
+    CheckView, ClusterView, ConformanceView, DecisionView, NodeView, Peer, PeerHandler, PeerNetwork, RangeView,
+    SettingView, SqlError,
+};
 
 /// Does not keep the node: a plan that is still being torn down may hold the view.
 struct View(Weak<dyn Admin>);
@@ -23,6 +29,25 @@ impl View {
     fn admin(&self) -> Result<Arc<dyn Admin>, SqlError> {
         let stopped = || kv::api::KvError::unavailable(0, "this node has stopped".to_owned(), Vec::new());
         self.0.upgrade().ok_or_else(|| SqlError::from(txn::Error::from(stopped())))
+    }
+}
+
+#[async_trait]
+impl PeerNetwork for View {
+    fn peers(&self) -> Vec<Peer> {
+        let nodes = self.0.upgrade().map(|admin| admin.nodes()).unwrap_or_default().into_iter();
+        let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
+        members.map(|node| Peer { node_id: node.descriptor.node_id, is_live: node.live }).collect()
+    }
+
+    fn set_peer_handler(&self, handler: PeerHandler) {
+        if let Ok(admin) = self.admin() {
+            admin.set_peer_handler(handler);
+        }
+    }
+
+    async fn ask_peer(&self, node_id: u64, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
+        self.admin().map_err(|error| error.to_string())?.ask_peer(node_id, question, timeout).await
     }
 }
 
@@ -46,16 +71,6 @@ impl ClusterView for View {
                 requests: range.requests,
             })
             .collect())
-    }
-
-    fn set_session_lookup(&self, lookup: SessionLookup) {
-        if let Ok(admin) = self.admin() {
-            admin.set_session_lookup(lookup);
-        }
-    }
-
-    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)> {
-        self.admin().ok()?.find_session(txn).await
     }
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionView>, SqlError> {

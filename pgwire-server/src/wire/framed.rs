@@ -1,10 +1,11 @@
 //! A socket as a stream of messages in, and one buffer out.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use pgwire::messages::Message;
-use sql::{ClientMemory, Hold, SqlError};
+use sql::{CancelToken, ClientMemory, Hold, SqlError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{Frontend, StartupPacket};
@@ -21,6 +22,8 @@ const SEND_ABOVE_BYTES: usize = 64 << 10;
 const LARGE_BYTES: usize = 64 << 10;
 /// A buffer that nothing large is in.
 const SMALL_BYTES: usize = 8 << 10;
+/// How long a client whose session is to end has to take what is sent to it.
+const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a connection cannot go on reading.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +61,8 @@ pub struct Framed<S> {
     /// The message in hand or on its way in, if it is large.
     held: Hold,
     passed_over: Option<PassedOver>,
+    /// See [`Framed::give_up_at`].
+    ending: CancelToken,
 }
 
 /// A message that there is no room for.
@@ -72,7 +77,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
     /// Frames messages on a socket.
     pub fn new(socket: S, memory: &ClientMemory) -> Self {
         let (incoming, outgoing) = (BytesMut::with_capacity(SMALL_BYTES), BytesMut::with_capacity(SMALL_BYTES));
-        Framed { socket, incoming, outgoing, held: memory.nothing(), passed_over: None }
+        Framed { socket, incoming, outgoing, held: memory.nothing(), passed_over: None, ending: CancelToken::new() }
+    }
+
+    /// Has sending fail soon after this token is set: a client that does not read must not keep a session that is to end, with its locks.
+    pub fn give_up_at(&mut self, ending: CancelToken) {
+        self.ending = ending;
     }
 
     /// The first packet; `None` when the client left before it was whole.
@@ -224,7 +234,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
     /// Sends everything that is buffered.
     pub async fn flush(&mut self) -> io::Result<()> {
         if !self.outgoing.is_empty() {
-            self.socket.write_all(&self.outgoing).await?;
+            let ending = &self.ending;
+            let given_up = async {
+                ending.cancelled().await;
+                // Boxed: every future that sends has room for this one.
+                Box::pin(tokio::time::sleep(LAST_WORDS_TIMEOUT)).await;
+            };
+            tokio::select! {
+                biased;
+                written = self.socket.write_all(&self.outgoing) => written?,
+                () = given_up => return Err(io::ErrorKind::TimedOut.into()),
+            }
             self.outgoing.clear();
             if self.outgoing.capacity() > 4 * SEND_ABOVE_BYTES {
                 self.outgoing = BytesMut::with_capacity(SMALL_BYTES);

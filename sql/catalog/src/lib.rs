@@ -37,6 +37,7 @@ mod index_keys;
 mod keys;
 mod lease;
 mod manager;
+pub mod peer_message;
 pub mod pg_catalog;
 mod readable;
 mod snapshot;

@@ -179,14 +179,10 @@ impl CatalogManager {
         self.pins.lock().open.values().filter_map(|used| used.snapshot).min()
     }
 
-    /// Who runs a transaction on this node, and the statement it has come to: process ID and text.
-    pub fn who_runs(&self, transaction: TxnId) -> Option<(u32, Arc<str>)> {
+    /// The session of this node that runs a transaction.
+    pub fn who_runs(&self, transaction: TxnId) -> Option<Arc<Activity>> {
         let pins = self.pins.lock();
-        pins.open.values().find_map(|used| {
-            let state = used.by.state.lock();
-            let statement = state.statement.clone().filter(|_| state.transaction == Some(transaction))?;
-            Some((used.by.backend_pid, statement))
-        })
+        pins.open.values().map(|used| &used.by).find(|by| by.state.lock().transaction == Some(transaction)).cloned()
     }
 
     /// The catalog as a transaction of the past sees it, but for indexes that were dropped since: nothing may be left in them.

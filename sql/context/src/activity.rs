@@ -1,24 +1,48 @@
 //! What the sessions of a node are at: for `pg_stat_activity` and `pg_prepared_statements`, and for those whom one is in the way of.
+//! It is also where they are told to stop.
+//!
+//! ```text
+//!   process ID:  0 │ the node's ID, 11 bits │ a number that no other open session of the node has, 20 bits
+//! ```
+//!
+//! So a process ID is unique in the cluster, and says which node to ask, unless the IDs of two running nodes differ by a multiple of 2048.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use sql_error::{SqlError, code};
 use sql_types::PgType;
 use txn::TxnId;
 
+use crate::CancelToken;
+
 /// As much of a statement as others are told: PostgreSQL's `track_activity_query_size`.
 const KEPT_STATEMENT_BYTES: usize = 1 << 10;
+/// Of a statement's warnings so many are kept: it may call a function for any number of rows.
+const KEPT_WARNINGS: usize = 1_000;
+/// How many numbers a node has for its sessions, and for how many nodes a process ID has room.
+const NUMBERS: u64 = 1 << 20;
+const NODES: u64 = 1 << 11;
 
-/// The open sessions of a node, by their IDs.
+/// The open sessions of a node.
 #[derive(Debug, Default)]
-pub struct Sessions(Mutex<BTreeMap<u64, Weak<Activity>>>);
+pub struct Sessions(Mutex<OpenSessions>);
+
+#[derive(Debug, Default)]
+struct OpenSessions {
+    last_id: u64,
+    /// Each with its ID, by what is left of that in its process ID.
+    by_number: BTreeMap<u64, (u64, Weak<Activity>)>,
+}
 
 /// What is told of one session, for as long as it lasts.
 #[derive(Debug, Default)]
 pub struct Activity {
     /// `pg_backend_pid()`.
     pub backend_pid: u32,
+    /// What a client must show with it to cancel a statement.
+    pub secret: i32,
     /// The user's name.
     pub user: String,
     /// The database's OID.
@@ -27,6 +51,8 @@ pub struct Activity {
     pub state: Mutex<State>,
     /// No other session of the node has had it since the node started.
     pub id: u64,
+    /// Set once it is to end, after [`State::termination_reason`].
+    pub termination: CancelToken,
     sessions: Arc<Sessions>,
 }
 
@@ -47,6 +73,12 @@ pub struct State {
     pub statement: Option<Arc<str>>,
     /// Its prepared statements that have names.
     pub prepared: BTreeMap<String, PreparedStatement>,
+    /// Stops what it works at.
+    pub running: Option<CancelToken>,
+    /// Why it is to end.
+    pub termination_reason: Option<SqlError>,
+    /// What its statement warns of, until the session takes it.
+    pub warnings: Vec<SqlError>,
 }
 
 /// `pg_stat_activity.state`.
@@ -74,25 +106,76 @@ pub struct PreparedStatement {
     pub is_from_sql: bool,
 }
 
+/// Whether a process ID is one of those that a node gives.
+pub fn is_process_of(backend_pid: u32, node_id: u64) -> bool {
+    u64::from(backend_pid) / NUMBERS == node_id % NODES
+}
+
+impl Phase {
+    /// As `pg_stat_activity` says it.
+    pub fn in_words(self) -> &'static str {
+        match self {
+            Phase::Idle => "idle",
+            Phase::Active => "active",
+            Phase::IdleInTransaction => "idle in transaction",
+            Phase::IdleInFailedTransaction => "idle in transaction (aborted)",
+        }
+    }
+
+    /// Whether it waits for its client between BEGIN and COMMIT.
+    pub fn is_in_block(self) -> bool {
+        matches!(self, Phase::IdleInTransaction | Phase::IdleInFailedTransaction)
+    }
+}
+
 impl Sessions {
     /// Whether the session of this ID is still there.
     pub fn is_open(&self, id: u64) -> bool {
-        self.0.lock().contains_key(&id)
+        self.0.lock().by_number.get(&(id % NUMBERS)).is_some_and(|(open, _)| *open == id)
+    }
+
+    /// All of them, the oldest first.
+    pub fn all(&self) -> Vec<Arc<Activity>> {
+        let mut all: Vec<_> = self.0.lock().by_number.values().filter_map(|(_, open)| open.upgrade()).collect();
+        all.sort_by_key(|session| session.id);
+        all
+    }
+
+    /// The one of this process ID.
+    pub fn find(&self, backend_pid: u32) -> Option<Arc<Activity>> {
+        let session = self.0.lock().by_number.get(&(u64::from(backend_pid) % NUMBERS))?.1.upgrade();
+        session.filter(|session| session.backend_pid == backend_pid)
     }
 }
 
 impl Activity {
-    /// Enters a session among those of its node, until this is dropped. No other there has its `id`.
-    pub fn open(sessions: &Arc<Sessions>, id: u64, backend_pid: u32, user: &str, database_id: u32) -> Arc<Activity> {
-        let (user, state) = (user.to_owned(), Mutex::default());
-        let activity = Arc::new(Activity { backend_pid, user, database_id, state, id, sessions: sessions.clone() });
-        sessions.0.lock().insert(id, Arc::downgrade(&activity));
-        activity
-    }
-
-    /// All sessions of its node, the oldest first.
-    pub fn of_node(&self) -> Vec<Arc<Activity>> {
-        self.sessions.0.lock().values().filter_map(Weak::upgrade).collect()
+    /// Enters a session among those of its node, until this is dropped.
+    ///
+    /// # Errors
+    /// 53300 when the node has no process ID left.
+    pub fn open(
+        sessions: &Arc<Sessions>,
+        node_id: u64,
+        secret: i32,
+        user: &str,
+        database_id: u32,
+    ) -> Result<Arc<Activity>, SqlError> {
+        let mut open = sessions.0.lock();
+        let id = (open.last_id + 1..=open.last_id + NUMBERS).find(|id| !open.by_number.contains_key(&(id % NUMBERS)));
+        let id = id.ok_or_else(|| SqlError::new(code::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
+        let activity = Arc::new(Activity {
+            backend_pid: (node_id % NODES * NUMBERS + id % NUMBERS) as u32,
+            secret,
+            user: user.to_owned(),
+            database_id,
+            state: Mutex::default(),
+            id,
+            termination: CancelToken::new(),
+            sessions: sessions.clone(),
+        });
+        open.last_id = id;
+        open.by_number.insert(id % NUMBERS, (id, Arc::downgrade(&activity)));
+        Ok(activity)
     }
 
     /// A statement begins. What it says is kept until the next one, so of a long one only the beginning is. `micros` is the
@@ -120,10 +203,39 @@ impl Activity {
         state.transaction_micros.take_if(|_| phase == Phase::Idle);
         application_name.clone_into(&mut state.application_name);
     }
+
+    /// The token of the work that begins now. It is set already if the session is to end.
+    pub fn begin_cancellable(&self) -> CancelToken {
+        let (token, mut state) = (CancelToken::new(), self.state.lock());
+        if state.termination_reason.is_some() {
+            token.cancel();
+        }
+        state.running.insert(token).clone()
+    }
+
+    /// Stops what it works at; between statements nothing happens.
+    pub fn cancel(&self) {
+        self.state.lock().running.iter().for_each(CancelToken::cancel);
+    }
+
+    /// Tells it to end, and stops what it works at. The first reason stands.
+    pub fn terminate(&self, reason: SqlError) {
+        self.state.lock().termination_reason.get_or_insert(reason);
+        self.termination.cancel();
+        self.cancel();
+    }
+
+    /// Has its client warned, once however often the statement in hand meets the same.
+    pub fn warn(&self, warning: SqlError) {
+        let warnings = &mut self.state.lock().warnings;
+        if warnings.len() < KEPT_WARNINGS && !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
 }
 
 impl Drop for Activity {
     fn drop(&mut self) {
-        self.sessions.0.lock().remove(&self.id);
+        self.sessions.0.lock().by_number.remove(&(self.id % NUMBERS));
     }
 }

@@ -17,7 +17,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt, TryStreamExt};
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle};
 
@@ -145,7 +145,7 @@ impl<T> Taking<T> {
 fn ended_early(ended: JoinError) -> SqlError {
     match ended.try_into_panic() {
         Ok(panic) => std::panic::resume_unwind(panic),
-        Err(_) => SqlError::new(code::ADMIN_SHUTDOWN, "terminating connection due to administrator command"),
+        Err(_) => SqlError::terminated(),
     }
 }
 

@@ -37,7 +37,7 @@ pub struct SessionBase {
     pub temporary_schema: String,
     /// The zone of [`TypeSettings`].
     pub timezone: sql_types::TimeZone,
-    /// What is told of it, and of the node's other sessions.
+    /// What is told of it.
     pub activity: Arc<crate::activity::Activity>,
     /// All settings by name, in order, as SHOW prints them.
     pub settings: BTreeMap<String, String>,

@@ -10,6 +10,7 @@ use std::fmt;
 /// The SQLSTATE codes this crate answers with, named as in PostgreSQL's appendix A.
 pub mod code {
     #![allow(missing_docs, reason = "the names are PostgreSQL's own")]
+    pub const WARNING: &str = "01000";
     pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
     pub const CARDINALITY_VIOLATION: &str = "21000";
     pub const DATA_EXCEPTION: &str = "22000";
@@ -77,6 +78,7 @@ pub mod code {
     pub const INDETERMINATE_DATATYPE: &str = "42P18";
     pub const CANNOT_COERCE: &str = "42846";
     pub const DISK_FULL: &str = "53100";
+    pub const TOO_MANY_CONNECTIONS: &str = "53300";
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
     pub const STATEMENT_TOO_COMPLEX: &str = "54001";
     pub const OBJECT_NOT_IN_PREREQUISITE_STATE: &str = "55000";
@@ -168,6 +170,11 @@ impl SqlError {
     /// The statement was cancelled by its user.
     pub fn cancelled() -> Self {
         SqlError::new(code::QUERY_CANCELED, "canceling statement due to user request")
+    }
+
+    /// 57P01: the session ends, since somebody says so or its node stops.
+    pub fn terminated() -> Self {
+        SqlError::new(code::ADMIN_SHUTDOWN, "terminating connection due to administrator command")
     }
 
     /// 22012.

@@ -16,6 +16,7 @@ pub mod dml;
 mod engine;
 pub mod executor;
 mod index_scan;
+pub mod peers;
 pub mod report;
 mod rows;
 mod running;

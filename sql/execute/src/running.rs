@@ -14,6 +14,7 @@ use txn::Transaction;
 
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
+use crate::peers::Peers;
 use crate::{KeptRows, SessionSequences};
 
 /// What the statements of a node share.
@@ -24,6 +25,8 @@ pub struct Resources {
     pub apart: Apart,
     /// What statements and sessions may hold together.
     pub memory: Arc<Pool>,
+    /// The sessions of all nodes.
+    pub peers: Arc<Peers>,
     pub(crate) engine: Engine,
 }
 
@@ -32,11 +35,17 @@ impl Resources {
     ///
     /// # Errors
     /// When DataFusion cannot be set up.
-    pub fn new(database: txn::Database, query_tasks: clock::Tasks, memory_bytes: usize) -> Result<Self, SqlError> {
+    pub fn new(
+        database: txn::Database,
+        peers: Arc<Peers>,
+        query_tasks: clock::Tasks,
+        memory_bytes: usize,
+    ) -> Result<Self, SqlError> {
         Ok(Resources {
             database,
             apart: Apart::new(query_tasks),
             memory: Pool::new(memory_bytes),
+            peers,
             engine: Engine::new()?,
         })
     }

@@ -21,6 +21,7 @@ mod maintenance;
 mod merge;
 mod names;
 mod operand;
+mod peers;
 mod query;
 mod ranges;
 mod session;

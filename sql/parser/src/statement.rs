@@ -57,6 +57,8 @@ pub enum StatementKind {
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
+    /// What operators ask about the sessions of all nodes.
+    Sessions(SessionsStatement),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.
@@ -81,6 +83,19 @@ pub enum StatementKind {
     SetTransactionTime,
     /// VACUUM, ANALYZE, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
+}
+
+/// A statement about the sessions of all nodes.
+#[derive(Clone, Copy, Debug)]
+pub enum SessionsStatement {
+    /// `SHOW SESSIONS`.
+    ShowSessions,
+    /// `SHOW TRANSACTIONS`.
+    ShowTransactions,
+    /// `CANCEL QUERY pid`.
+    CancelQuery(u64),
+    /// `CANCEL SESSION pid`.
+    CancelSession(u64),
 }
 
 /// What a statement of maintenance names, and so must exist.
@@ -213,6 +228,7 @@ impl Statement {
         match &**self.kind {
             StatementKind::ShowSetting { .. }
             | StatementKind::ShowNodes
+            | StatementKind::Sessions(_)
             | StatementKind::ShowCluster
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }

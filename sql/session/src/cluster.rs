@@ -4,14 +4,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kv::zone::Zone;
 use sql_error::SqlError;
-use txn::{Span, Timestamp, TxnId};
-
-/// Says in words for people which session of this node runs a transaction, if one does. It must not block.
-pub type SessionLookup = Box<dyn Fn(TxnId) -> Option<String> + Send + Sync>;
+use sql_execute::peers::PeerNetwork;
+use txn::{Span, Timestamp};
 
 /// What SQL asks of the cluster beside data.
 #[async_trait]
-pub trait ClusterView: Send + Sync + 'static {
+pub trait ClusterView: PeerNetwork {
     /// The ranges that overlap `[start, end)`, in key order.
     ///
     /// # Errors
@@ -26,12 +24,6 @@ pub trait ClusterView: Send + Sync + 'static {
 
     /// The nodes of the cluster.
     fn nodes(&self) -> Vec<NodeView>;
-
-    /// Says who answers other nodes about this node's sessions. Only the first call counts.
-    fn set_session_lookup(&self, lookup: SessionLookup);
-
-    /// The other node that runs a transaction, and its words for the session; `None` unless one says so within a moment.
-    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)>;
 
     /// Splits at the key.
     ///

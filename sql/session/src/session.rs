@@ -11,6 +11,7 @@ mod plan;
 mod prepared;
 mod savepoint;
 mod settings;
+mod signals;
 mod table_locks;
 mod transaction;
 mod utility;
@@ -58,8 +59,6 @@ pub struct SessionParams {
     pub application_name: String,
     /// Settings from the startup message, by name.
     pub settings: Vec<(String, String)>,
-    /// The process ID the client was told; `pg_backend_pid()`.
-    pub backend_pid: u32,
 }
 
 /// How a statement is executed.
@@ -139,7 +138,7 @@ impl Session {
                 format!("database \"{}\" does not exist", params.database),
             ));
         };
-        let activity = shared.new_activity(params.backend_pid, &params.user, database.id);
+        let activity = shared.new_activity(&params.user, database.id)?;
         let settings = Settings::new(&params, &activity, &shared)?;
         activity.rests(Phase::Idle, settings.application_name());
         let memory = ClientMemory::new(&shared.resources.memory);
@@ -246,6 +245,8 @@ impl Session {
 
     /// What the client is to be told since the last call.
     pub fn take_notices(&mut self) -> Vec<Notice> {
+        let warnings = std::mem::take(&mut self.activity.state.lock().warnings);
+        warnings.into_iter().for_each(|warning| self.warning(warning));
         std::mem::take(&mut self.notices)
     }
 

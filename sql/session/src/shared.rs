@@ -10,9 +10,9 @@ use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
 use sql_context::RowIds;
 use sql_context::activity::{Activity, Sessions};
 use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
-use sql_error::{SqlError, shortened};
+use sql_error::SqlError;
+use sql_execute::peers::Peers;
 use sql_execute::{NodeSequences, Resources};
-use txn::TxnId;
 
 use crate::cluster::ClusterView;
 
@@ -71,6 +71,8 @@ impl Default for SqlSettings {
 pub struct Shared {
     /// What statements run with.
     pub resources: Arc<Resources>,
+    /// Those that are open.
+    pub sessions: Arc<Sessions>,
     pub(crate) database: txn::Database,
     pub(crate) cluster: Arc<dyn ClusterView>,
     pub(crate) manager: Arc<CatalogManager>,
@@ -80,8 +82,8 @@ pub struct Shared {
     pub(crate) sequences: Arc<NodeSequences>,
     /// How often it is looked for what nobody needs any more.
     pub(crate) sweep_interval: Duration,
-    sessions: Arc<Sessions>,
-    next_session: AtomicU64,
+    /// Where the secrets for cancelling come from.
+    secrets: clock::Random,
     next_lock: AtomicU64,
 }
 
@@ -95,20 +97,21 @@ impl Shared {
         let SqlSettings { catalog_lease_ms, catalog_poll_ms, ddl_wait_ms, .. } = settings;
         let timing = CatalogSettings { catalog_lease_ms, catalog_poll_ms, ddl_wait_ms };
         let manager = CatalogManager::start(database.clone(), node_id, &tasks, timing).await?;
-        let sessions = Arc::downgrade(&manager);
-        cluster.set_session_lookup(Box::new(move |txn| session_in_words(&*sessions.upgrade()?, txn)));
+        let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
+        let sessions = Arc::<Sessions>::default();
+        let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone());
         let shared = Arc::new(Shared {
-            resources: Arc::new(Resources::new(database.clone(), query_tasks, settings.query_memory_bytes)?),
+            resources: Arc::new(Resources::new(database.clone(), peers, query_tasks, settings.query_memory_bytes)?),
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
-            row_ids: Arc::new(RowIds::new(node_id, database.now()?.wall_ns)),
+            row_ids,
             database,
             cluster,
             manager,
             tasks,
+            secrets: random.fork("cancel"),
             random,
             sweep_interval: Duration::from_millis(settings.dropped_poll_ms),
-            sessions: Arc::default(),
-            next_session: AtomicU64::new(1),
+            sessions,
             next_lock: AtomicU64::new(1),
         });
         garbage::start(&shared);
@@ -116,14 +119,8 @@ impl Shared {
     }
 
     /// Enters a session among those of the node.
-    pub(crate) fn new_activity(&self, backend_pid: u32, user: &str, database_id: u32) -> Arc<Activity> {
-        Activity::open(
-            &self.sessions,
-            self.next_session.fetch_add(1, Ordering::Relaxed),
-            backend_pid,
-            user,
-            database_id,
-        )
+    pub(crate) fn new_activity(&self, user: &str, database_id: u32) -> Result<Arc<Activity>, SqlError> {
+        Activity::open(&self.sessions, self.database.gateway(), self.secrets.next_u64() as i32, user, database_id)
     }
 
     /// The name of the schema for the temporary objects of this node's session of that ID.
@@ -149,12 +146,3 @@ impl Shared {
         TableLock { node, incarnation, number: self.next_lock.fetch_add(1, Ordering::Relaxed) }
     }
 }
-
-/// The session of this node that runs a transaction, with the statement that it has come to.
-pub(crate) fn session_in_words(manager: &CatalogManager, txn: TxnId) -> Option<String> {
-    let (pid, statement) = manager.who_runs(txn)?;
-    Some(format!("process {pid} with the statement \"{}\"", shortened(statement.trim(), MAX_SHOWN)))
-}
-
-/// Characters of a statement that an error shows.
-const MAX_SHOWN: usize = 200;

@@ -1,7 +1,8 @@
 //! What tests of nodes and sessions have in common: nodes on one unreplicated range in memory.
 #![allow(dead_code, reason = "each file of tests uses a part of it")]
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,11 +10,29 @@ use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
 use kv::zone::Zone;
 use sql::{
-    CancelToken, CheckView, ClusterView, ConformanceView, DecisionView, ExecuteOptions, NodeView, Outcome, RangeView,
-    Row, Session, SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig, SqlSettings,
+    CancelToken, CheckView, ClusterView, ConformanceView, DecisionView, ExecuteOptions, NodeView, Outcome, Peer,
+    PeerHandler, PeerNetwork, RangeView, Row, Session, SessionParams, SettingView, SqlError, SqlNode, SqlNodeConfig,
+    SqlSettings,
 };
 
-struct OneRange;
+/// The cluster as one node sees it. A node that was dropped does not answer.
+struct OneRange {
+    node_id: u64,
+    handlers: Arc<BTreeMap<u64, OnceLock<PeerHandler>>>,
+}
+
+#[async_trait]
+impl PeerNetwork for OneRange {
+    fn peers(&self) -> Vec<Peer> {
+        self.handlers.keys().map(|node_id| Peer { node_id: *node_id, is_live: true }).collect()
+    }
+    fn set_peer_handler(&self, handler: PeerHandler) {
+        self.handlers[&self.node_id].get_or_init(|| handler);
+    }
+    async fn ask_peer(&self, node_id: u64, question: Bytes, _: Duration) -> Result<Bytes, String> {
+        self.handlers[&node_id].get().ok_or("it has not started")?(question)
+    }
+}
 
 #[async_trait]
 impl ClusterView for OneRange {
@@ -25,10 +44,6 @@ impl ClusterView for OneRange {
     }
     fn nodes(&self) -> Vec<NodeView> {
         Vec::new()
-    }
-    fn set_session_lookup(&self, _: sql::SessionLookup) {}
-    async fn find_session(&self, _: txn::TxnId) -> Option<(u64, String)> {
-        None
     }
     async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
         Ok(())
@@ -81,13 +96,14 @@ pub async fn nodes_behind(
     let hlc = Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), clock::Timestamp::MIN));
     let random = Random::from_seed(seed);
     let sender = kv::local_range(hlc.clone(), tasks.clone(), random.fork("kv"), kv::Settings::default());
+    let handlers: Arc<BTreeMap<_, _>> = Arc::new((1..=count).map(|node_id| (node_id, OnceLock::new())).collect());
     let mut nodes = Vec::new();
     for node_id in 1..=count {
         let random = random.fork(&format!("node {node_id}"));
         let (sender, hlc, tasks) = (between(node_id, sender.clone()), hlc.clone(), tasks.clone());
         let txn = txn::Settings::default();
         let database = txn::Database::new(sender, hlc, tasks.clone(), random.fork("txn"), node_id, txn);
-        let (cluster, settings) = (Arc::new(OneRange), settings.clone());
+        let (cluster, settings) = (Arc::new(OneRange { node_id, handlers: handlers.clone() }), settings.clone());
         let config = SqlNodeConfig {
             database,
             cluster,

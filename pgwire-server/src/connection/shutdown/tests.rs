@@ -25,6 +25,6 @@ fn every_client_is_told_before_its_connection_closes() {
         assert_eq!(busy.last_words().await.last().map(String::as_str), Some("FATAL 57P01"));
         assert_eq!(copying.last_words().await, ["FATAL 57P01"]);
         assert_eq!(undecided.last_words().await, ["FATAL 57P03"]);
-        assert_eq!(shared.cancels.connections(), 0, "all have left");
+        assert_eq!(shared.sql.session_count(), 0, "all have left");
     });
 }

@@ -103,6 +103,10 @@ pub enum Effect {
     Sleep,
     /// `clock_timestamp`.
     ClockTimestamp,
+    /// `pg_cancel_backend`.
+    CancelBackend,
+    /// `pg_terminate_backend`.
+    TerminateBackend,
 }
 
 /// A comparison operator.

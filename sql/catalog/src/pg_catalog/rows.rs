@@ -15,6 +15,7 @@ mod user_types;
 
 pub(super) use attribute::{has_default, shown_default};
 pub(super) use builtin::{Signature, function_id, function_name, function_signature};
+pub use cluster::pg_stat_activity;
 
 use sql_context::Row;
 use sql_types::{Datum, PgType};
@@ -22,7 +23,7 @@ use sql_types::{Datum, PgType};
 use super::{Context, SystemTable};
 
 impl SystemTable {
-    /// The rows, each with the table's columns.
+    /// The rows, each with the table's columns. Those that tell of other nodes have functions of their own, such as [`pg_stat_activity`].
     pub fn rows(&self, context: &Context) -> Vec<Row> {
         match maker(self) {
             Some(make) => make(self, context),
@@ -58,7 +59,6 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_roles" | "pg_authid" => cluster::roles,
         "pg_user" | "pg_shadow" => cluster::users,
         "pg_settings" => cluster::pg_settings,
-        "pg_stat_activity" => cluster::pg_stat_activity,
         "pg_prepared_statements" => cluster::pg_prepared_statements,
         "pg_stat_database" => cluster::pg_stat_database,
         "pg_stat_user_tables" | "pg_stat_all_tables" => relation::pg_stat_tables,

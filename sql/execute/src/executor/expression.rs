@@ -1,10 +1,11 @@
-//! Expressions within an execution, where they may wait: for a subquery, a sequence, or time.
+//! Expressions within an execution, where they may wait: for a subquery, a sequence, another node, or time.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{Effect, EvalContext, Expr, Op, Step, Traits};
+use sql_catalog::peer_message::Signal;
 use sql_error::stack::level_async;
 use sql_types::Datum;
 
@@ -103,6 +104,12 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         }
         Effect::ClockTimestamp => {
             return Ok(Datum::TimestampTz((running.resources.database.now()?.wall_ns / 1_000) as i64));
+        }
+        Effect::CancelBackend | Effect::TerminateBackend => {
+            let signal = if effect == Effect::CancelBackend { Signal::Cancel } else { Signal::Terminate };
+            let (asker, timeout_ms) = (&running.view.activity, args.get(1).and_then(Datum::as_i64).unwrap_or(0));
+            let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
+            return given.await.map(Datum::Bool);
         }
         Effect::Sleep => {
             let seconds = match &args[0] {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
-use sql_catalog::pg_catalog::SystemTable;
+use sql_catalog::pg_catalog::{SystemTable, pg_stat_activity};
 use sql_context::Row;
 use sql_functions::Rows;
 use sql_types::{Datum, row_bytes};
@@ -35,12 +35,22 @@ impl<'p> Operator<'p> for Values<'p> {
     }
 }
 
-pub(super) fn system<'p>(rel: &'p Rel, table: &SystemTable, first: ColumnId, run: &Execution<'p>) -> Opened<'p> {
+pub(super) async fn system<'p>(
+    rel: &'p Rel,
+    table: &SystemTable,
+    first: ColumnId,
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
+    let (context, peers) = (run.running.functions().to_owned(), &run.running.resources.peers);
+    let whole = match table.name {
+        "pg_stat_activity" => pg_stat_activity(table, &context, peers.sessions(&context.session.activity).await),
+        _ => table.rows(&context),
+    };
     let mut rows = RowBuffer::default();
-    for row in table.rows(&run.running.functions().to_owned()) {
+    for row in whole {
         rows.push(rel.columns.iter().map(|id| &row[id - first]));
     }
-    replay(Arc::new(rows), &rel.columns)
+    Ok(replay(Arc::new(rows), &rel.columns))
 }
 
 pub(super) async fn functions<'p>(

@@ -4,7 +4,7 @@
 //!   CHECK REPLICAS [FROM [TABLE] t]                           CHECK TABLE t
 //!   SET CLUSTER SETTING a.b.c {= | TO} {value | DEFAULT}      RESET CLUSTER SETTING a.b.c
 //!   SHOW CLUSTER SETTING a.b.c                                SHOW [ALL] CLUSTER SETTINGS
-//!   SHOW {CLUSTER | NODES}                                    SHOW RANGE n WHY
+//!   SHOW {CLUSTER | NODES | SESSIONS | TRANSACTIONS}          SHOW RANGE n WHY
 //!   SHOW [HOT] RANGES [FROM t] [IN LOCALITY '…']              SHOW CREATE [TABLE] t
 //!   SHOW {TABLES | SCHEMAS | DATABASES | INDEXES | COLUMNS | SEQUENCES | USERS | ROLES} [FROM t]
 //!   SHOW {setting | ALL}
@@ -14,7 +14,7 @@ use sqlparser::ast::ObjectName;
 
 use super::{Grammar, Result};
 use crate::lexer::{NUMBER, is_word};
-use crate::statement::StatementKind;
+use crate::statement::{SessionsStatement, StatementKind};
 
 /// What SHOW lists.
 const LISTS: [&str; 8] = ["tables", "schemas", "databases", "indexes", "columns", "sequences", "users", "roles"];
@@ -59,6 +59,8 @@ impl Grammar<'_, '_> {
             _ if self.take("cluster setting") => StatementKind::ShowClusterSettings { name: Some(self.dotted_name()?) },
             _ if self.take("cluster") => StatementKind::ShowCluster,
             _ if self.take("nodes") => StatementKind::ShowNodes,
+            _ if self.take("sessions") => StatementKind::Sessions(SessionsStatement::ShowSessions),
+            _ if self.take("transactions") => StatementKind::Sessions(SessionsStatement::ShowTransactions),
             _ if self.take("all") => StatementKind::ShowSetting { name: "all".to_owned() },
             ("range", NUMBER) => {
                 self.advance();

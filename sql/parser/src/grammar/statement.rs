@@ -102,6 +102,7 @@ impl Grammar<'_, '_> {
             ("set", _) => return self.set(),
             ("reset", _) => self.reset(),
             ("show", _) => return self.show(),
+            ("cancel", _) => return self.cancel(),
             ("check", "replicas" | "table") => return self.check(),
             ("vacuum" | "analyze" | "analyse" | "checkpoint" | "reindex" | "cluster", _) => return self.maintenance(),
             _ => self.unexpected(),

@@ -1,11 +1,13 @@
 //! Conflicts in the words of their users: the layers below know keys as bytes, and transactions by numbers.
 
 use sql_catalog::key_in_words;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, code, shortened};
 use txn::{Conflict, TxnId};
 
 use super::Session;
-use crate::shared::session_in_words;
+
+/// Characters of a statement that an error shows.
+const MAX_SHOWN: usize = 200;
 
 impl Session {
     /// The error with what stood in the way put in words, if nobody has done that yet. Every error of a session goes through here, those
@@ -77,12 +79,14 @@ impl Session {
 
     /// Another transaction, by what it runs.
     async fn transaction_words(&self, other: TxnId) -> String {
-        if let Some(session) = session_in_words(&self.shared.manager, other) {
-            return session;
-        }
-        match self.shared.cluster.find_session(other).await {
-            Some((node, session)) => format!("{session} on node {node}"),
-            None => "a transaction that has ended or whose node does not answer".to_owned(),
+        let Some(session) = self.shared.resources.peers.who_runs(other).await else {
+            return "a transaction that has ended or whose node does not answer".to_owned();
+        };
+        let statement = shortened(session.statement.trim(), MAX_SHOWN);
+        let words = format!("process {} with the statement \"{statement}\"", session.backend_pid);
+        match session.node_id {
+            own if own == self.shared.database.gateway() => words,
+            node => format!("{words} on node {node}"),
         }
     }
 }

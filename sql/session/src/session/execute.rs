@@ -81,6 +81,11 @@ impl Session {
     /// # Errors
     /// What committing meets; the implicit transaction is gone then.
     pub async fn sync(&mut self) -> Result<(), SqlError> {
+        if let Some(reason) = self.termination_reason() {
+            // Whoever told the session to end counts on its transaction being rolled back.
+            self.roll_back().await;
+            return Err(reason);
+        }
         let committed = if self.open.explicit { Ok(None) } else { self.commit().await };
         self.rest();
         let Err(error) = committed else { return Ok(()) };

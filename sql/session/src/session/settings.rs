@@ -145,7 +145,7 @@ impl Settings {
             settings: values,
             timeouts: Timeouts::default(),
             asked_settings: AskedSettings::default(),
-            random: shared.random.fork(&format!("session {}", params.backend_pid)),
+            random: shared.random.fork(&format!("session {}", activity.backend_pid)),
             row_ids: shared.row_ids.clone(),
         };
         let mut settings = Settings {

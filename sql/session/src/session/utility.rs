@@ -3,6 +3,7 @@
 mod cluster;
 pub(super) mod explain;
 mod maintenance;
+mod sessions;
 mod show;
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
         StatementKind::Sql(sql @ ast::Statement::Explain { .. }) => explain::options(sql).ok().map(explain::columns),
+        StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         kind => cluster::columns(kind),
     }
 }
@@ -51,6 +53,7 @@ impl Session {
             }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
+            StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
             | StatementKind::ShowObjects { .. }

@@ -1,12 +1,12 @@
 //! What stands outside tables: databases, schemas, roles, settings, sessions.
 
 use sql_context::Row;
-use sql_context::activity::Phase;
 use sql_types::{Datum, PgType};
 
 use super::super::context::owner_id;
 use super::super::{Context, ROLES, SUPERUSER_OID, SystemTable};
 use super::{FALSE, Rows, TRUE, char, oid, text};
+use crate::peer_message::SessionReport;
 use crate::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID};
 
 /// PostgreSQL's number for UTF-8.
@@ -110,8 +110,8 @@ pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-/// The sessions of this node.
-pub(super) fn pg_stat_activity(table: &SystemTable, context: &Context) -> Vec<Row> {
+/// The rows of `pg_stat_activity`, for which all nodes have to be asked first.
+pub fn pg_stat_activity(table: &SystemTable, context: &Context, sessions: Vec<SessionReport>) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         [
@@ -128,8 +128,7 @@ pub(super) fn pg_stat_activity(table: &SystemTable, context: &Context) -> Vec<Ro
             "backend_type",
         ],
     );
-    for session in context.session.activity.of_node() {
-        let state = session.state.lock();
+    for session in sessions {
         rows.push([
             oid(session.database_id),
             context
@@ -138,17 +137,12 @@ pub(super) fn pg_stat_activity(table: &SystemTable, context: &Context) -> Vec<Ro
                 .map_or(Datum::Null, |database| text(database.name.as_str())),
             Datum::Int4(session.backend_pid as i32),
             oid(owner_id(&session.user)),
-            text(session.user.as_str()),
-            text(state.application_name.as_str()),
-            state.transaction_micros.map_or(Datum::Null, Datum::TimestampTz),
-            state.statement_micros.map_or(Datum::Null, Datum::TimestampTz),
-            text(match state.phase {
-                Phase::Idle => "idle",
-                Phase::Active => "active",
-                Phase::IdleInTransaction => "idle in transaction",
-                Phase::IdleInFailedTransaction => "idle in transaction (aborted)",
-            }),
-            text(state.statement.as_deref().unwrap_or_default()),
+            text(session.user),
+            text(session.application_name),
+            session.transaction_micros.map_or(Datum::Null, Datum::TimestampTz),
+            session.statement_micros.map_or(Datum::Null, Datum::TimestampTz),
+            text(session.state),
+            text(session.statement),
             text("client backend"),
         ]);
     }

@@ -1,0 +1,107 @@
+//! What the SQL layers of two nodes say to each other: about sessions, which no key holds since they end with their node.
+//!
+//! In JSON, as descriptors are. A node that does not know a question refuses it, and counts as one that does not answer.
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sql_context::activity::Activity;
+use txn::TxnId;
+
+/// What a node is asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Question {
+    /// Which sessions have you?
+    Sessions,
+    /// Which of them runs this transaction?
+    WhoRuns([u8; 16]),
+    /// Give the session of this process ID a signal.
+    Signal(u32, Signal),
+}
+
+/// What a session is told by another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Signal {
+    /// Nothing: it is only looked for.
+    Probe,
+    /// The statement that it runs is to stop.
+    Cancel,
+    /// The same, if this is the secret that its client was told.
+    CancelWith(i32),
+    /// It is to end.
+    Terminate,
+}
+
+/// What a node answers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// The sessions that were asked for, the oldest first.
+    Sessions(Vec<SessionReport>),
+    /// Whether there was anybody to tell.
+    Told(bool),
+}
+
+/// What a session is at, at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionReport {
+    /// Its node.
+    pub node_id: u64,
+    /// `pg_backend_pid()`.
+    pub backend_pid: u32,
+    /// The user's name.
+    pub user: String,
+    /// The database's OID.
+    pub database_id: u32,
+    /// `application_name`.
+    pub application_name: String,
+    /// `pg_stat_activity.state`.
+    pub state: String,
+    /// Whether it is in a transaction block, or a statement of it has begun a transaction.
+    pub is_in_transaction: bool,
+    /// See [`SessionReport::transaction`].
+    transaction: Option<[u8; 16]>,
+    /// When the open transaction began, in microseconds since the Unix epoch.
+    pub transaction_micros: Option<i64>,
+    /// When its last statement began to be executed, likewise.
+    pub statement_micros: Option<i64>,
+    /// The beginning of its last statement.
+    pub statement: String,
+}
+
+impl SessionReport {
+    /// Of a session of this node, now.
+    pub fn of(node_id: u64, session: &Activity) -> Self {
+        let state = session.state.lock();
+        SessionReport {
+            node_id,
+            backend_pid: session.backend_pid,
+            user: session.user.clone(),
+            database_id: session.database_id,
+            application_name: state.application_name.clone(),
+            state: state.phase.in_words().to_owned(),
+            is_in_transaction: state.transaction_micros.is_some() || state.phase.is_in_block(),
+            transaction: state.transaction_micros.and(state.transaction).map(TxnId::to_bytes),
+            transaction_micros: state.transaction_micros,
+            statement_micros: state.statement_micros,
+            statement: state.statement.as_deref().unwrap_or_default().to_owned(),
+        }
+    }
+
+    /// The open transaction. BEGIN alone begins none.
+    pub fn transaction(&self) -> Option<TxnId> {
+        self.transaction.map(TxnId::from_bytes)
+    }
+}
+
+/// A question or an answer as it is sent.
+pub fn encode(message: &impl Serialize) -> Bytes {
+    serde_json::to_vec(message).expect("messages hold no maps, and nothing else can fail").into()
+}
+
+/// The inverse of [`encode`].
+///
+/// # Errors
+/// Why it is no such message, in words for people.
+pub fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(message).map_err(|error| format!("a message of another version: {error}"))
+}

@@ -1,0 +1,219 @@
+//! The sessions of all nodes: a node knows its own, and asks the others for theirs.
+//!
+//! ```text
+//!   pg_stat_activity, SHOW SESSIONS ─▶ all nodes at once ──────────────▶ what they answer in time, and a WARNING for each other one
+//!   pg_cancel_backend(pid), …       ─▶ the node that the process ID names
+//!   an error about a conflict       ─▶ all that live, until one runs the transaction
+//! ```
+//!
+//! A node that is not known to live is asked too, with less patience: where no range has a quorum none is known to live, and that is
+//! when an operator wants to see who waits.
+//!
+//! Knows nothing of how a question travels.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use sql_catalog::CatalogManager;
+use sql_catalog::peer_message::{Answer, Question, SessionReport, Signal, decode, encode};
+use sql_context::activity::{Activity, Sessions, is_process_of};
+use sql_error::{SqlError, code};
+use txn::TxnId;
+
+/// How long a node that lives has for its answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for one that is not known to live, and where the answer only adorns an error.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How often it is looked whether a session that was told to end has.
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Answers what another node asks, or says why it cannot. It must not block.
+pub type PeerHandler = Box<dyn Fn(Bytes) -> Result<Bytes, String> + Send + Sync>;
+
+/// A node of the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Peer {
+    /// Identity.
+    pub node_id: u64,
+    /// Whether it was heard of lately.
+    pub is_live: bool,
+}
+
+/// The way to the SQL layers of the other nodes.
+#[async_trait]
+pub trait PeerNetwork: Send + Sync + 'static {
+    /// The nodes that have not left the cluster for good, by ID. This one may be among them.
+    fn peers(&self) -> Vec<Peer>;
+
+    /// Says who answers the other nodes. Only the first call counts.
+    fn set_peer_handler(&self, handler: PeerHandler);
+
+    /// Asks another node, once.
+    ///
+    /// # Errors
+    /// Why there is no answer within `timeout`, in words for people. The question may have arrived all the same.
+    async fn ask_peer(&self, node_id: u64, question: Bytes, timeout: Duration) -> Result<Bytes, String>;
+}
+
+/// Asks the nodes of the cluster, this one included, and answers them.
+pub struct Peers {
+    node_id: u64,
+    network: Arc<dyn PeerNetwork>,
+    sessions: Arc<Sessions>,
+    manager: Arc<CatalogManager>,
+}
+
+impl Peers {
+    /// Answers for the sessions of a node from now on, until it is dropped.
+    pub fn start(
+        node_id: u64,
+        network: Arc<dyn PeerNetwork>,
+        sessions: Arc<Sessions>,
+        manager: Arc<CatalogManager>,
+    ) -> Arc<Self> {
+        let peers = Arc::new(Peers { node_id, network, sessions, manager });
+        let answering = Arc::downgrade(&peers);
+        peers.network.set_peer_handler(Box::new(move |question| {
+            Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(decode(&question)?)))
+        }));
+        peers
+    }
+
+    /// The sessions of all nodes, by node and age. `asker` is warned of each node that does not answer.
+    pub async fn sessions(&self, asker: &Activity) -> Vec<SessionReport> {
+        let answers = self.ask_all(Question::Sessions, "Its sessions are left out.", asker).await;
+        answers.into_iter().flat_map(into_sessions).collect()
+    }
+
+    /// The session that runs a transaction; `None` unless a node says so within a moment.
+    pub async fn who_runs(&self, transaction: TxnId) -> Option<SessionReport> {
+        let question = Question::WhoRuns(transaction.to_bytes());
+        if let Some(own) = into_sessions(self.answer(question)).pop() {
+            return Some(own);
+        }
+        let ask = |peer: Peer| self.ask_within(peer.node_id, question, SHORT_TIMEOUT);
+        let mut answers: FuturesUnordered<_> = self.others().filter(|peer| peer.is_live).map(ask).collect();
+        loop {
+            if let Some(session) = answers.next().await?.ok().and_then(|answer| into_sessions(answer).pop()) {
+                return Some(session);
+            }
+        }
+    }
+
+    /// Gives a session of any node a signal; whether there is such a session.
+    ///
+    /// # Errors
+    /// 58000 when its node does not answer: the signal may have arrived or not.
+    pub async fn signal(&self, backend_pid: u32, signal: Signal) -> Result<bool, SqlError> {
+        let mut found = Ok(false);
+        for peer in self.all().into_iter().filter(|peer| is_process_of(backend_pid, peer.node_id)) {
+            match self.ask(peer, Question::Signal(backend_pid, signal)).await {
+                Ok(Answer::Told(true)) => return Ok(true),
+                Ok(_) => {}
+                Err(error) => found = Err(error.detail(format!("What became of process {backend_pid} is not known."))),
+            }
+        }
+        found
+    }
+
+    /// `pg_cancel_backend` and `pg_terminate_backend`: whether the signal was given, and the session has ended within `timeout_ms`, if
+    /// that is not 0. `asker` is warned of why not.
+    ///
+    /// # Errors
+    /// 22003 for a negative time; 57014 for a signal to oneself, which stops the statement in hand.
+    pub(crate) async fn signal_backend(
+        &self,
+        asker: &Activity,
+        pid: i32,
+        signal: Signal,
+        timeout_ms: i64,
+    ) -> Result<bool, SqlError> {
+        let negative = |_| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "\"timeout\" must not be negative");
+        let timeout = Duration::from_millis(u64::try_from(timeout_ms).map_err(negative)?);
+        let backend_pid = pid.cast_unsigned();
+        let gone = async {
+            while self.signal(backend_pid, Signal::Probe).await != Ok(false) {
+                tokio::time::sleep(PROBE_INTERVAL).await;
+            }
+        };
+        let warning = match self.signal(backend_pid, signal).await {
+            Ok(true) if backend_pid == asker.backend_pid => return Err(SqlError::cancelled()),
+            Ok(true) if timeout.is_zero() => return Ok(true),
+            Ok(true) => match tokio::time::timeout(timeout, gone).await {
+                Ok(()) => return Ok(true),
+                Err(_) => warning(format!("backend with PID {pid} did not terminate within {timeout_ms} milliseconds")),
+            },
+            Ok(false) => warning(format!("PID {pid} is not a PostgreSQL backend process")),
+            Err(silence) => silence,
+        };
+        asker.warn(warning);
+        Ok(false)
+    }
+
+    fn others(&self) -> impl Iterator<Item = Peer> {
+        self.network.peers().into_iter().filter(|peer| peer.node_id != self.node_id)
+    }
+
+    fn all(&self) -> Vec<Peer> {
+        let mut all: Vec<Peer> = self.others().chain([Peer { node_id: self.node_id, is_live: true }]).collect();
+        all.sort_by_key(|peer| peer.node_id);
+        all
+    }
+
+    /// The answers of all nodes that give one. Of each other one `asker` is warned, and told `what_is_missing`.
+    async fn ask_all(&self, question: Question, what_is_missing: &str, asker: &Activity) -> Vec<Answer> {
+        let answers = join_all(self.all().into_iter().map(|peer| self.ask(peer, question))).await;
+        let warn = |silence: SqlError| asker.warn(silence.detail(what_is_missing));
+        answers.into_iter().filter_map(|answer| answer.map_err(warn).ok()).collect()
+    }
+
+    async fn ask(&self, peer: Peer, question: Question) -> Result<Answer, SqlError> {
+        self.ask_within(peer.node_id, question, if peer.is_live { ANSWER_TIMEOUT } else { SHORT_TIMEOUT }).await
+    }
+
+    async fn ask_within(&self, node_id: u64, question: Question, timeout: Duration) -> Result<Answer, SqlError> {
+        if node_id == self.node_id {
+            return Ok(self.answer(question));
+        }
+        let answer = self.network.ask_peer(node_id, encode(&question), timeout).await;
+        let silence = |why| SqlError::new(code::SYSTEM_ERROR, format!("node {node_id} does not answer: {why}"));
+        answer.and_then(|answer| decode(&answer)).map_err(silence)
+    }
+
+    fn answer(&self, question: Question) -> Answer {
+        let report = |session: &Arc<Activity>| SessionReport::of(self.node_id, session);
+        match question {
+            Question::Sessions => Answer::Sessions(self.sessions.all().iter().map(report).collect()),
+            Question::WhoRuns(transaction) => {
+                Answer::Sessions(self.manager.who_runs(TxnId::from_bytes(transaction)).iter().map(report).collect())
+            }
+            Question::Signal(backend_pid, signal) => {
+                let session = self.sessions.find(backend_pid);
+                session.iter().for_each(|session| give(session, signal));
+                Answer::Told(session.is_some())
+            }
+        }
+    }
+}
+
+fn give(session: &Activity, signal: Signal) {
+    match signal {
+        Signal::Probe => {}
+        Signal::CancelWith(secret) if secret != session.secret => {}
+        Signal::Cancel | Signal::CancelWith(_) => session.cancel(),
+        Signal::Terminate => session.terminate(SqlError::terminated()),
+    }
+}
+
+fn into_sessions(answer: Answer) -> Vec<SessionReport> {
+    if let Answer::Sessions(sessions) = answer { sessions } else { Vec::new() }
+}
+
+fn warning(message: String) -> SqlError {
+    SqlError::new(code::WARNING, message)
+}

@@ -1,0 +1,110 @@
+//! SHOW SESSIONS, SHOW TRANSACTIONS, CANCEL QUERY and CANCEL SESSION: over all nodes, and without a transaction, so that they are answered
+//! while no range is.
+
+use std::sync::Arc;
+
+use sql_catalog::peer_message::{SessionReport, Signal};
+use sql_context::{Column, Row};
+use sql_error::{SqlError, code};
+use sql_execute::RowStream;
+use sql_parser::SessionsStatement;
+use sql_types::PgType::{Int4, Int8, Text};
+use sql_types::{Datum, Interval, PgType};
+
+use super::super::{Outcome, RowsTag, Session};
+
+const SESSION_COLUMNS: &[(&str, PgType)] = &[
+    ("node_id", Int8),
+    ("pid", Int4),
+    ("user_name", Text),
+    ("database", Text),
+    ("application_name", Text),
+    ("statement_age", PgType::Interval),
+    ("state", Text),
+    ("statement", Text),
+];
+const TRANSACTION_COLUMNS: &[(&str, PgType)] = &[
+    ("node_id", Int8),
+    ("pid", Int4),
+    ("user_name", Text),
+    ("transaction_id", Text),
+    ("age", PgType::Interval),
+    ("state", Text),
+    ("statement", Text),
+];
+
+/// What the rows of such a statement consist of; `None` when it has none.
+pub(super) fn columns(statement: SessionsStatement) -> Option<Arc<[Column]>> {
+    let columns = match statement {
+        SessionsStatement::ShowSessions => SESSION_COLUMNS,
+        SessionsStatement::ShowTransactions => TRANSACTION_COLUMNS,
+        SessionsStatement::CancelQuery(_) | SessionsStatement::CancelSession(_) => return None,
+    };
+    Some(columns.iter().map(|(name, ty)| Column::computed(*name, *ty)).collect())
+}
+
+impl Session {
+    pub(super) async fn run_sessions_statement(&mut self, statement: SessionsStatement) -> Result<Outcome, SqlError> {
+        let peers = &self.shared.resources.peers;
+        let rows = match statement {
+            SessionsStatement::CancelQuery(pid) => return self.signal(pid, Signal::Cancel, "CANCEL QUERY").await,
+            SessionsStatement::CancelSession(pid) => {
+                return self.signal(pid, Signal::Terminate, "CANCEL SESSION").await;
+            }
+            SessionsStatement::ShowSessions => {
+                peers.sessions(&self.activity).await.into_iter().map(|session| self.session_row(session)).collect()
+            }
+            SessionsStatement::ShowTransactions => {
+                let open = peers.sessions(&self.activity).await.into_iter().filter(|session| session.is_in_transaction);
+                open.map(|session| self.transaction_row(session)).collect()
+            }
+        };
+        let columns = columns(statement).unwrap_or_else(|| Arc::from([]));
+        Ok(Outcome::Rows { columns, rows: RowStream::few(rows), tag: RowsTag::Fixed("SHOW") })
+    }
+
+    async fn signal(&mut self, pid: u64, signal: Signal, tag: &str) -> Result<Outcome, SqlError> {
+        let peers = &self.shared.resources.peers;
+        match u32::try_from(pid) {
+            Ok(pid) if peers.signal(pid, signal).await? => match pid == self.activity.backend_pid {
+                true => Err(SqlError::cancelled()),
+                false => super::done(tag),
+            },
+            _ => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("there is no session with process ID {pid}"))
+                .hint("SHOW SESSIONS lists them.")),
+        }
+    }
+
+    fn session_row(&self, session: SessionReport) -> Row {
+        let catalog = self.shared.manager.current();
+        vec![
+            Datum::Int8(session.node_id as i64),
+            Datum::Int4(session.backend_pid as i32),
+            Datum::Text(session.user),
+            catalog.database_by_id(session.database_id).map_or(Datum::Null, |known| Datum::Text(known.name.clone())),
+            Datum::Text(session.application_name),
+            self.age(session.statement_micros),
+            Datum::Text(session.state),
+            Datum::Text(session.statement),
+        ]
+    }
+
+    fn transaction_row(&self, session: SessionReport) -> Row {
+        let transaction = session.transaction().map_or(Datum::Null, |id| Datum::Text(id.to_string()));
+        vec![
+            Datum::Int8(session.node_id as i64),
+            Datum::Int4(session.backend_pid as i32),
+            Datum::Text(session.user),
+            transaction,
+            self.age(session.transaction_micros),
+            Datum::Text(session.state),
+            Datum::Text(session.statement),
+        ]
+    }
+
+    /// How long ago that was. Another node's clock may be ahead of this one's.
+    fn age(&self, since_micros: Option<i64>) -> Datum {
+        let micros = since_micros.zip(self.now_micros()).map(|(since, now)| now.saturating_sub(since).max(0));
+        micros.map_or(Datum::Null, |micros| Datum::Interval(Interval { months: 0, days: 0, micros }))
+    }
+}
