@@ -117,7 +117,6 @@ CREATE TYPE mood AS ENUM ('sad', 'ok');
 CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1';
 -- refused: there are no extensions
 CREATE EXTENSION pgcrypto;
--- refused: there are no notifications
 LISTEN x;
 -- refused: there are no cursors in SQL
 DECLARE c CURSOR FOR SELECT 1;

@@ -42,9 +42,7 @@ CREATE ACCESS METHOD am TYPE INDEX HANDLER bthandler;
 ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO public;
 -- refused: users define tables, indexes and sequences only
 SECURITY LABEL ON TABLE rt IS 'x';
--- refused: there are no notifications
 NOTIFY chan;
--- refused: there are no notifications
 UNLISTEN *;
 -- refused: there are no cursors in SQL
 MOVE c;

@@ -13,6 +13,8 @@
 //!
 //! After an error in an extended-query batch everything up to Sync is skipped.
 //!
+//! Notifications go out between transactions: before the client is told that it may go on, and as they come while it does not.
+//!
 //! Knows nothing of what statements mean. Source: the PostgreSQL manual, "Message Flow".
 
 mod copy;
@@ -31,7 +33,7 @@ use std::sync::Arc;
 
 use clock::{Tasks, TimeSlice};
 use futures::FutureExt;
-use pgwire::messages::response::{ReadyForQuery, TransactionStatus as WireStatus};
+use pgwire::messages::response::{NotificationResponse, ReadyForQuery, TransactionStatus as WireStatus};
 use pgwire::messages::startup::ParameterStatus;
 use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -210,23 +212,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 None => std::future::pending().await,
             }
         };
-        let message = tokio::select! {
-            biased;
-            () = self.shutdown_listener.announced() => {
-                self.dismiss().await?;
-                None
-            }
-            // What the client has sent ahead, a COMMIT perhaps, is not looked at once the session is to end.
-            () = self.session.termination().cancelled() => {
-                self.dismiss().await?;
-                None
-            }
-            message = self.framed.read() => message?,
-            () = too_long => {
-                let said = "terminating connection due to idle-in-transaction timeout";
-                self.framed.send(&backend::error("FATAL", &SqlError::new("25P03", said)));
-                self.framed.flush().await?;
-                None
+        tokio::pin!(too_long);
+        let message = loop {
+            tokio::select! {
+                biased;
+                () = self.shutdown_listener.announced() => break self.dismiss().await.map(|()| None)?,
+                // What the client has sent ahead, a COMMIT perhaps, is not looked at once the session is to end.
+                () = self.session.termination().cancelled() => break self.dismiss().await.map(|()| None)?,
+                message = self.framed.read() => break message?,
+                () = self.session.notification_arrived(), if self.is_ready => {
+                    self.send_notifications().await?;
+                    self.framed.flush().await?;
+                }
+                () = &mut too_long => {
+                    let said = "terminating connection due to idle-in-transaction timeout";
+                    self.framed.send(&backend::error("FATAL", &SqlError::new("25P03", said)));
+                    self.framed.flush().await?;
+                    break None;
+                }
             }
         };
         self.is_ready = false;
@@ -298,9 +301,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             TransactionStatus::InTransaction => WireStatus::Transaction,
             TransactionStatus::Failed => WireStatus::Error,
         };
+        self.send_notifications().await?;
         self.framed.send(&ReadyForQuery::new(status));
         self.is_ready = true;
         Ok(self.framed.flush().await?)
+    }
+
+    /// Sends the notifications that wait now. Those that come meanwhile must not keep the client's statements from their turn.
+    async fn send_notifications(&mut self) -> Result<(), WireError> {
+        for _ in 0..self.session.notifications_waiting() {
+            let Some(notification) = self.session.take_notification() else { break };
+            let (pid, message) = (notification.backend_pid.cast_signed(), notification.message.clone());
+            self.framed.send(&NotificationResponse::new(pid, message.channel, message.payload));
+            self.framed.flush_if_full().await?;
+        }
+        Ok(())
     }
 
     /// Sends the notices and changed parameters that the session has for the client.

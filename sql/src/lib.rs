@@ -38,7 +38,7 @@ pub use sql_session::cluster::{
     CheckView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };
 pub use sql_session::{
-    DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams,
-    SqlNodeConfig, SqlSettings, TransactionStatus,
+    DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
+    SessionParams, SqlNodeConfig, SqlSettings, TransactionStatus,
 };
 pub use sql_types as types;

@@ -17,6 +17,8 @@ pub enum Question {
     WhoRuns([u8; 16]),
     /// Give the session of this process ID a signal.
     Signal(u32, Signal),
+    /// There are new notifications in the queue.
+    Nudge,
 }
 
 /// What a session is told by another.
@@ -37,7 +39,7 @@ pub enum Signal {
 pub enum Answer {
     /// The sessions that were asked for, the oldest first.
     Sessions(Vec<SessionReport>),
-    /// Whether there was anybody to tell.
+    /// Whether it has arrived where it was meant to.
     Told(bool),
 }
 

@@ -51,6 +51,8 @@ pub struct Activity {
     pub state: Mutex<State>,
     /// No other session of the node has had it since the node started.
     pub id: u64,
+    /// The channels that it listens on, each with the position in the queue of notifications from which it does.
+    pub channels: Mutex<BTreeMap<String, u64>>,
     /// Set once it is to end, after [`State::termination_reason`].
     pub termination: CancelToken,
     sessions: Arc<Sessions>,
@@ -170,6 +172,7 @@ impl Activity {
             database_id,
             state: Mutex::default(),
             id,
+            channels: Mutex::default(),
             termination: CancelToken::new(),
             sessions: sessions.clone(),
         });

@@ -16,6 +16,7 @@ pub mod dml;
 mod engine;
 pub mod executor;
 mod index_scan;
+pub mod outbox;
 pub mod peers;
 pub mod report;
 mod rows;

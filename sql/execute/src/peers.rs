@@ -4,6 +4,7 @@
 //!   pg_stat_activity, SHOW SESSIONS ─▶ all nodes at once ──────────────▶ what they answer in time, and a WARNING for each other one
 //!   pg_cancel_backend(pid), …       ─▶ the node that the process ID names
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
+//!   a commit that has notified      ─▶ all that live, whose answers do not matter
 //! ```
 //!
 //! A node that is not known to live is asked too, with less patience: where no range has a quorum none is known to live, and that is
@@ -23,11 +24,12 @@ use sql_catalog::CatalogManager;
 use sql_catalog::peer_message::{Answer, Question, SessionReport, Signal, decode, encode};
 use sql_context::activity::{Activity, Sessions, is_process_of};
 use sql_error::{SqlError, code};
+use tokio::sync::Notify;
 use txn::TxnId;
 
 /// How long a node that lives has for its answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same for one that is not known to live, and where the answer only adorns an error.
+/// The same for one that is not known to live, and where little depends on the answer.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How often it is looked whether a session that was told to end has.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
@@ -66,6 +68,7 @@ pub struct Peers {
     network: Arc<dyn PeerNetwork>,
     sessions: Arc<Sessions>,
     manager: Arc<CatalogManager>,
+    nudge: Notify,
 }
 
 impl Peers {
@@ -76,7 +79,7 @@ impl Peers {
         sessions: Arc<Sessions>,
         manager: Arc<CatalogManager>,
     ) -> Arc<Self> {
-        let peers = Arc::new(Peers { node_id, network, sessions, manager });
+        let peers = Arc::new(Peers { node_id, network, sessions, manager, nudge: Notify::new() });
         let answering = Arc::downgrade(&peers);
         peers.network.set_peer_handler(Box::new(move |question| {
             Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(decode(&question)?)))
@@ -155,6 +158,17 @@ impl Peers {
         Ok(false)
     }
 
+    /// Tells all nodes that live that there are new notifications. One that does not hear it finds them later by itself.
+    pub async fn nudge(&self) {
+        let live = self.all().into_iter().filter(|peer| peer.is_live);
+        join_all(live.map(|peer| self.ask_within(peer.node_id, Question::Nudge, SHORT_TIMEOUT))).await;
+    }
+
+    /// Returns once this node was nudged since it last returned. For one caller at a time.
+    pub async fn nudged(&self) {
+        self.nudge.notified().await;
+    }
+
     fn others(&self) -> impl Iterator<Item = Peer> {
         self.network.peers().into_iter().filter(|peer| peer.node_id != self.node_id)
     }
@@ -196,6 +210,10 @@ impl Peers {
                 let session = self.sessions.find(backend_pid);
                 session.iter().for_each(|session| give(session, signal));
                 Answer::Told(session.is_some())
+            }
+            Question::Nudge => {
+                self.nudge.notify_one();
+                Answer::Told(true)
             }
         }
     }

@@ -14,6 +14,7 @@ use txn::Transaction;
 
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
+use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::{KeptRows, SessionSequences};
 
@@ -66,6 +67,8 @@ pub struct Running {
     pub sequences: Arc<SessionSequences>,
     /// What its transaction leaves to be checked at the commit.
     pub deferred: Arc<DeferredChecks>,
+    /// What its transaction has asked for by LISTEN and NOTIFY.
+    pub outbox: Arc<Outbox>,
     /// The rows of its WITH queries that were executed before it.
     pub steps: Vec<Arc<KeptRows>>,
     /// What all statements of the node share.
@@ -95,6 +98,18 @@ impl Running {
             }
         }
         Ok(())
+    }
+
+    /// NOTIFY and `pg_notify`.
+    ///
+    /// # Errors
+    /// 22023 for a channel or a payload that is out of bounds; 25006 in the past; those of [`Outbox::push`].
+    pub fn notify(&self, channel: &str, payload: &str) -> Result<(), SqlError> {
+        if self.transaction.is_historical() {
+            let message = "cannot execute NOTIFY in a transaction that reads the past";
+            return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        self.outbox.push(Request::Notify(Message::checked(channel, payload)?), &self.memory)
     }
 
     /// The sequence of this OID: 42809 if it is a table's, 42P01 if it is nothing's.

@@ -31,6 +31,11 @@ pub(super) fn register(r: &mut Registry) {
     .stable();
     r.strict("pg_backend_pid", &[], Int4, |call, _| Ok(Datum::Int4(call.context.session.activity.backend_pid as i32)))
         .stable();
+    r.set("pg_listening_channels", &[], Ret::Is(Text), |call, _| {
+        let channels: Vec<String> = call.context.session.activity.channels.lock().keys().cloned().collect();
+        Ok(Box::new(channels.into_iter().map(|channel| Ok(Datum::Text(channel)))))
+    })
+    .stable();
     r.polymorphic("pg_typeof", &[Arg::Any], Ret::Is(Regtype), |call, _| Ok(Datum::Oid(call.types[0].oid())))
         .called_on_null();
     r.strict("current_setting", &[Text], Text, |call, a| setting(&call.context.session.settings, &a[0], false))

@@ -47,6 +47,8 @@ pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;
 pub use parse::{parse, parse_counted, parse_expression, parse_view, position_of};
-pub use statement::{Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget};
+pub use statement::{
+    ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,
+};
 pub use table_statement::{ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement};
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};

@@ -57,6 +57,8 @@ pub enum StatementKind {
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
+    /// LISTEN, UNLISTEN or NOTIFY.
+    Channel(ChannelStatement),
     /// What operators ask about the sessions of all nodes.
     Sessions(SessionsStatement),
     /// `SHOW CLUSTER`.
@@ -83,6 +85,17 @@ pub enum StatementKind {
     SetTransactionTime,
     /// VACUUM, ANALYZE, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
+}
+
+/// A statement about a channel of notifications.
+#[derive(Clone, Debug)]
+pub enum ChannelStatement {
+    /// `LISTEN channel`.
+    Listen(Ident),
+    /// `UNLISTEN channel`; `None` for `*`.
+    Unlisten(Option<Ident>),
+    /// `NOTIFY channel [, 'payload']`.
+    Notify(Ident, String),
 }
 
 /// A statement about the sessions of all nodes.

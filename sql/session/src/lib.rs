@@ -14,8 +14,10 @@
 //! Knows nothing of the wire's messages, nor of ranges.
 
 pub mod cluster;
+mod notifications;
 mod session;
 mod shared;
 
+pub use notifications::Notification;
 pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
 pub use shared::{DEFAULT_QUERY_MEMORY_BYTES, Shared, SqlNodeConfig, SqlSettings};

@@ -6,6 +6,7 @@ mod constraints;
 mod copy;
 mod ddl;
 mod execute;
+mod notify;
 mod outcome;
 mod plan;
 mod prepared;
@@ -38,6 +39,7 @@ use sql_execute::SessionSequences;
 use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
 
+use crate::notifications::Listener;
 use crate::shared::Shared;
 use settings::{Settings, Severity};
 use transaction::Open;
@@ -109,6 +111,8 @@ pub struct Session {
     deferred: Arc<DeferredChecks>,
     /// Whether it has ever made a temporary object.
     has_temporary: bool,
+    /// While it listens on any channel.
+    listener: Option<Listener>,
     notices: Vec<Notice>,
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
@@ -154,6 +158,7 @@ impl Session {
             sequences,
             deferred: Arc::default(),
             has_temporary: false,
+            listener: None,
             notices: Vec::new(),
             report: None,
             parameter_changes: Vec::new(),

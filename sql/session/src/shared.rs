@@ -15,6 +15,7 @@ use sql_execute::peers::Peers;
 use sql_execute::{NodeSequences, Resources};
 
 use crate::cluster::ClusterView;
+use crate::notifications::Notifications;
 
 /// What the SQL side of a node is made of.
 pub struct SqlNodeConfig {
@@ -52,6 +53,10 @@ pub struct SqlSettings {
     pub query_memory_bytes: usize,
     /// Values of a sequence a node takes at a time.
     pub sequence_cache: i64,
+    /// How often a node that has listeners looks for notifications that it was not told of.
+    pub notification_poll_ms: u64,
+    /// How long a notification is kept at least, for nodes that cannot read it at once.
+    pub notification_retention_ms: u64,
 }
 
 impl Default for SqlSettings {
@@ -63,6 +68,8 @@ impl Default for SqlSettings {
             ddl_wait_ms: 10_000,
             query_memory_bytes: DEFAULT_QUERY_MEMORY_BYTES,
             sequence_cache: 32,
+            notification_poll_ms: 1_000,
+            notification_retention_ms: 600_000,
         }
     }
 }
@@ -80,6 +87,7 @@ pub struct Shared {
     pub(crate) random: clock::Random,
     pub(crate) row_ids: Arc<RowIds>,
     pub(crate) sequences: Arc<NodeSequences>,
+    pub(crate) notifications: Arc<Notifications>,
     /// How often it is looked for what nobody needs any more.
     pub(crate) sweep_interval: Duration,
     /// Where the secrets for cancelling come from.
@@ -100,7 +108,10 @@ impl Shared {
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
         let sessions = Arc::<Sessions>::default();
         let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone());
+        let poll_interval = Duration::from_millis(settings.notification_poll_ms);
+        let retention = Duration::from_millis(settings.notification_retention_ms);
         let shared = Arc::new(Shared {
+            notifications: Notifications::new(database.clone(), peers.clone(), poll_interval, retention),
             resources: Arc::new(Resources::new(database.clone(), peers, query_tasks, settings.query_memory_bytes)?),
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
             row_ids,

@@ -26,7 +26,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 11] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 12] = [
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
     ("currval", &[PgType::Regclass], PgType::Int8, Effect::CurrVal),
@@ -35,6 +35,7 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 11] = [
     ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
     ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
     ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
+    ("pg_notify", &[PgType::Text, PgType::Text], PgType::Void, Effect::Notify),
     ("pg_cancel_backend", &[PgType::Int4], PgType::Bool, Effect::CancelBackend),
     ("pg_terminate_backend", &[PgType::Int4], PgType::Bool, Effect::TerminateBackend),
     ("pg_terminate_backend", &[PgType::Int4, PgType::Int8], PgType::Bool, Effect::TerminateBackend),

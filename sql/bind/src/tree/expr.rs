@@ -107,6 +107,8 @@ pub enum Effect {
     CancelBackend,
     /// `pg_terminate_backend`.
     TerminateBackend,
+    /// `pg_notify`.
+    Notify,
 }
 
 /// A comparison operator.

@@ -83,7 +83,7 @@ impl<'p> Execution<'p> {
             match &expr.op {
                 Op::Let => self.eval_with(&expr.args[values.len()], &values).await,
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
-                Op::Effect(_) if values.iter().any(Datum::is_null) => Ok(Datum::Null),
+                Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(effect) => Box::pin(effect_of(self.running, *effect, &values)).await,
                 _ => expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands)),
             }
@@ -110,6 +110,11 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             let (asker, timeout_ms) = (&running.view.activity, args.get(1).and_then(Datum::as_i64).unwrap_or(0));
             let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
             return given.await.map(Datum::Bool);
+        }
+        Effect::Notify => {
+            // NULL counts as empty.
+            running.notify(args[0].as_str().unwrap_or_default(), args[1].as_str().unwrap_or_default())?;
+            return Ok(Datum::Text(String::new()));
         }
         Effect::Sleep => {
             let seconds = match &args[0] {

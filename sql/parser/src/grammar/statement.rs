@@ -9,7 +9,7 @@ use super::{Grammar, Result};
 use crate::statement::StatementKind;
 
 /// PostgreSQL's commands that Meridian does not have.
-const ABSENT_COMMANDS: [&str; 19] = [
+const ABSENT_COMMANDS: [&str; 16] = [
     "call",
     "close",
     "comment on",
@@ -19,16 +19,13 @@ const ABSENT_COMMANDS: [&str; 19] = [
     "fetch",
     "grant",
     "import foreign schema",
-    "listen",
     "load",
     "move",
-    "notify",
     "prepare transaction '",
     "reassign owned",
     "revoke",
     "rollback prepared",
     "security label",
-    "unlisten",
 ];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
@@ -102,6 +99,7 @@ impl Grammar<'_, '_> {
             ("set", _) => return self.set(),
             ("reset", _) => self.reset(),
             ("show", _) => return self.show(),
+            ("listen" | "unlisten" | "notify", _) => return self.channel_statement().map(StatementKind::Channel),
             ("cancel", _) => return self.cancel(),
             ("check", "replicas" | "table") => return self.check(),
             ("vacuum" | "analyze" | "analyse" | "checkpoint" | "reindex" | "cluster", _) => return self.maintenance(),

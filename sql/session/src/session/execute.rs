@@ -308,7 +308,7 @@ impl Session {
         let transaction = handle.transaction.clone();
         transaction.set_lock_timeout(lock_timeout);
         let writer = handle.ddl.as_ref().map(|ddl| ddl.writer.clone());
-        let mark = transaction.statement();
+        let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let run = contained_async(planned.levels, self.run(&planned, &prepared.statement, params));
         let mut result = deadline.hold(&options.cancel, run).await;
         if result.is_ok()
@@ -328,6 +328,7 @@ impl Session {
                     (None, ddl) => *ddl = None,
                     _ => {}
                 }
+                handle.outbox.go_back(requests);
                 transaction.rewind(mark)?;
                 Err(error)
             }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   BEGIN ── s1 ──────── s2 ── s1' ──▶        names may repeat: the newest one is meant
-//!             │ settings, READ ONLY, SET CONSTRAINTS, what was changed in the catalog: kept by each savepoint as they were
+//!             │ settings, READ ONLY, SET CONSTRAINTS, LISTEN and NOTIFY, what was changed in the catalog: kept by each savepoint as they were
 //!             ▼
 //!   ROLLBACK TO s2: s1' is gone, s2 stays; a failed transaction goes on
 //! ```
@@ -31,6 +31,8 @@ pub(super) struct Savepoint {
     read_only: Option<bool>,
     constraint_modes: ConstraintModes,
     ddl: Option<DdlState>,
+    /// How many requests were in the outbox.
+    requests: usize,
     /// How many tables were locked.
     locked: usize,
     /// What the savepoint itself takes.
@@ -50,7 +52,7 @@ impl Session {
         let hold = self.memory.hold(SAVEPOINT_BYTES + name.value.len() + self.settings.held_bytes())?;
         let handle = self.handle().await?;
         let mark = handle.transaction.savepoint()?;
-        let ddl = handle.ddl.clone();
+        let (ddl, requests) = (handle.ddl.clone(), handle.outbox.count());
         self.open.savepoints.push(Savepoint {
             name: normalize(name),
             mark,
@@ -58,6 +60,7 @@ impl Session {
             read_only: self.open.read_only,
             constraint_modes: self.deferred.modes(),
             ddl,
+            requests,
             locked: self.open.locked.len(),
             _hold: hold,
         });
@@ -90,6 +93,7 @@ impl Session {
         let (mark, locked) = (savepoint.mark, savepoint.locked);
         let handle = self.open.handle.as_mut().ok_or_else(|| SqlError::internal("a savepoint without transaction"))?;
         let held = handle.transaction.roll_back_to(mark)?;
+        handle.outbox.go_back(savepoint.requests);
         let release = async {
             handle.transaction.release_held(held).await;
             Ok(())

@@ -17,6 +17,7 @@ use sql_context::memory::Hold;
 use sql_error::stack::{contained_as, contained_async};
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
+use sql_execute::outbox::Outbox;
 use sql_types::Datum;
 use txn::{CommitOutcome, Database, Timestamp, Transaction, TxnOptions};
 
@@ -60,6 +61,8 @@ pub(crate) struct Handle {
     pub buffered: Hold,
     /// What it has changed in the catalog.
     pub ddl: Option<DdlState>,
+    /// What it has asked for by LISTEN and NOTIFY.
+    pub outbox: Arc<Outbox>,
 }
 
 /// How often the clearing of an index is tried: what was cleared by one attempt need not be by the next.
@@ -124,8 +127,8 @@ impl Session {
                 catalog = self.shared.manager.catalog_of(&transaction, catalog).await?;
             }
             let view = Arc::new(self.settings.view(micros, &catalog));
-            self.open.handle =
-                Some(Handle { transaction, catalog, pin, view, buffered: self.memory.nothing(), ddl: None });
+            let (buffered, outbox) = (self.memory.nothing(), Arc::default());
+            self.open.handle = Some(Handle { transaction, catalog, pin, view, buffered, ddl: None, outbox });
         }
         let handle = self.open.handle.as_mut().expect("it was put there above");
         if !self.settings.are_seen_by(&handle.view) {
@@ -204,6 +207,7 @@ impl Session {
             params,
             sequences: self.sequences.clone(),
             deferred: self.deferred.clone(),
+            outbox: handle.outbox.clone(),
             steps: Vec::new(),
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
@@ -221,6 +225,14 @@ impl Session {
             self.roll_back().await;
             return Err(error);
         }
+        if self.open.handle.as_ref().is_some_and(|handle| handle.outbox.count() > 0) {
+            return Box::pin(self.commit_with_outbox()).await;
+        }
+        self.commit_checked().await
+    }
+
+    /// The rest of [`Session::commit`], once all that was put off until then is done.
+    pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         self.deferred.clear();
         let Open { failed, handle, locked, abandoned, .. } = std::mem::take(&mut self.open);
         self.settings.end_transaction(!failed, &mut self.parameter_changes);

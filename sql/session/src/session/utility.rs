@@ -53,6 +53,7 @@ impl Session {
             }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
+            StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
@@ -71,6 +72,7 @@ impl Session {
             }
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.close_all_prepared();
+            self.discard_channels()?;
             self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
         }
         if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
