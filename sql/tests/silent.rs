@@ -15,6 +15,8 @@ use tokio::sync::watch;
 
 /// Far less than a statement that minds no timeout waits, far more than any of these needs.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// How long notifications are kept.
+const RETENTION: Duration = Duration::from_millis(20);
 
 /// Keeps whatever a node sends until it is to be heard.
 struct Silence {
@@ -40,7 +42,12 @@ async fn node() -> (SqlNode, watch::Sender<bool>) {
 
 async fn nodes(count: u64) -> (Vec<SqlNode>, watch::Sender<bool>) {
     let (silence, silent) = watch::channel(false);
-    let settings = SqlSettings { catalog_lease_ms: 400, catalog_poll_ms: 20, ..SqlSettings::default() };
+    let settings = SqlSettings {
+        catalog_lease_ms: 400,
+        catalog_poll_ms: 20,
+        notification_retention_ms: RETENTION.as_millis() as u64,
+        ..SqlSettings::default()
+    };
     let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
     let between = |node, range| -> Arc<dyn Sender> {
         if node == 1 { Arc::new(Silence { range, silent: silent.clone() }) } else { range }
@@ -167,4 +174,22 @@ fn a_transaction_outlives_the_lease_of_its_node_only_if_its_tables_are_unchanged
             assert_eq!(commit_beyond_the_lease("u", is_on_its_way).await, Ok(()));
         });
     }
+}
+
+#[test]
+fn a_listener_is_told_when_its_node_was_cut_off_for_longer_than_notifications_are_kept() {
+    in_runtime(async {
+        let (nodes, silence) = nodes(2).await;
+        let (mut listener, mut notifier) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut listener, "LISTEN c").await.expect("it listens");
+        silence.send_replace(true);
+        for _ in 0..4 {
+            run(&mut notifier, "NOTIFY c").await.expect("sent");
+            // Timers of one runtime fire in order: the one that deletes comes first.
+            tokio::time::sleep(3 * RETENTION).await;
+        }
+        silence.send_replace(false);
+        tokio::time::timeout(PATIENCE, listener.termination().cancelled()).await.expect("it is ended");
+        assert_eq!(listener.termination_reason().map(|reason| reason.code), Some("58000"));
+    });
 }

@@ -1,4 +1,4 @@
-//! Two gateways on one range: what one of them alters, the other never uses as it was.
+//! Two gateways on one range: what one of them alters, the other never uses as it was; and their sessions reach each other.
 #![allow(missing_docs)]
 
 use std::time::Duration;
@@ -6,6 +6,10 @@ use std::time::Duration;
 use sql::types::Datum;
 use sql::{SqlError, SqlNode, SqlSettings};
 
+#[path = "two_nodes/notifications.rs"]
+mod notifications;
+#[path = "two_nodes/sessions.rs"]
+mod sessions;
 mod support;
 
 use support::{in_runtime, run, session};

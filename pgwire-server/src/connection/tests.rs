@@ -1,5 +1,7 @@
 //! What connections hold is counted, and bounded by what they send.
 
+mod signals;
+
 use std::time::Duration;
 
 use bytes::BufMut;
