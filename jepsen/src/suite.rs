@@ -18,6 +18,7 @@ mod limits;
 mod load;
 mod losses;
 mod memory;
+mod notifications;
 mod rebalance;
 mod recovery;
 mod rust_driver;
@@ -92,6 +93,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("bank under partition", |cluster, _| Box::pin(faults::bank_under_partition(cluster))),
     ("splits at once", |_, arguments| Box::pin(splits::at_once(arguments.clusters))),
     ("definitions are stopped", |_, _| Box::pin(definitions::stopped())),
+    ("notifications", |_, _| Box::pin(notifications::check())),
     ("a minority refuses", |cluster, _| Box::pin(limits::minority(cluster))),
     ("disk full", |_, _| Box::pin(limits::disk_full())),
     ("any two of five nodes are lost", |_, _| Box::pin(losses::any_two())),
