@@ -16,7 +16,7 @@ use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
-use crate::{KeptRows, SessionSequences};
+use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// What the statements of a node share.
 pub struct Resources {
@@ -69,6 +69,8 @@ pub struct Running {
     pub deferred: Arc<DeferredChecks>,
     /// What its transaction has asked for by LISTEN and NOTIFY.
     pub outbox: Arc<Outbox>,
+    /// The session's advisory locks.
+    pub advisory_locks: Arc<AdvisoryLocks>,
     /// The rows of its WITH queries that were executed before it.
     pub steps: Vec<Arc<KeptRows>>,
     /// What all statements of the node share.

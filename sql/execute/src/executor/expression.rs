@@ -116,6 +116,11 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             running.notify(args[0].as_str().unwrap_or_default(), args[1].as_str().unwrap_or_default())?;
             return Ok(Datum::Text(String::new()));
         }
+        Effect::Advisory(what) => return running.advisory_locks.call(running, what, args).await,
+        Effect::ExportSnapshot => {
+            let snapshot = running.transaction.export_snapshot().await?;
+            return Ok(Datum::Text(format!("{}.{:010}", snapshot.wall_ns, snapshot.logical)));
+        }
         Effect::Sleep => {
             let seconds = match &args[0] {
                 Datum::Interval(span) => span.comparable_micros() as f64 / 1e6,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use sql_error::SqlError;
 use sql_execute::outbox::Message;
-use txn::{Database, LockStrength, ScanRequest, Transaction, TxnOptions};
+use txn::{Database, Isolation, LockStrength, ScanRequest, Transaction, TxnOptions};
 
 const ENTRIES: &[u8] = b"\x03te";
 const HEAD: Bytes = Bytes::from_static(b"\x03th");
@@ -50,9 +50,16 @@ pub(crate) async fn append(
     backend_pid: u32,
     messages: &[&Message],
 ) -> Result<u64, SqlError> {
+    // A statement of its own: the client's last one is not to be executed again for what this meets.
+    transaction.statement();
     // Its other writes first: were it to wait for a row while it holds the head, all notifiers would wait with it, and the row's holder
     // would meet a deadlock as soon as it notified.
     transaction.spill().await?;
+    if transaction.isolation() == Isolation::RepeatableRead {
+        // The head has moved since its snapshot, which is no conflict. What the level promises was shown as the intents were written.
+        transaction.set_isolation(Isolation::ReadCommitted);
+        transaction.statement();
+    }
     let mut next = read_position(transaction, HEAD, LockStrength::Exclusive).await?;
     let mut messages = messages.iter().peekable();
     while messages.peek().is_some() {

@@ -128,8 +128,6 @@ impl Session {
             return Ok(None);
         }
         let transaction = self.open_handle().transaction.clone();
-        // A statement of its own: the client's last one is not to be executed again for what this meets.
-        transaction.statement();
         let (database_id, backend_pid) = (self.activity.database_id, self.activity.backend_pid);
         notifications::append(&transaction, database_id, backend_pid, messages).await.map(Some)
     }
