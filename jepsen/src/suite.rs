@@ -19,6 +19,7 @@ mod load;
 mod locks;
 mod losses;
 mod memory;
+mod notifications;
 mod rebalance;
 mod recovery;
 mod rust_driver;
@@ -95,6 +96,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("locks outlive their leaseholder", |cluster, _| Box::pin(locks::check(cluster))),
     ("splits at once", |_, arguments| Box::pin(splits::at_once(arguments.clusters))),
     ("definitions are stopped", |_, _| Box::pin(definitions::stopped())),
+    ("notifications", |_, _| Box::pin(notifications::check())),
     ("a minority refuses", |cluster, _| Box::pin(limits::minority(cluster))),
     ("disk full", |_, _| Box::pin(limits::disk_full())),
     ("any two of five nodes are lost", |_, _| Box::pin(losses::any_two())),

@@ -13,6 +13,8 @@
 //!
 //! After an error in an extended-query batch everything up to Sync is skipped.
 //!
+//! Notifications go out between transactions: before the client is told that it may go on, and as they come while it does not.
+//!
 //! Knows nothing of what statements mean. Source: the PostgreSQL manual, "Message Flow".
 
 mod copy;
@@ -31,12 +33,11 @@ use std::sync::Arc;
 
 use clock::{Tasks, TimeSlice};
 use futures::FutureExt;
-use pgwire::messages::response::{ReadyForQuery, TransactionStatus as WireStatus};
+use pgwire::messages::response::{NotificationResponse, ReadyForQuery, TransactionStatus as WireStatus};
 use pgwire::messages::startup::ParameterStatus;
 use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::cancel::{CancelKey, CancelRegistry};
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
@@ -48,8 +49,6 @@ use shutdown::ShutdownListener;
 pub struct Shared {
     /// Where sessions are opened.
     pub sql: SqlNode,
-    /// Which connection a request for cancellation means.
-    pub cancels: CancelRegistry,
     /// Where connections run.
     pub tasks: Tasks,
     /// What is counted.
@@ -62,7 +61,7 @@ impl Shared {
     /// Says goodbye to all clients, and returns once they have left, or have had time enough to hear it.
     pub async fn stop(&self) {
         self.shutdown.announce();
-        self.cancels.cancel_all();
+        self.sql.cancel_all();
         self.shutdown.all_left().await;
     }
 }
@@ -102,7 +101,6 @@ struct Connection<S> {
     framed: Framed<S>,
     session: Session,
     shared: Arc<Shared>,
-    key: CancelKey,
     shutdown_listener: ShutdownListener,
     portals: HashMap<String, Portal>,
     scratch: Scratch,
@@ -121,25 +119,21 @@ where
 {
     let mut framed = Framed::new(socket, &shared.sql.client_memory());
     let mut shutdown_listener = shared.shutdown.listen();
-    let key = shared.cancels.register();
     let session = tokio::select! {
         biased;
-        session = startup::start(&mut framed, Arc::clone(&shared), key) => session,
+        session = startup::start(&mut framed, Arc::clone(&shared)) => session,
         () = shutdown_listener.announced() => {
             framed.send(&backend::error("FATAL", &shutdown::shutting_down()));
             let _ = framed.flush().await;
             None
         }
     };
-    let Some(session) = session else {
-        shared.cancels.remove(key);
-        return;
-    };
+    let Some(session) = session else { return };
+    framed.give_up_at(session.termination().clone());
     let mut connection = Connection {
         framed,
         session,
         shared: Arc::clone(&shared),
-        key,
         shutdown_listener,
         portals: HashMap::new(),
         scratch: Scratch::default(),
@@ -152,13 +146,12 @@ where
     }
     connection.portals.clear();
     connection.session.close().await;
-    shared.cancels.remove(key);
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Handles messages until the client leaves or the connection fails.
     async fn run(&mut self) -> Result<(), WireError> {
-        startup::welcome(&mut self.framed, &self.session, self.key);
+        startup::welcome(&mut self.framed, &self.session);
         self.ready().await?;
         let mut slice = TimeSlice::begin();
         while let Some(message) = self.next_message().await? {
@@ -175,7 +168,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Ok(Ok(())) => {}
                 Ok(Err(Failure::Wire(error))) => return Err(error),
                 // It was cancelled for that, most likely.
-                Ok(Err(Failure::Sql(_))) if self.shutdown_listener.is_announced() => return self.dismiss().await,
+                Ok(Err(Failure::Sql(_))) if self.is_dismissed() => return self.dismiss().await,
                 Ok(Err(Failure::Sql(error))) if error.code == sql::code::TRANSACTION_TIMEOUT => {
                     return self.end_with(&error).await;
                 }
@@ -202,13 +195,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(self.framed.flush().await?)
     }
 
-    /// Tells the client that the node stops.
+    /// Whether the node stops, or the session was told to end.
+    fn is_dismissed(&self) -> bool {
+        self.shutdown_listener.is_announced() || self.session.termination().is_cancelled()
+    }
+
+    /// Tells the client which of the two it is.
     async fn dismiss(&mut self) -> Result<(), WireError> {
-        self.framed.send(&backend::error("FATAL", &shutdown::terminating()));
+        let reason = self.session.termination_reason().unwrap_or_else(SqlError::terminated);
+        self.framed.send(&backend::error("FATAL", &reason));
         Ok(self.framed.flush().await?)
     }
 
-    /// The next message; none once the client has left, or it or its transaction has taken too long, or the node stops.
+    /// The next message; none once the client has left, or it or its transaction has taken too long, or it is dismissed.
     async fn next_message(&mut self) -> Result<Option<Frontend>, WireError> {
         let (timeouts, mut transaction) = (self.session.timeouts(), self.session.transaction_deadline());
         let (limit, code, name) = match self.session.transaction_status() {
@@ -222,20 +221,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 None => std::future::pending().await,
             }
         };
-        let message = tokio::select! {
-            biased;
-            () = self.shutdown_listener.announced() => {
-                self.dismiss().await?;
-                None
-            }
-            error = transaction.reached() => {
-                self.end_with(&error).await?;
-                None
-            }
-            message = self.framed.read() => message?,
-            () = too_long => {
-                self.end_with(&SqlError::new(code, format!("terminating connection due to {name} timeout"))).await?;
-                None
+        tokio::pin!(too_long);
+        let message = loop {
+            tokio::select! {
+                biased;
+                () = self.shutdown_listener.announced() => break self.dismiss().await.map(|()| None)?,
+                // What the client has sent ahead, a COMMIT perhaps, is not looked at once the session is to end.
+                () = self.session.termination().cancelled() => break self.dismiss().await.map(|()| None)?,
+                error = transaction.reached() => break self.end_with(&error).await.map(|()| None)?,
+                message = self.framed.read() => break message?,
+                () = self.session.notification_arrived(), if self.is_ready => {
+                    self.send_notifications().await?;
+                    self.framed.flush().await?;
+                }
+                () = &mut too_long => {
+                    self.end_with(&SqlError::new(code, format!("terminating connection due to {name} timeout"))).await?;
+                    break None;
+                }
             }
         };
         self.is_ready = false;
@@ -307,9 +309,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             TransactionStatus::InTransaction => WireStatus::Transaction,
             TransactionStatus::Failed => WireStatus::Error,
         };
+        self.send_notifications().await?;
         self.framed.send(&ReadyForQuery::new(status));
         self.is_ready = true;
         Ok(self.framed.flush().await?)
+    }
+
+    /// Sends the notifications that wait now. Those that come meanwhile must not keep the client's statements from their turn.
+    async fn send_notifications(&mut self) -> Result<(), WireError> {
+        for _ in 0..self.session.notifications_waiting() {
+            let Some(notification) = self.session.take_notification() else { break };
+            let (pid, message) = (notification.backend_pid.cast_signed(), notification.message.clone());
+            self.framed.send(&NotificationResponse::new(pid, message.channel, message.payload));
+            self.framed.flush_if_full().await?;
+        }
+        Ok(())
     }
 
     /// Sends the notices and changed parameters that the session has for the client.

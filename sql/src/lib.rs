@@ -31,13 +31,14 @@ pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
 pub use sql_context::{CancelToken, Column, Deadline, Row, SessionView, Timeouts};
 pub use sql_error::{SqlError, code};
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
+pub use sql_execute::peers::{Peer, PeerHandler, PeerNetwork};
 pub use sql_execute::{Cell, RowStream, Rows};
 pub use sql_parser::Statement;
 pub use sql_session::cluster::{
-    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SessionLookup, SettingView,
+    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };
 pub use sql_session::{
-    DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams,
-    SqlNodeConfig, SqlSettings, TransactionStatus,
+    DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
+    SessionParams, SqlNodeConfig, SqlSettings, TransactionStatus,
 };
 pub use sql_types as types;

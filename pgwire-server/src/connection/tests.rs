@@ -1,6 +1,7 @@
 //! What connections hold is counted, and bounded by what they send.
 
 mod cursors;
+mod signals;
 mod timeouts;
 
 use std::time::Duration;

@@ -1,16 +1,20 @@
-//! The cluster as SQL asks for it: `SHOW RANGES`, `SHOW RANGE … WHY`, `SHOW NODES`, `SPLIT AT`, `CHECK REPLICAS`, zones, cluster settings.
+//! The cluster as SQL asks for it: `SHOW RANGES`, `SHOW RANGE … WHY`, `SHOW NODES`, `SPLIT AT`, `CHECK REPLICAS`, zones, cluster settings,
+//! and the way to the other nodes' sessions.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{Span, TxnId};
-use kv::node::{Admin, SessionLookup, SettingError};
+use kv::api::Span;
+use kv::liveness::Membership;
+use kv::node::{Admin, SettingError};
 use kv::settings::InvalidSetting;
 use kv::zone::Zone;
 use sql::{
-    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, SqlError,
+    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, Peer, PeerHandler, PeerNetwork,
+    RangeView, SettingView, SqlError,
 };
 
 use super::NodeTime;
@@ -36,6 +40,25 @@ impl View {
 }
 
 #[async_trait]
+impl PeerNetwork for View {
+    fn peers(&self) -> Vec<Peer> {
+        let nodes = self.0.upgrade().map(|admin| admin.nodes()).unwrap_or_default().into_iter();
+        let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
+        members.map(|node| Peer { node_id: node.descriptor.node_id, is_live: node.live }).collect()
+    }
+
+    fn set_peer_handler(&self, handler: PeerHandler) {
+        if let Ok(admin) = self.admin() {
+            admin.set_peer_handler(handler);
+        }
+    }
+
+    async fn ask_peer(&self, node_id: u64, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
+        self.admin().map_err(|error| error.to_string())?.ask_peer(node_id, question, timeout).await
+    }
+}
+
+#[async_trait]
 impl ClusterView for View {
     async fn ranges(&self, start: Bytes, end: Bytes) -> Result<Vec<RangeView>, SqlError> {
         let ranges =
@@ -55,16 +78,6 @@ impl ClusterView for View {
                 requests: range.requests,
             })
             .collect())
-    }
-
-    fn set_session_lookup(&self, lookup: SessionLookup) {
-        if let Ok(admin) = self.admin() {
-            admin.set_session_lookup(lookup);
-        }
-    }
-
-    async fn find_session(&self, txn: TxnId) -> Option<(u64, String)> {
-        self.admin().ok()?.find_session(txn).await
     }
 
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionView>, SqlError> {

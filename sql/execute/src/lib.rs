@@ -18,6 +18,8 @@ pub mod dml;
 mod engine;
 pub mod executor;
 mod index_scan;
+pub mod outbox;
+pub mod peers;
 pub mod report;
 mod rows;
 mod running;

@@ -15,6 +15,8 @@ use txn::Transaction;
 use crate::cursor_position::CursorPosition;
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
+use crate::outbox::{Message, Outbox, Request};
+use crate::peers::Peers;
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// What the statements of a node share.
@@ -25,6 +27,8 @@ pub struct Resources {
     pub apart: Apart,
     /// What statements and sessions may hold together.
     pub memory: Arc<Pool>,
+    /// The sessions of all nodes.
+    pub peers: Arc<Peers>,
     pub(crate) engine: Engine,
 }
 
@@ -33,11 +37,17 @@ impl Resources {
     ///
     /// # Errors
     /// When DataFusion cannot be set up.
-    pub fn new(database: txn::Database, query_tasks: clock::Tasks, memory_bytes: usize) -> Result<Self, SqlError> {
+    pub fn new(
+        database: txn::Database,
+        peers: Arc<Peers>,
+        query_tasks: clock::Tasks,
+        memory_bytes: usize,
+    ) -> Result<Self, SqlError> {
         Ok(Resources {
             database,
             apart: Apart::new(query_tasks),
             memory: Pool::new(memory_bytes),
+            peers,
             engine: Engine::new()?,
         })
     }
@@ -58,6 +68,8 @@ pub struct Running {
     pub sequences: Arc<SessionSequences>,
     /// What its transaction leaves to be checked at the commit.
     pub deferred: Arc<DeferredChecks>,
+    /// What its transaction has asked for by LISTEN and NOTIFY.
+    pub outbox: Arc<Outbox>,
     /// The session's advisory locks.
     pub advisory_locks: Arc<AdvisoryLocks>,
     /// Where the session's cursors stand.
@@ -105,6 +117,18 @@ impl Running {
             return Err(SqlError::read_only(format!("{function}()")));
         }
         Ok(sequence)
+    }
+
+    /// NOTIFY and `pg_notify`.
+    ///
+    /// # Errors
+    /// 22023 for a channel or a payload that is out of bounds; 25006 in the past; those of [`Outbox::push`].
+    pub fn notify(&self, channel: &str, payload: &str) -> Result<(), SqlError> {
+        if self.transaction.is_historical() {
+            let message = "cannot execute NOTIFY in a transaction that reads the past";
+            return Err(SqlError::new(code::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        self.outbox.push(Request::Notify(Message::checked(channel, payload)?), &self.memory)
     }
 
     /// The sequence of this OID: 42809 if it is a table's, 42P01 if it is nothing's.

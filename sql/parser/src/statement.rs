@@ -60,6 +60,10 @@ pub enum StatementKind {
     Type(Box<crate::TypeStatement>),
     /// DECLARE, FETCH, MOVE or CLOSE.
     Cursor(CursorStatement),
+    /// LISTEN, UNLISTEN or NOTIFY.
+    Channel(ChannelStatement),
+    /// What operators ask about the sessions of all nodes.
+    Sessions(SessionsStatement),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.
@@ -86,6 +90,30 @@ pub enum StatementKind {
     SetTransactionTime,
     /// VACUUM, ANALYZE, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
+}
+
+/// A statement about a channel of notifications.
+#[derive(Clone, Debug)]
+pub enum ChannelStatement {
+    /// `LISTEN channel`.
+    Listen(Ident),
+    /// `UNLISTEN channel`; `None` for `*`.
+    Unlisten(Option<Ident>),
+    /// `NOTIFY channel [, 'payload']`.
+    Notify(Ident, String),
+}
+
+/// A statement about the sessions of all nodes.
+#[derive(Clone, Copy, Debug)]
+pub enum SessionsStatement {
+    /// `SHOW SESSIONS`.
+    ShowSessions,
+    /// `SHOW TRANSACTIONS`.
+    ShowTransactions,
+    /// `CANCEL QUERY pid`.
+    CancelQuery(u64),
+    /// `CANCEL SESSION pid`.
+    CancelSession(u64),
 }
 
 /// What a statement of maintenance names, and so must exist.
@@ -218,6 +246,7 @@ impl Statement {
         match &**self.kind {
             StatementKind::ShowSetting { .. }
             | StatementKind::ShowNodes
+            | StatementKind::Sessions(_)
             | StatementKind::ShowCluster
             | StatementKind::ShowClock
             | StatementKind::ExplainRange { .. }

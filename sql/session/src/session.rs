@@ -9,11 +9,13 @@ mod cursor;
 mod ddl;
 mod execute;
 mod isolation;
+mod notify;
 mod outcome;
 mod plan;
 mod prepared;
 mod savepoint;
 mod settings;
+mod signals;
 mod table_locks;
 mod transaction;
 mod utility;
@@ -41,6 +43,7 @@ use sql_execute::SessionSequences;
 use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
 
+use crate::notifications::Listener;
 use crate::shared::Shared;
 use settings::{Settings, Severity};
 use transaction::Open;
@@ -62,8 +65,6 @@ pub struct SessionParams {
     pub application_name: String,
     /// Settings from the startup message, by name.
     pub settings: Vec<(String, String)>,
-    /// The process ID the client was told; `pg_backend_pid()`.
-    pub backend_pid: u32,
 }
 
 /// How a statement is executed.
@@ -119,6 +120,8 @@ pub struct Session {
     has_temporary: bool,
     /// Whether it has ever made a table that says what to do ON COMMIT.
     has_commit_actions: bool,
+    /// While it listens on any channel.
+    listener: Option<Listener>,
     notices: Vec<Notice>,
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
@@ -148,7 +151,7 @@ impl Session {
                 format!("database \"{}\" does not exist", params.database),
             ));
         };
-        let activity = shared.new_activity(params.backend_pid, &params.user, database.id);
+        let activity = shared.new_activity(&params.user, database.id)?;
         let settings = Settings::new(&params, &activity, &shared)?;
         activity.rests(Phase::Idle, settings.application_name());
         let memory = ClientMemory::new(&shared.resources.memory);
@@ -167,6 +170,7 @@ impl Session {
             advisory_locks: Arc::default(),
             has_temporary: false,
             has_commit_actions: false,
+            listener: None,
             notices: Vec::new(),
             report: None,
             parameter_changes: Vec::new(),
@@ -272,6 +276,8 @@ impl Session {
 
     /// What the client is to be told since the last call.
     pub fn take_notices(&mut self) -> Vec<Notice> {
+        let warnings = std::mem::take(&mut self.activity.state.lock().warnings);
+        warnings.into_iter().for_each(|warning| self.warning(warning));
         std::mem::take(&mut self.notices)
     }
 

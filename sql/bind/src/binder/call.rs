@@ -26,7 +26,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 9] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 13] = [
     ("pg_export_snapshot", &[], PgType::Text, Effect::ExportSnapshot),
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
@@ -36,6 +36,10 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 9] = [
     ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
     ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
     ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
+    ("pg_notify", &[PgType::Text, PgType::Text], PgType::Void, Effect::Notify),
+    ("pg_cancel_backend", &[PgType::Int4], PgType::Bool, Effect::CancelBackend),
+    ("pg_terminate_backend", &[PgType::Int4], PgType::Bool, Effect::TerminateBackend),
+    ("pg_terminate_backend", &[PgType::Int4, PgType::Int8], PgType::Bool, Effect::TerminateBackend),
 ];
 
 impl Binder<'_> {

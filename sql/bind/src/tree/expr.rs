@@ -103,6 +103,12 @@ pub enum Effect {
     Sleep,
     /// `clock_timestamp`.
     ClockTimestamp,
+    /// `pg_cancel_backend`.
+    CancelBackend,
+    /// `pg_terminate_backend`.
+    TerminateBackend,
+    /// `pg_notify`.
+    Notify,
     /// `pg_export_snapshot`.
     ExportSnapshot,
     /// `pg_advisory_lock` and its kin.

@@ -1,10 +1,11 @@
-//! Expressions within an execution, where they may wait: for a subquery, a sequence, or time.
+//! Expressions within an execution, where they may wait: for a subquery, a sequence, another node, or time.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{Effect, EvalContext, Expr, Op, Step, Traits};
+use sql_catalog::peer_message::Signal;
 use sql_error::stack::level_async;
 use sql_types::Datum;
 
@@ -82,7 +83,7 @@ impl<'p> Execution<'p> {
             match &expr.op {
                 Op::Let => self.eval_with(&expr.args[values.len()], &values).await,
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
-                Op::Effect(_) if values.iter().any(Datum::is_null) => Ok(Datum::Null),
+                Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(effect) => Box::pin(effect_of(self.running, *effect, &values)).await,
                 _ => expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands)),
             }
@@ -103,6 +104,17 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         }
         Effect::ClockTimestamp => {
             return Ok(Datum::TimestampTz((running.resources.database.now()?.wall_ns / 1_000) as i64));
+        }
+        Effect::CancelBackend | Effect::TerminateBackend => {
+            let signal = if effect == Effect::CancelBackend { Signal::Cancel } else { Signal::Terminate };
+            let (asker, timeout_ms) = (&running.view.activity, args.get(1).and_then(Datum::as_i64).unwrap_or(0));
+            let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
+            return given.await.map(Datum::Bool);
+        }
+        Effect::Notify => {
+            // NULL counts as empty.
+            running.notify(args[0].as_str().unwrap_or_default(), args[1].as_str().unwrap_or_default())?;
+            return Ok(Datum::Text(String::new()));
         }
         Effect::Advisory(what) => return running.advisory_locks.call(running, what, args).await,
         Effect::ExportSnapshot => {

@@ -94,6 +94,11 @@ impl Session {
     /// # Errors
     /// What committing meets; the implicit transaction is gone then.
     pub async fn sync(&mut self) -> Result<(), SqlError> {
+        if let Some(reason) = self.termination_reason() {
+            // Whoever told the session to end counts on its transaction being rolled back.
+            self.roll_back().await;
+            return Err(reason);
+        }
         let committed = if self.open.explicit { Ok(None) } else { self.commit().await };
         self.rest();
         let Err(error) = committed else { return Ok(()) };
@@ -303,7 +308,7 @@ impl Session {
         let transaction = handle.transaction.clone();
         transaction.set_lock_timeout(lock_timeout);
         let writer = handle.ddl.as_ref().map(|ddl| ddl.writer.clone());
-        let mark = transaction.statement();
+        let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let run = contained_async(planned.levels, self.run(&planned, &prepared.statement, params));
         let mut result = deadline.hold(&options.cancel, run).await;
         if result.is_ok()
@@ -329,6 +334,7 @@ impl Session {
                     (None, ddl) => *ddl = None,
                     _ => {}
                 }
+                handle.outbox.go_back(requests);
                 transaction.rewind(mark)?;
                 Err(error)
             }

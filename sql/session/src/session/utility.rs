@@ -3,6 +3,7 @@
 mod cluster;
 pub(super) mod explain;
 mod maintenance;
+mod sessions;
 mod show;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
         StatementKind::Sql(sql @ ast::Statement::Explain { .. }) => explain::options(sql).ok().map(explain::columns),
+        StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         kind => cluster::columns(kind),
     }
 }
@@ -53,6 +55,8 @@ impl Session {
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
             StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
+            StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
+            StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
             StatementKind::Sql(sql) => self.run_sql_utility(statement, sql, params).await,
             kind @ (StatementKind::ShowSetting { .. }
             | StatementKind::ShowObjects { .. }
@@ -70,6 +74,7 @@ impl Session {
             }
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.close_all_prepared();
+            self.discard_channels()?;
             self.advisory_locks.unlock_all().await?;
             self.close_all_cursors();
             self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
