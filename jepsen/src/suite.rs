@@ -27,6 +27,7 @@ mod snapshots;
 mod splits;
 mod storm;
 mod tools;
+mod waiters;
 mod zones;
 
 use std::future::Future;
@@ -81,6 +82,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("idle connections", |cluster, arguments| Box::pin(hostile::idle(cluster, arguments))),
     ("a statement is cancelled", |cluster, _| Box::pin(tools::cancel(cluster))),
     ("a deadlock names the other statement", |cluster, _| Box::pin(deadlock::check(cluster))),
+    ("who waits for whom", |cluster, _| Box::pin(waiters::check(cluster))),
     ("a storm of statements", |cluster, _| Box::pin(storm::check(cluster))),
     ("memory comes back", |cluster, _| Box::pin(memory::check(cluster))),
     ("pgbench, simple", |cluster, _| Box::pin(short_pgbench(cluster, Mode::Simple))),

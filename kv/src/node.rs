@@ -50,7 +50,7 @@ use tokio::sync::{oneshot, watch};
 pub use admin::{Admin, NodeInfo, RangeInfo, SettingError, StatusInfo};
 pub use checker::{CheckCounts, CheckInfo};
 pub use explain::DecisionInfo;
-pub use peers::PeerHandler;
+pub use peers::{LISTED_LOCKS_MAX, PeerHandler};
 pub use zones::Conformance;
 
 use crate::Settings;
@@ -351,17 +351,6 @@ impl Node {
     /// The replicas.
     pub fn store(&self) -> &Arc<Store> {
         &self.shared.store
-    }
-
-    /// The locks at this node's leaseholders, each key's holders before those who wait, in order: all at the keys where somebody
-    /// waits, and some ten thousand of the rest.
-    pub fn locks(&self) -> Vec<crate::api::LockInfo> {
-        const LISTED_MAX: usize = 10_000;
-        let mut locks = Vec::new();
-        for (_, held) in self.shared.store.awake().into_iter().filter(|(_, held)| held.replica.is_leaseholder()) {
-            locks.extend(held.replica.locks(LISTED_MAX.saturating_sub(locks.len())));
-        }
-        locks
     }
 
     /// Says that it is about to stop, and hands its leases to others, as far as that is done within a second and a half.

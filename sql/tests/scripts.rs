@@ -29,6 +29,9 @@ impl PeerNetwork for OneRange {
     fn peers(&self) -> Vec<Peer> {
         Vec::new()
     }
+    fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
+        Default::default()
+    }
     fn set_peer_handler(&self, _: PeerHandler) {}
     async fn ask_peer(&self, _: u64, _: Bytes, _: Duration) -> Result<Bytes, String> {
         Err("there is no other node".to_owned())

@@ -16,7 +16,7 @@ use super::checker::{CheckCounts, CheckInfo};
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
 use super::zones::Conformance;
-use crate::api::{KvError, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
+use crate::api::{KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -141,6 +141,10 @@ pub trait Admin: Send + Sync + 'static {
     /// # Errors
     /// `Invalid` when there is no such range; as [`Admin::ranges`].
     async fn explain_range(&self, range_id: u64) -> Result<Vec<DecisionInfo>, KvError>;
+
+    /// The locks at this node's leaseholders, each key's holders before those who wait, in order: all at the keys where somebody
+    /// waits, and of the rest up to [`super::LISTED_LOCKS_MAX`].
+    fn locks(&self) -> Vec<LockInfo>;
 
     /// Says who answers the SQL layers of other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
@@ -317,6 +321,10 @@ impl Admin for Shared {
 
     async fn check_replicas(&self, span: Span) -> Result<Vec<CheckInfo>, KvError> {
         self.check_span(span).await
+    }
+
+    fn locks(&self) -> Vec<LockInfo> {
+        self.list_locks()
     }
 
     fn set_peer_handler(&self, handler: PeerHandler) {

@@ -7,12 +7,25 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Shared;
+use crate::api::LockInfo;
 use crate::message::{NodeAnswerKind, NodeRequestKind};
+
+/// How many locks a node lists, beyond those at keys where somebody waits.
+pub const LISTED_LOCKS_MAX: usize = 10_000;
 
 /// Answers what the SQL layer of another node asks, or says why it cannot. It must not block.
 pub type PeerHandler = Box<dyn Fn(Bytes) -> Result<Bytes, String> + Send + Sync>;
 
 impl Shared {
+    /// See [`super::Admin::locks`].
+    pub(super) fn list_locks(&self) -> Vec<LockInfo> {
+        let mut locks = Vec::new();
+        for (_, held) in self.store.awake().into_iter().filter(|(_, held)| held.replica.is_leaseholder()) {
+            locks.extend(held.replica.locks(LISTED_LOCKS_MAX.saturating_sub(locks.len())));
+        }
+        locks
+    }
+
     /// What this node's SQL layer answers.
     pub(super) fn answer_peer(&self, question: Bytes) -> Result<Bytes, String> {
         self.peer_handler.get().ok_or("it does not serve SQL yet")?(question)

@@ -9,9 +9,10 @@ use bytes::Bytes;
 use clock::Timestamp;
 use kv::api::Span;
 use kv::liveness::Membership;
-use kv::node::{Admin, SettingError};
+use kv::node::{Admin, LISTED_LOCKS_MAX, SettingError};
 use kv::settings::InvalidSetting;
 use kv::zone::Zone;
+use sql::catalog::locks::{LockReport, NodeLocks};
 use sql::{
     CheckView, ClusterView, ConformanceView, DecisionView, NodeView, Peer, PeerHandler, PeerNetwork, RangeView,
     SettingView, SqlError,
@@ -38,6 +39,19 @@ impl PeerNetwork for View {
         let nodes = self.0.upgrade().map(|admin| admin.nodes()).unwrap_or_default().into_iter();
         let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
         members.map(|node| Peer { node_id: node.descriptor.node_id, is_live: node.live }).collect()
+    }
+
+    fn own_locks(&self) -> NodeLocks {
+        let locks = self.0.upgrade().map(|admin| admin.locks()).unwrap_or_default();
+        let report = |lock: kv::api::LockInfo| LockReport {
+            key: lock.key.to_vec(),
+            transaction: lock.txn.to_bytes(),
+            strength: lock.strength as i32,
+            is_granted: lock.granted,
+            age_micros: i64::try_from(lock.since.as_micros()).unwrap_or(i64::MAX),
+            backend_pid: None,
+        };
+        NodeLocks { is_cut: locks.len() >= LISTED_LOCKS_MAX, locks: locks.into_iter().map(report).collect() }
     }
 
     fn set_peer_handler(&self, handler: PeerHandler) {

@@ -89,6 +89,11 @@ pub fn dropped_span() -> (Bytes, Bytes) {
     (key(b'z', &[]), key(b'z' + 1, &[]))
 }
 
+/// A key of the queue of notifications.
+pub fn notifications_key(suffix: &[u8]) -> Bytes {
+    key(b'~', suffix)
+}
+
 /// What an advisory lock is taken on, in the words of `pg_locks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AdvisoryKey {
@@ -127,6 +132,7 @@ pub enum Kind {
     Guard(u32),
     Descriptor(u32),
     Sequence(u32),
+    Notifications,
 }
 
 /// What a key is for, if it is one of the catalog that transactions meet each other at.
@@ -139,6 +145,7 @@ pub fn kind_of(key: &[u8]) -> Option<Kind> {
         b'g' => id().map(Kind::Guard),
         b'd' => id().map(Kind::Descriptor),
         b'y' => id().map(Kind::Sequence),
+        b'~' => Some(Kind::Notifications),
         _ => None,
     }
 }

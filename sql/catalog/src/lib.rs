@@ -9,6 +9,7 @@
 //!          y <id>              a sequence's counter
 //!          y <id> o            by how much setval has moved it off its steps
 //!          z <table> <index>   an index that was dropped, and is not cleared yet
+//!          ~ …                 the queue of notifications, which sessions keep
 //! ```
 //!
 //! A node plans by its own copy of the catalog ([`Catalog`]), which it may use as long as its lease is good. Whoever changes an existing table
@@ -36,6 +37,7 @@ pub mod dropped;
 mod index_keys;
 mod keys;
 mod lease;
+pub mod locks;
 mod manager;
 pub mod peer_message;
 pub mod pg_catalog;
@@ -52,7 +54,7 @@ pub use descriptor::{
     TypeDescriptor, ViewDefinition,
 };
 pub use index_keys::IndexKeys;
-pub use keys::{AdvisoryKey, CatalogPart, id_counter_key};
+pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, RelationRef};
 pub use table::{Table, index_span};

@@ -1,6 +1,8 @@
-//! What the SQL layers of two nodes say to each other: about sessions, which no key holds since they end with their node.
+//! What the SQL layers of two nodes say to each other: about sessions and locks, which live in memory.
 //!
 //! In JSON, as descriptors are. A node that does not know a question refuses it, and counts as one that does not answer.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -8,8 +10,10 @@ use serde::{Deserialize, Serialize};
 use sql_context::activity::Activity;
 use txn::TxnId;
 
+use crate::locks::NodeLocks;
+
 /// What a node is asked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {
     /// Which sessions have you?
     Sessions,
@@ -19,6 +23,13 @@ pub enum Question {
     Signal(u32, Signal),
     /// There are new notifications in the queue.
     Nudge,
+    /// Which locks are there at your leaseholders?
+    Locks {
+        /// Only those at keys where somebody waits.
+        only_contended: bool,
+    },
+    /// Which of these transactions belong to sessions of yours?
+    Processes(BTreeSet<[u8; 16]>),
 }
 
 /// What a session is told by another.
@@ -41,6 +52,10 @@ pub enum Answer {
     Sessions(Vec<SessionReport>),
     /// Whether it has arrived where it was meant to.
     Told(bool),
+    /// Its locks.
+    Locks(NodeLocks),
+    /// Transactions, each with the process ID of its session.
+    Processes(Vec<([u8; 16], u32)>),
 }
 
 /// What a session is at, at one moment.

@@ -26,7 +26,7 @@ mod rows;
 pub use context::{Context, ROLES, SUPERUSER_OID, role_id};
 pub use functions::functions;
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
-pub use rows::pg_stat_activity;
+pub use rows::{pg_locks, pg_stat_activity};
 
 #[cfg(test)]
 mod tests;

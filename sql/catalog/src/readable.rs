@@ -77,6 +77,7 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
         keys::Kind::Advisory(keys::AdvisoryKey { database, class, object, parts }) => {
             format!("advisory lock [{database},{class},{object},{parts}]")
         }
+        keys::Kind::Notifications => "the queue of notifications".to_owned(),
         keys::Kind::Version => "the version of the catalog".to_owned(),
         keys::Kind::Guard(0) => "the list of databases".to_owned(),
         keys::Kind::Guard(id) => format!("the definitions in database \"{}\"", catalog.database_by_id(id)?.name),

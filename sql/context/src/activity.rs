@@ -67,6 +67,8 @@ pub struct State {
     pub phase: Phase,
     /// The last transaction that it has begun.
     pub transaction: Option<TxnId>,
+    /// The last transaction that has held its advisory locks.
+    pub advisory_holder: Option<TxnId>,
     /// When the open transaction began, in microseconds since the Unix epoch.
     pub transaction_micros: Option<i64>,
     /// When its last statement began to be executed, likewise.

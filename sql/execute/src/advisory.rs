@@ -120,6 +120,7 @@ impl AdvisoryLocks {
             Some(holder) => holder.clone(),
             None => running.resources.database.begin(TxnOptions { priority: 1, ..TxnOptions::default() })?,
         };
+        running.view.activity.state.lock().advisory_holder = Some(holder.id());
         holder.set_lock_timeout(running.view.timeouts.lock);
         holder.set_companion(&running.transaction);
         Ok(state.holder.insert(holder).clone())

@@ -12,6 +12,8 @@
 //!
 //! Knows nothing of how a question travels.
 
+mod locks;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use sql_catalog::CatalogManager;
+use sql_catalog::locks::NodeLocks;
 use sql_catalog::peer_message::{Answer, Question, SessionReport, Signal, decode, encode};
 use sql_context::activity::{Activity, Sessions, is_process_of};
 use sql_error::{SqlError, code};
@@ -46,11 +49,14 @@ pub struct Peer {
     pub is_live: bool,
 }
 
-/// The way to the SQL layers of the other nodes.
+/// The way to the SQL layers of the other nodes, and what this one has to tell them from below SQL.
 #[async_trait]
 pub trait PeerNetwork: Send + Sync + 'static {
     /// The nodes that have not left the cluster for good, by ID. This one may be among them.
     fn peers(&self) -> Vec<Peer>;
+
+    /// The locks at this node's leaseholders, without their sessions.
+    fn own_locks(&self) -> NodeLocks;
 
     /// Says who answers the other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
@@ -82,24 +88,24 @@ impl Peers {
         let peers = Arc::new(Peers { node_id, network, sessions, manager, nudge: Notify::new() });
         let answering = Arc::downgrade(&peers);
         peers.network.set_peer_handler(Box::new(move |question| {
-            Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(decode(&question)?)))
+            Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(&decode(&question)?)))
         }));
         peers
     }
 
     /// The sessions of all nodes, by node and age. `asker` is warned of each node that does not answer.
     pub async fn sessions(&self, asker: &Activity) -> Vec<SessionReport> {
-        let answers = self.ask_all(Question::Sessions, "Its sessions are left out.", asker).await;
+        let answers = self.ask_all(&Question::Sessions, "Its sessions are left out.", asker).await;
         answers.into_iter().flat_map(into_sessions).collect()
     }
 
     /// The session that runs a transaction; `None` unless a node says so within a moment.
     pub async fn who_runs(&self, transaction: TxnId) -> Option<SessionReport> {
         let question = Question::WhoRuns(transaction.to_bytes());
-        if let Some(own) = into_sessions(self.answer(question)).pop() {
+        if let Some(own) = into_sessions(self.answer(&question)).pop() {
             return Some(own);
         }
-        let ask = |peer: Peer| self.ask_within(peer.node_id, question, SHORT_TIMEOUT);
+        let ask = |peer: Peer| self.ask_within(peer.node_id, &question, SHORT_TIMEOUT);
         let mut answers: FuturesUnordered<_> = self.others().filter(|peer| peer.is_live).map(ask).collect();
         loop {
             if let Some(session) = answers.next().await?.ok().and_then(|answer| into_sessions(answer).pop()) {
@@ -115,7 +121,7 @@ impl Peers {
     pub async fn signal(&self, backend_pid: u32, signal: Signal) -> Result<bool, SqlError> {
         let mut found = Ok(false);
         for peer in self.all().into_iter().filter(|peer| is_process_of(backend_pid, peer.node_id)) {
-            match self.ask(peer, Question::Signal(backend_pid, signal)).await {
+            match self.ask(peer, &Question::Signal(backend_pid, signal)).await {
                 Ok(Answer::Told(true)) => return Ok(true),
                 Ok(_) => {}
                 Err(error) => found = Err(error.detail(format!("What became of process {backend_pid} is not known."))),
@@ -161,7 +167,7 @@ impl Peers {
     /// Tells all nodes that live that there are new notifications. One that does not hear it finds them later by itself.
     pub async fn nudge(&self) {
         let live = self.all().into_iter().filter(|peer| peer.is_live);
-        join_all(live.map(|peer| self.ask_within(peer.node_id, Question::Nudge, SHORT_TIMEOUT))).await;
+        join_all(live.map(|peer| self.ask_within(peer.node_id, &Question::Nudge, SHORT_TIMEOUT))).await;
     }
 
     /// Returns once this node was nudged since it last returned. For one caller at a time.
@@ -180,37 +186,42 @@ impl Peers {
     }
 
     /// The answers of all nodes that give one. Of each other one `asker` is warned, and told `what_is_missing`.
-    async fn ask_all(&self, question: Question, what_is_missing: &str, asker: &Activity) -> Vec<Answer> {
+    async fn ask_all(&self, question: &Question, what_is_missing: &str, asker: &Activity) -> Vec<Answer> {
         let answers = join_all(self.all().into_iter().map(|peer| self.ask(peer, question))).await;
         let warn = |silence: SqlError| asker.warn(silence.detail(what_is_missing));
         answers.into_iter().filter_map(|answer| answer.map_err(warn).ok()).collect()
     }
 
-    async fn ask(&self, peer: Peer, question: Question) -> Result<Answer, SqlError> {
+    async fn ask(&self, peer: Peer, question: &Question) -> Result<Answer, SqlError> {
         self.ask_within(peer.node_id, question, if peer.is_live { ANSWER_TIMEOUT } else { SHORT_TIMEOUT }).await
     }
 
-    async fn ask_within(&self, node_id: u64, question: Question, timeout: Duration) -> Result<Answer, SqlError> {
+    async fn ask_within(&self, node_id: u64, question: &Question, timeout: Duration) -> Result<Answer, SqlError> {
         if node_id == self.node_id {
             return Ok(self.answer(question));
         }
-        let answer = self.network.ask_peer(node_id, encode(&question), timeout).await;
+        let answer = self.network.ask_peer(node_id, encode(question), timeout).await;
         let silence = |why| SqlError::new(code::SYSTEM_ERROR, format!("node {node_id} does not answer: {why}"));
         answer.and_then(|answer| decode(&answer)).map_err(silence)
     }
 
-    fn answer(&self, question: Question) -> Answer {
+    fn answer(&self, question: &Question) -> Answer {
         let report = |session: &Arc<Activity>| SessionReport::of(self.node_id, session);
-        match question {
+        match *question {
             Question::Sessions => Answer::Sessions(self.sessions.all().iter().map(report).collect()),
             Question::WhoRuns(transaction) => {
-                Answer::Sessions(self.manager.who_runs(TxnId::from_bytes(transaction)).iter().map(report).collect())
+                let transaction = TxnId::from_bytes(transaction);
+                let holds = |session: &Arc<Activity>| session.state.lock().advisory_holder == Some(transaction);
+                let found = self.manager.who_runs(transaction).or_else(|| self.sessions.all().into_iter().find(holds));
+                Answer::Sessions(found.iter().map(report).collect())
             }
             Question::Signal(backend_pid, signal) => {
                 let session = self.sessions.find(backend_pid);
                 session.iter().for_each(|session| give(session, signal));
                 Answer::Told(session.is_some())
             }
+            Question::Locks { only_contended } => self.own_locks(only_contended),
+            Question::Processes(ref wanted) => self.own_processes(wanted),
             Question::Nudge => {
                 self.nudge.notify_one();
                 Answer::Told(true)

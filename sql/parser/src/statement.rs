@@ -105,6 +105,8 @@ pub enum SessionsStatement {
     ShowSessions,
     /// `SHOW TRANSACTIONS`.
     ShowTransactions,
+    /// `SHOW LOCKS`.
+    ShowLocks,
     /// `CANCEL QUERY pid`.
     CancelQuery(u64),
     /// `CANCEL SESSION pid`.

@@ -26,6 +26,9 @@ impl PeerNetwork for OneRange {
     fn peers(&self) -> Vec<Peer> {
         self.handlers.keys().map(|node_id| Peer { node_id: *node_id, is_live: true }).collect()
     }
+    fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
+        Default::default()
+    }
     fn set_peer_handler(&self, handler: PeerHandler) {
         self.handlers[&self.node_id].get_or_init(|| handler);
     }

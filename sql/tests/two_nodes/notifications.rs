@@ -97,7 +97,9 @@ fn notifiers_take_turns_and_all_hear_the_order_of_their_commits() {
             let mut own = session([&one, &two][id % 2]).await;
             for round in 0..ROUNDS {
                 let before = committed.lock().clone();
-                let text = format!("BEGIN; UPDATE t SET n = n + 1 WHERE id = {id}; NOTIFY c, '{id} {round}'; COMMIT");
+                let level = ["SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED"][id % 3];
+                run(&mut own, &format!("BEGIN ISOLATION LEVEL {level}")).await.expect("begun");
+                let text = format!("UPDATE t SET n = n + 1 WHERE id = {id}; NOTIFY c, '{id} {round}'; COMMIT");
                 run(&mut own, &text).await.expect("nobody fails for the others");
                 let follows: Vec<String> = before.into_iter().map(|(payload, _)| payload).collect();
                 committed.lock().push((format!("{id} {round}"), follows));
@@ -146,5 +148,23 @@ fn a_listener_that_takes_nothing_is_ended_and_the_others_go_on() {
         assert_eq!(slow.termination_reason().map(|reason| reason.code), Some("54000"));
         slow.close().await;
         assert_eq!(two.held_bytes(), 0);
+    });
+}
+
+#[test]
+fn a_notifier_at_repeatable_read_conflicts_over_rows_and_not_over_the_queue() {
+    in_runtime(async {
+        let (one, two) = nodes().await;
+        let (mut a, mut b, far) = (session(&one).await, session(&two).await, listener(&two).await);
+        run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int)").await.expect("created");
+        run(&mut a, "INSERT INTO t VALUES (1, 0), (2, 0)").await.expect("filled");
+        for (id, outcome) in [(2, Ok(())), (1, Err("40001"))] {
+            run(&mut b, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM t").await.expect("begun");
+            run(&mut a, "UPDATE t SET n = n + 1 WHERE id = 1; NOTIFY c, 'other'").await.expect("changed");
+            let text = format!("UPDATE t SET n = 9 WHERE id = {id}; NOTIFY c, '{id}'; COMMIT");
+            assert_eq!(run(&mut b, &text).await.map(drop).map_err(|error| error.code), outcome);
+        }
+        run(&mut a, "NOTIFY c, 'end'").await.expect("sent");
+        assert_eq!(heard(&far).await, ["other", "2", "other"]);
     });
 }

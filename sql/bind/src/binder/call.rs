@@ -26,7 +26,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 13] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 14] = [
     ("pg_export_snapshot", &[], PgType::Text, Effect::ExportSnapshot),
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
@@ -37,6 +37,7 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 13] = [
     ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
     ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
     ("pg_notify", &[PgType::Text, PgType::Text], PgType::Void, Effect::Notify),
+    ("pg_blocking_pids", &[PgType::Int4], PgType::Int4Array, Effect::BlockingPids),
     ("pg_cancel_backend", &[PgType::Int4], PgType::Bool, Effect::CancelBackend),
     ("pg_terminate_backend", &[PgType::Int4], PgType::Bool, Effect::TerminateBackend),
     ("pg_terminate_backend", &[PgType::Int4, PgType::Int8], PgType::Bool, Effect::TerminateBackend),

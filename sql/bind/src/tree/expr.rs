@@ -107,6 +107,8 @@ pub enum Effect {
     CancelBackend,
     /// `pg_terminate_backend`.
     TerminateBackend,
+    /// `pg_blocking_pids`.
+    BlockingPids,
     /// `pg_notify`.
     Notify,
     /// `pg_export_snapshot`.

@@ -9,6 +9,7 @@ mod cluster;
 mod constraint;
 mod index;
 mod information;
+mod locks;
 mod relation;
 mod sequence;
 mod user_types;
@@ -16,6 +17,7 @@ mod user_types;
 pub(super) use attribute::{has_default, shown_default};
 pub(super) use builtin::{Signature, function_id, function_name, function_signature};
 pub use cluster::pg_stat_activity;
+pub use locks::pg_locks;
 
 use sql_context::Row;
 use sql_types::{Datum, PgType};

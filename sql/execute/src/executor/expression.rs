@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{Effect, EvalContext, Expr, Op, Step, Traits};
+use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
 use sql_error::stack::level_async;
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 
 use super::{Execution, Result};
 
@@ -110,6 +111,11 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             let (asker, timeout_ms) = (&running.view.activity, args.get(1).and_then(Datum::as_i64).unwrap_or(0));
             let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
             return given.await.map(Datum::Bool);
+        }
+        Effect::BlockingPids => {
+            let locks = running.resources.peers.locks(&running.view.activity, true).await;
+            let pids = blocking_pids(&locks, number(0) as u32).into_iter().map(|pid| Datum::Int4(pid as i32));
+            return Ok(Datum::array(PgType::Int4, pids.collect()));
         }
         Effect::Notify => {
             // NULL counts as empty.

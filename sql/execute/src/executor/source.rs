@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
-use sql_catalog::pg_catalog::{SystemTable, pg_stat_activity};
+use sql_catalog::pg_catalog::{SystemTable, pg_locks, pg_stat_activity};
 use sql_context::Row;
 use sql_functions::Rows;
 use sql_types::{Datum, row_bytes};
@@ -44,6 +44,10 @@ pub(super) async fn system<'p>(
     let (context, peers) = (run.running.functions().to_owned(), &run.running.resources.peers);
     let whole = match table.name {
         "pg_stat_activity" => pg_stat_activity(table, &context, peers.sessions(&context.session.activity).await),
+        "pg_locks" => {
+            let locks = peers.locks(&context.session.activity, false).await;
+            pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
+        }
         _ => table.rows(&context),
     };
     let mut rows = RowBuffer::default();

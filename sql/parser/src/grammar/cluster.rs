@@ -4,7 +4,7 @@
 //!   CHECK REPLICAS [FROM [TABLE] t]                           CHECK TABLE t
 //!   SET CLUSTER SETTING a.b.c {= | TO} {value | DEFAULT}      RESET CLUSTER SETTING a.b.c
 //!   SHOW CLUSTER SETTING a.b.c                                SHOW [ALL] CLUSTER SETTINGS
-//!   SHOW {CLUSTER | NODES | SESSIONS | TRANSACTIONS}          SHOW RANGE n WHY
+//!   SHOW {CLUSTER | NODES | SESSIONS | TRANSACTIONS | LOCKS}  SHOW RANGE n WHY
 //!   SHOW [HOT] RANGES [FROM t] [IN LOCALITY '…']              SHOW CREATE [TABLE] t
 //!   SHOW {TABLES | SCHEMAS | DATABASES | INDEXES | COLUMNS | SEQUENCES | USERS | ROLES} [FROM t]
 //!   SHOW {setting | ALL}
@@ -60,6 +60,7 @@ impl Grammar<'_, '_> {
             _ if self.take("cluster") => StatementKind::ShowCluster,
             _ if self.take("nodes") => StatementKind::ShowNodes,
             _ if self.take("sessions") => StatementKind::Sessions(SessionsStatement::ShowSessions),
+            _ if self.take("locks") => StatementKind::Sessions(SessionsStatement::ShowLocks),
             _ if self.take("transactions") => StatementKind::Sessions(SessionsStatement::ShowTransactions),
             _ if self.take("all") => StatementKind::ShowSetting { name: "all".to_owned() },
             ("range", NUMBER) => {

@@ -1,7 +1,7 @@
 //! The queue of notifications in the keyspace.
 //!
 //! ```text
-//!   \x03t  e <position>   an entry: database, process ID, then for each message the lengths and bytes of its channel and payload
+//!   \x03q~ e <position>   an entry: database, process ID, then for each message the lengths and bytes of its channel and payload
 //!          h              the head: the position that is written next
 //!          t              the tail: entries below it are deleted
 //! ```
@@ -11,13 +11,14 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
+use sql_catalog::notifications_key;
 use sql_error::SqlError;
 use sql_execute::outbox::Message;
 use txn::{Database, Isolation, LockStrength, ScanRequest, Transaction, TxnOptions};
 
-const ENTRIES: &[u8] = b"\x03te";
-const HEAD: Bytes = Bytes::from_static(b"\x03th");
-const TAIL: Bytes = Bytes::from_static(b"\x03tt");
+const ENTRIES: &[u8] = b"e";
+const HEAD: &[u8] = b"h";
+const TAIL: &[u8] = b"t";
 
 /// Bytes behind which a transaction's messages go on in another entry.
 const ENTRY_BYTES: usize = 64 << 10;
@@ -93,7 +94,8 @@ pub(super) async fn read(database: &Database, from: u64) -> Result<(Vec<(u64, By
     }
     // For its commit wait: whoever hears of a transaction finds its rows on any node.
     transaction.commit().await?;
-    let entries = page.rows.into_iter().map(|row| Ok((decode_position(&row.key[ENTRIES.len()..])?, row.value)));
+    let prefix_bytes = notifications_key(ENTRIES).len();
+    let entries = page.rows.into_iter().map(|row| Ok((decode_position(&row.key[prefix_bytes..])?, row.value)));
     Ok((entries.collect::<Result<_, SqlError>>()?, page.resume.is_some()))
 }
 
@@ -127,7 +129,7 @@ pub(super) async fn trim(database: &Database, below: u64) -> Result<(), SqlError
 }
 
 fn entry_key(position: u64) -> Bytes {
-    [ENTRIES, &position.to_be_bytes()].concat().into()
+    notifications_key(&[ENTRIES, &position.to_be_bytes()].concat())
 }
 
 fn take_text(entry: &mut Bytes) -> Option<String> {
@@ -137,12 +139,12 @@ fn take_text(entry: &mut Bytes) -> Option<String> {
     Some(text)
 }
 
-async fn read_position(transaction: &Transaction, key: Bytes, lock: LockStrength) -> Result<u64, SqlError> {
-    transaction.get(key, lock).await?.map_or(Ok(0), |value| decode_position(&value))
+async fn read_position(transaction: &Transaction, which: &[u8], lock: LockStrength) -> Result<u64, SqlError> {
+    transaction.get(notifications_key(which), lock).await?.map_or(Ok(0), |value| decode_position(&value))
 }
 
-async fn write_position(transaction: &Transaction, key: Bytes, position: u64) -> Result<(), SqlError> {
-    Ok(transaction.put(key, Bytes::copy_from_slice(&position.to_be_bytes())).await?)
+async fn write_position(transaction: &Transaction, which: &[u8], position: u64) -> Result<(), SqlError> {
+    Ok(transaction.put(notifications_key(which), Bytes::copy_from_slice(&position.to_be_bytes())).await?)
 }
 
 fn decode_position(bytes: &[u8]) -> Result<u64, SqlError> {

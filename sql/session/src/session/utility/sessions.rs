@@ -1,8 +1,10 @@
-//! SHOW SESSIONS, SHOW TRANSACTIONS, CANCEL QUERY and CANCEL SESSION: over all nodes, and without a transaction, so that they are answered
-//! while no range is.
+//! SHOW SESSIONS, SHOW TRANSACTIONS, SHOW LOCKS, CANCEL QUERY and CANCEL SESSION: over all nodes, and without a transaction, so that they
+//! are answered while no range is.
 
 use std::sync::Arc;
 
+use sql_catalog::key_in_words;
+use sql_catalog::locks::{LockReport, by_key, waiting_pids};
 use sql_catalog::peer_message::{SessionReport, Signal};
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
@@ -10,6 +12,7 @@ use sql_execute::RowStream;
 use sql_parser::SessionsStatement;
 use sql_types::PgType::{Int4, Int8, Text};
 use sql_types::{Datum, Interval, PgType};
+use txn::LockStrength;
 
 use super::super::{Outcome, RowsTag, Session};
 
@@ -32,12 +35,23 @@ const TRANSACTION_COLUMNS: &[(&str, PgType)] = &[
     ("state", Text),
     ("statement", Text),
 ];
+const LOCK_COLUMNS: &[(&str, PgType)] = &[
+    ("table_name", Text),
+    ("key", Text),
+    ("mode", Text),
+    ("granted", PgType::Bool),
+    ("pid", Int4),
+    ("transaction_id", Text),
+    ("age", PgType::Interval),
+    ("waiters", PgType::Int4Array),
+];
 
 /// What the rows of such a statement consist of; `None` when it has none.
 pub(super) fn columns(statement: SessionsStatement) -> Option<Arc<[Column]>> {
     let columns = match statement {
         SessionsStatement::ShowSessions => SESSION_COLUMNS,
         SessionsStatement::ShowTransactions => TRANSACTION_COLUMNS,
+        SessionsStatement::ShowLocks => LOCK_COLUMNS,
         SessionsStatement::CancelQuery(_) | SessionsStatement::CancelSession(_) => return None,
     };
     Some(columns.iter().map(|(name, ty)| Column::computed(*name, *ty)).collect())
@@ -53,6 +67,9 @@ impl Session {
             }
             SessionsStatement::ShowSessions => {
                 peers.sessions(&self.activity).await.into_iter().map(|session| self.session_row(session)).collect()
+            }
+            SessionsStatement::ShowLocks => {
+                by_key(&peers.locks(&self.activity, false).await).flat_map(|of_key| self.lock_rows(of_key)).collect()
             }
             SessionsStatement::ShowTransactions => {
                 let open = peers.sessions(&self.activity).await.into_iter().filter(|session| session.is_in_transaction);
@@ -100,6 +117,32 @@ impl Session {
             Datum::Text(session.state),
             Datum::Text(session.statement),
         ]
+    }
+
+    /// A row for each who holds a key or waits for it. Only holders list their waiters: else a queue would be shown again in each row.
+    fn lock_rows(&self, of_key: &[LockReport]) -> Vec<Row> {
+        let (key, table) = key_in_words(&self.shared.manager.current(), &of_key[0].key);
+        let row = |(place, lock): (usize, &LockReport)| {
+            let waiters = lock.is_granted.then(|| waiting_pids(of_key, place)).into_iter().flatten();
+            let mode = match lock.strength() {
+                LockStrength::None => "read",
+                LockStrength::KeyShare => "key share",
+                LockStrength::Share => "share",
+                LockStrength::NoKeyUpdate => "no key update",
+                LockStrength::Exclusive => "exclusive",
+            };
+            vec![
+                table.clone().map_or(Datum::Null, Datum::Text),
+                Datum::Text(key.clone()),
+                Datum::from(mode),
+                Datum::Bool(lock.is_granted),
+                lock.backend_pid.map_or(Datum::Null, |pid| Datum::Int4(pid as i32)),
+                Datum::Text(lock.transaction_id()),
+                Datum::Interval(Interval { months: 0, days: 0, micros: lock.age_micros }),
+                Datum::array(Int4, waiters.map(|pid| Datum::Int4(pid as i32)).collect()),
+            ]
+        };
+        of_key.iter().enumerate().map(row).collect()
     }
 
     /// How long ago that was. Another node's clock may be ahead of this one's.
