@@ -16,12 +16,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use sql_bind::tree::{Advisory, AdvisoryScope};
 use sql_catalog::AdvisoryKey;
-use sql_context::memory::Hold;
+use sql_context::SessionView;
+use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{RetryScope, SqlError, code};
 use sql_types::Datum;
-use txn::{HeldLocks, LockStrength, Transaction, TxnOptions, WaitPolicy};
+use txn::{Database, HeldLocks, LockStrength, Transaction, TxnOptions, WaitPolicy};
 
-use crate::Running;
+/// What a call of one of the functions is made in.
+pub(crate) struct Caller<'a> {
+    pub database: &'a Database,
+    pub transaction: &'a Transaction,
+    pub session: &'a SessionView,
+    pub memory: &'a ClientMemory,
+}
 
 /// What a lock takes here and at its leaseholder, and what each further taking of it does.
 const LOCK_BYTES: usize = 1 << 10;
@@ -70,14 +77,14 @@ pub struct AdvisoryMark {
 
 impl AdvisoryLocks {
     /// Calls one of the functions, with arguments that are not NULL.
-    pub(crate) async fn call(&self, running: &Running, what: Advisory, args: &[Datum]) -> Result<Datum, SqlError> {
+    pub(crate) async fn call(&self, caller: &Caller<'_>, what: Advisory, args: &[Datum]) -> Result<Datum, SqlError> {
         let lock = |is_shared| {
             let strength = if is_shared { LockStrength::Share } else { LockStrength::Exclusive };
-            (key_of(running.view.database_id, args), strength)
+            (key_of(caller.session.database_id, args), strength)
         };
         match what {
             Advisory::Lock { scope, is_shared, is_tried } => {
-                let is_granted = self.lock(running, lock(is_shared), scope, is_tried).await?;
+                let is_granted = self.lock(caller, lock(is_shared), scope, is_tried).await?;
                 Ok(if is_tried { Datum::Bool(is_granted) } else { Datum::Text(String::new()) })
             }
             Advisory::Unlock { is_shared } => {
@@ -90,21 +97,21 @@ impl AdvisoryLocks {
 
     async fn lock(
         &self,
-        running: &Running,
+        caller: &Caller<'_>,
         lock: Lock,
         scope: AdvisoryScope,
         is_tried: bool,
     ) -> Result<bool, SqlError> {
-        let taking = running.memory.hold(TAKING_BYTES)?;
+        let taking = caller.memory.hold(TAKING_BYTES)?;
         if !self.0.lock().held.contains_key(&lock) {
-            let (memory, holder) = (running.memory.hold(LOCK_BYTES)?, self.holder(running)?);
+            let (memory, holder) = (caller.memory.hold(LOCK_BYTES)?, self.holder(caller)?);
             let policy = if is_tried { WaitPolicy::NoWait } else { WaitPolicy::Wait };
             let at_range = match holder.lock(&[lock.0.encode()], lock.1, policy).await {
                 Err(txn::Error::LockTimeout(_)) if is_tried => return Ok(false),
                 // A new attempt of the transaction would hold what the session holds now.
                 answer => answer.map_err(|error| SqlError::from(error).retrying(RetryScope::None))?,
             };
-            running.transaction.set_companion(&holder);
+            caller.transaction.set_companion(&holder);
             self.0.lock().held.insert(lock, Held { at_range, for_session: 0, for_transaction: 0, _memory: memory });
         }
         let mut state = self.0.lock();
@@ -114,14 +121,15 @@ impl AdvisoryLocks {
     }
 
     /// The holder, begun if there is none, and ready to wait for the statement in hand.
-    fn holder(&self, running: &Running) -> Result<Arc<Transaction>, SqlError> {
+    fn holder(&self, caller: &Caller<'_>) -> Result<Arc<Transaction>, SqlError> {
         let mut state = self.0.lock();
         let holder = match &state.holder {
             Some(holder) => holder.clone(),
-            None => running.resources.database.begin(TxnOptions { priority: 1, ..TxnOptions::default() })?,
+            None => caller.database.begin(TxnOptions { priority: 1, ..TxnOptions::default() })?,
         };
-        holder.set_lock_timeout(running.view.timeouts.lock);
-        holder.set_companion(&running.transaction);
+        caller.session.activity.state.lock().advisory_holder = Some(holder.id());
+        holder.set_lock_timeout(caller.session.timeouts.lock);
+        holder.set_companion(caller.transaction);
         Ok(state.holder.insert(holder).clone())
     }
 

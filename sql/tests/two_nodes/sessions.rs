@@ -3,7 +3,7 @@
 use sql::types::Datum;
 use sql::{Session, SqlError};
 
-use super::nodes;
+use super::support::two_nodes;
 use super::support::{in_runtime, run, run_until, session};
 
 /// Runs statements as a connection does, so that others can stop them.
@@ -30,7 +30,7 @@ fn warnings(session: &mut Session) -> Vec<String> {
 #[test]
 fn sessions_and_transactions_of_both_are_shown() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, mut b) = (session(&one).await, session(&two).await);
         let pids = [&a, &b].map(|session| Datum::Int4(session.cancel_key().0 as i32));
         assert_ne!(pids[0], pids[1]);
@@ -51,7 +51,7 @@ fn sessions_and_transactions_of_both_are_shown() {
 #[test]
 fn a_node_that_does_not_answer_is_warned_of() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let (mut a, pid) = (session(&one).await, session(&two).await.cancel_key().0);
         drop(two);
         let silence = ["WARNING: node 2 does not answer: it has stopped"];
@@ -75,7 +75,7 @@ fn a_statement_that_waits_for_a_lock_is_stopped_from_the_other_node() {
         ("CANCEL SESSION PID", true),
     ] {
         in_runtime(async {
-            let (one, two) = nodes().await;
+            let [one, two] = two_nodes().await;
             let (mut a, mut b) = (session(&one).await, session(&two).await);
             run(&mut a, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)").await.expect("created");
             run(&mut a, "BEGIN; DELETE FROM t").await.expect("locked");
@@ -92,7 +92,7 @@ fn a_statement_that_waits_for_a_lock_is_stopped_from_the_other_node() {
 #[test]
 fn a_request_to_cancel_needs_the_secret_on_whichever_node_it_arrives() {
     in_runtime(async {
-        let (one, two) = nodes().await;
+        let [one, two] = two_nodes().await;
         let b = session(&two).await;
         let (token, (pid, secret)) = (b.begin_cancellable(), b.cancel_key());
         one.cancel(pid, secret ^ 1).await.expect("it arrives");

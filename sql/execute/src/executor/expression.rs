@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{Effect, EvalContext, Expr, Op, Step, Traits};
+use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
 use sql_error::stack::level_async;
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 
 use super::{Execution, Result};
+use crate::advisory::Caller;
 
 impl<'p> Execution<'p> {
     pub(super) fn context<'a>(&'a self, operands: &'a [Datum]) -> EvalContext<'a> {
@@ -111,12 +113,21 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
             return given.await.map(Datum::Bool);
         }
+        Effect::BlockingPids => {
+            let locks = running.resources.peers.locks(&running.view.activity, true).await;
+            let pids = blocking_pids(&locks, number(0) as u32).into_iter().map(|pid| Datum::Int4(pid as i32));
+            return Ok(Datum::array(PgType::Int4, pids.collect()));
+        }
         Effect::Notify => {
             // NULL counts as empty.
             running.notify(args[0].as_str().unwrap_or_default(), args[1].as_str().unwrap_or_default())?;
             return Ok(Datum::Text(String::new()));
         }
-        Effect::Advisory(what) => return running.advisory_locks.call(running, what, args).await,
+        Effect::Advisory(what) => {
+            let crate::Running { resources, transaction, view, memory, .. } = running;
+            let caller = Caller { database: &resources.database, transaction, session: view, memory };
+            return running.advisory_locks.call(&caller, what, args).await;
+        }
         Effect::ExportSnapshot => {
             let snapshot = running.transaction.export_snapshot().await?;
             return Ok(Datum::Text(format!("{}.{:010}", snapshot.wall_ns, snapshot.logical)));
