@@ -73,7 +73,7 @@ def scenarios(text):
 
 def main(ours, theirs, path):
     wrong = count = differing = 0
-    print("| scenario | level | Meridian | PostgreSQL |\n|---|---|---|---|")
+    print("outcomes:\n\n| scenario | level | Meridian | PostgreSQL |\n|---|---|---|---|")
     for name, steps, expected in scenarios(open(path).read()):
         for level in LEVELS:
             got = [run(port, steps, level) for port in (ours, theirs)]

@@ -12,6 +12,7 @@
 //! | 2, 5, … | read, then written, under FOR UPDATE of a row in another table | that lock alone, whatever happens to its range |
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::Random;
@@ -68,7 +69,10 @@ impl Workload for Counters {
         // A lease that moves between the two may take a lock with it, which soon after all was healed is no fault.
         let mut granted_twice = 0;
         for _ in 0..LOCK_PROBES {
-            granted_twice += u64::from(is_granted_twice(database).await.unwrap_or(false));
+            if is_granted_twice(database).await.unwrap_or(false) {
+                granted_twice += 1;
+                tokio::time::sleep(LEASES_SETTLE).await;
+            }
         }
         recorder.record(Kind::Invoke, PROBER, GRANTED_TWICE, Value::Null, None);
         recorder.record(Kind::Ok, PROBER, GRANTED_TWICE, json!(granted_twice), None);
@@ -94,6 +98,8 @@ impl Workload for Counters {
 const LOCK_PROBES: u64 = 3;
 const GRANTED_TWICE: &str = "locks-granted-twice";
 const PROBER: u64 = u32::MAX as u64 - 1;
+/// The pause before the next try: leases move several times in a row after ranges were merged.
+const LEASES_SETTLE: Duration = Duration::from_secs(3);
 
 /// Two transactions on different nodes update the same row, the second one while the first one is open, and it does not wait for
 /// long: whether both do.
@@ -127,7 +133,11 @@ impl Clients for Counters {
             return Step { f: "read", value: Value::Null };
         }
         let (key, by) = (random.range(0, self.keys), random.range(1, 4));
-        Step { f: "add", value: if self.is_weak { json!([key, by, any_level(random)]) } else { json!([key, by]) } }
+        if !self.is_weak {
+            return Step { f: "add", value: json!([key, by]) };
+        }
+        // Some hold their locks for long enough that a lease moves, and another overtakes them.
+        Step { f: "add", value: json!([key, by, any_level(random), random.chance(0.15)]) }
     }
 
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
@@ -152,6 +162,9 @@ impl Clients for Counters {
             }
         };
         transaction.run(&update).await?;
+        if step.value[3] == true {
+            transaction.run("SELECT pg_sleep(1)").await?;
+        }
         transaction.commit().await?;
         Ok(Done::Ok(step.value.clone()))
     }

@@ -279,13 +279,17 @@ impl CatalogManager {
 
     /// Puts the newest catalog in force. Returns its version.
     async fn reload(&self) -> Result<u64, SqlError> {
-        let transaction = self.database.begin(TxnOptions::default())?;
-        let version = store::read_counter(&transaction, keys::version_key(), LockStrength::None).await?.unwrap_or(0);
+        let mut transaction = self.database.begin(TxnOptions::default())?;
+        let newest = store::read_counter(&transaction, keys::version_key(), LockStrength::None).await?.unwrap_or(0);
         let mut catalog = self.current();
-        if version != catalog.version {
+        if newest != catalog.version {
+            // A large transaction leaves intents among the descriptors long before it commits, and may itself be waiting for this node
+            // to hear of a lock. It is moved out of the way. Not so by the look at the version, which comes too often for that.
+            transaction = self.database.begin(TxnOptions { priority: u32::MAX, ..TxnOptions::default() })?;
             let loaded = store::load(&transaction, &catalog).await?;
             catalog = Arc::new(loaded.ok_or_else(|| SqlError::internal("the catalog has disappeared"))?);
         }
+        let version = catalog.version;
         {
             let mut pins = self.pins.lock();
             self.current.store(catalog);

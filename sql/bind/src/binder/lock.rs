@@ -71,15 +71,19 @@ impl Binder<'_> {
 }
 
 /// Locks the rows of a query. LIMIT counts those that are not skipped, and none is locked that it would leave out.
-pub(super) fn locking(mut rel: Rel, tables: Vec<LockedTable>) -> Rel {
-    if tables.is_empty() {
-        return rel;
+pub(super) fn locking(mut rel: Rel, tables: Vec<LockedTable>) -> Result<Rel> {
+    let skips = tables.iter().any(|table| table.wait == LockWait::SkipLocked);
+    match &rel.node {
+        _ if tables.is_empty() => Ok(rel),
+        Node::Limit(_, ties) if skips && !ties.is_empty() => {
+            fail(code::SYNTAX_ERROR, "SKIP LOCKED and WITH TIES options cannot be used together")
+        }
+        Node::Limit(..) if skips => {
+            let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
+            Ok(rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node))
+        }
+        _ => Ok(rel.then(Node::Lock(tables, Vec::new()))),
     }
-    if !matches!(rel.node, Node::Limit(..)) || tables.iter().all(|table| table.wait != LockWait::SkipLocked) {
-        return rel.then(Node::Lock(tables, Vec::new()));
-    }
-    let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
-    rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node)
 }
 
 fn words(strength: RowLock) -> &'static str {

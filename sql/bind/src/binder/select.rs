@@ -47,7 +47,7 @@ impl Binder<'_> {
         }
         let rel = expand(self.windows(rel, windows), sets);
         let Query { rel, outputs } = self.finish(Query { rel, outputs }, ordering, around)?;
-        Ok(Query { rel: super::lock::locking(rel, locked), outputs })
+        Ok(Query { rel: super::lock::locking(rel, locked)?, outputs })
     }
 
     /// The condition of a clause, if it has one.
