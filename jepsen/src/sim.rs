@@ -18,6 +18,7 @@
 pub mod audit;
 pub mod cluster;
 pub mod command;
+mod coordinators;
 pub mod invariants;
 pub mod links;
 pub mod monitor;

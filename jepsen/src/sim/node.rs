@@ -1,12 +1,10 @@
 //! One life of a simulated node: everything from SQL down to the log, put together as in production.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
 use clock::{Hlc, Random, SimulatedTime, Tasks};
-use kv::api::{BatchRequest, BatchResponse, KvError, Request, RequestKind, Sender};
 use kv::engine::MemoryEngine;
 use kv::node::{Begin, Node, NodeConfig};
 use pgwire_server::node::cluster_view;
@@ -14,6 +12,7 @@ use raft_groups::disk::{CeilingCell, Dir, DurableCell, SimDir};
 use raft_groups::{NodeId, SimNetwork, WalOptions};
 use sql::{SqlNode, SqlNodeConfig, SqlSettings};
 
+use super::coordinators::Coordinators;
 use super::settings::SimSettings;
 
 /// Memory of a node's queries.
@@ -41,24 +40,6 @@ pub(super) struct Parts {
     pub settings: SimSettings,
     /// Whether no heartbeats of transactions are sent.
     pub is_starved: Arc<AtomicBool>,
-}
-
-/// Sends what a node's coordinators send, but for heartbeats while these are starved.
-struct Coordinators {
-    sender: Arc<dyn Sender>,
-    is_starved: Arc<AtomicBool>,
-}
-
-#[async_trait]
-impl Sender for Coordinators {
-    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
-        let is_heartbeat = |request: &Request| matches!(request.kind, Some(RequestKind::HeartbeatTxn(_)));
-        if self.is_starved.load(Ordering::Relaxed) && batch.requests.iter().all(is_heartbeat) {
-            // The coordinator gives it up after a while.
-            return std::future::pending().await;
-        }
-        self.sender.send(batch).await
-    }
 }
 
 pub(super) fn address(index: usize) -> String {
@@ -103,7 +84,8 @@ pub(super) async fn start_sql(parts: &Parts, node: &Arc<Node>) -> Result<SqlNode
     let transactions = parts.random.fork("transactions");
     let hlc = node.hlc().clone();
     let (tasks, settings) = (parts.tasks.clone(), parts.settings.transactions.clone());
-    let sender = Arc::new(Coordinators { sender: node.sender(), is_starved: parts.is_starved.clone() });
+    let (is_starved, stalls) = (parts.is_starved.clone(), parts.settings.stalled_commits);
+    let sender = Arc::new(Coordinators::new(node.sender(), is_starved, stalls, parts.random.fork("stalls")));
     let database = txn::Database::new(sender, hlc, tasks, transactions, node.node_id(), settings);
     loop {
         let sql = SqlNode::start(SqlNodeConfig {

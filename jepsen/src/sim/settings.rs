@@ -21,6 +21,8 @@ pub struct SimSettings {
     pub rate: Option<u64>,
     /// How long clients think, at most, before they go on with a transaction.
     pub thinking: Duration,
+    /// The share of parallel commits whose coordinator is cut off in the middle.
+    pub stalled_commits: f64,
     /// What each session asks for first.
     pub prelude: Option<&'static str>,
     /// How far the last of the nodes that found it is from the others, one way.
@@ -38,6 +40,7 @@ impl Default for SimSettings {
             sql: sql::SqlSettings::default(),
             rate: Some(20),
             thinking: Duration::ZERO,
+            stalled_commits: 0.0,
             prelude: None,
             far: None,
         }

@@ -157,6 +157,9 @@ fn make_smaller(options: &RunOptions, settings: &mut SimSettings) {
         settings.kv.node_suspect_after_ms = 1_800;
         settings.kv.node_dead_after_ms = dead_after_ms;
     }
+    if Random::from_seed(options.seed).fork("stalled commits").chance(0.4) {
+        settings.stalled_commits = 0.1;
+    }
     let catalog = Random::from_seed(options.seed).fork("catalog");
     if options.workload == "ddl" && catalog.chance(0.6) {
         // A fault of a second or two outlasts it.
