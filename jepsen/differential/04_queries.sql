@@ -124,10 +124,8 @@ SELECT max(pay) FILTER (WHERE id < 0), coalesce(sum(pay), 0) FROM p WHERE id < 0
 SELECT sum(9223372036854775807::int8 * 1) FROM generate_series(1, 3);
 SELECT sum(2147483647) FROM generate_series(1, 3);
 SELECT count(*) FROM p TABLESAMPLE BERNOULLI (100);
--- refused: lock_timeout says how long to wait
 SELECT id FROM p FOR UPDATE NOWAIT;
 SELECT 1 INTO newtable;
--- refused: a transaction is serializable without it
 SELECT * FROM p WHERE id = 1 FOR SHARE;
 SELECT now() - now() = interval '0', pg_backend_pid() > 0, current_user, current_database(), current_schema();
 SELECT to_char(pay, '999.99') FROM p ORDER BY id;

@@ -119,7 +119,6 @@ CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1';
 CREATE EXTENSION pgcrypto;
 LISTEN x;
 DECLARE c CURSOR FOR SELECT 1;
--- refused: rows are locked, not tables
 LOCK TABLE types;
 -- differs: the plans are our own
 EXPLAIN (FORMAT json) SELECT 1;

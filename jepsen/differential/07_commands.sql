@@ -124,7 +124,6 @@ SAVEPOINT s1;
 RELEASE SAVEPOINT s1;
 END;
 ABORT;
--- refused: rows are locked, not tables
 LOCK TABLE rt IN SHARE MODE;
 VACUUM (ANALYZE) rt;
 ANALYZE rt (n);
