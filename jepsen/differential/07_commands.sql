@@ -135,9 +135,7 @@ GRANT ALL ON SCHEMA public TO public;
 REVOKE ALL ON rt FROM public;
 TRUNCATE rt CASCADE;
 SELECT * FROM rt FOR NO KEY UPDATE;
--- refused: a transaction is serializable without it
 SELECT * FROM rt FOR KEY SHARE;
--- refused: a transaction is serializable without it
 SELECT * FROM rt FOR UPDATE SKIP LOCKED;
 SELECT * FROM ONLY rt;
 SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x;

@@ -1,4 +1,5 @@
-//! What is left to do once a transaction has ended: resolve its intents, release its locks. Nobody waits for it.
+//! What is left to do once a transaction has ended: resolve its intents, release its locks. Only the client of a transaction
+//! with replicated locks waits for any of it: see [`Release`].
 //!
 //! What is not done here (the gateway dies, a range is unavailable for long) is done by whoever meets the intent: the record says
 //! what the transaction came to.
@@ -10,6 +11,7 @@ use clock::Timestamp;
 use kv::api::{
     BatchResponse, EndTxn, KvError, ReleaseLocks, Request, RequestKind, ResolveIntents, Span, TxnMeta, TxnStatus,
 };
+use tokio::sync::oneshot;
 
 use crate::gateway::Gateway;
 
@@ -38,31 +40,49 @@ pub(crate) enum Ending {
     RollBack,
 }
 
+/// The release of an ended transaction's replicated locks. Its client is answered after it: NOWAIT, SKIP LOCKED or a tried advisory
+/// lock that comes next would otherwise find them held.
+pub(crate) struct Release(oneshot::Receiver<()>);
+
+impl Release {
+    /// Returns when the locks are gone or the record says that they do not count, or else after [`RELEASE_PATIENCE`].
+    pub(crate) async fn wait(self) {
+        let _ = tokio::time::timeout(RELEASE_PATIENCE, self.0).await;
+    }
+}
+
+/// How long a range that does not answer keeps the client of an ended transaction waiting.
+const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
 /// Attempts before the leftovers are left to whoever meets them.
 const ATTEMPTS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Requests in one batch of resolutions.
 const BATCH_REQUESTS: usize = 1_000;
 
-/// Cleans up beside the caller. Nothing is started when nothing was left.
-pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending) {
+/// Cleans up beside the caller. Nothing is started when nothing was left, and nothing is answered unless replicated locks were.
+pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending) -> Option<Release> {
     let nothing_left =
         leftovers.intents.is_empty() && leftovers.replicated_locks.is_empty() && leftovers.locks.is_empty();
     if nothing_left && (matches!(ending, Ending::Committed(_)) || !leftovers.has_record) {
-        return;
+        return None;
     }
+    let (holding, release) = (!leftovers.replicated_locks.is_empty()).then(oneshot::channel).unzip();
     let tasks = gateway.tasks.clone();
     let gateway = gateway.clone();
-    tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending).await });
+    tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending, holding).await });
+    release.map(Release)
 }
 
-async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending) {
+/// Drops `holding` as soon as nobody can take the transaction for one that is running.
+async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending, holding: Option<oneshot::Sender<()>>) {
     let recorded = match ending {
         Ending::Committed(timestamp) => Ok((TxnStatus::Committed, timestamp)),
         Ending::Staged(timestamp) => commit_record(gateway, &leftovers, timestamp).await,
         Ending::RollBack if leftovers.has_record => abort_record(gateway, &leftovers).await,
         Ending::RollBack => Ok((TxnStatus::Aborted, leftovers.meta.write_timestamp)),
     };
+    // Without a record to ask, only their absence says that the locks are released.
+    let _holding = holding.filter(|_| !leftovers.has_record);
     let Leftovers { meta, mut intents, replicated_locks, locks, .. } = leftovers;
     let (status, timestamp) = match recorded {
         Ok(ended) => ended,

@@ -134,6 +134,8 @@ struct State {
     all_written: bool,
     /// A record was, or may have been, written at the anchor.
     has_record: bool,
+    /// Once it has ended: what its client still waits for.
+    release: Option<crate::cleanup::Release>,
     /// Bulk writes were sent, at or below the write timestamp.
     loaded: bool,
     /// The newest version observed.
@@ -202,6 +204,7 @@ impl Transaction {
             intents: LockSpans::default(),
             all_written: true,
             has_record: false,
+            release: None,
             loaded: false,
             observed: Timestamp::MIN,
             ranges: Vec::new(),

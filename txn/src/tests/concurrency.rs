@@ -10,6 +10,7 @@ use kv::api::{BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, R
 
 use crate::{
     Database, Error, Expiration, LeasedReads, LockStrength, OwnWrites, ScanRequest, Settings, Transaction, TxnOptions,
+    WaitPolicy,
 };
 
 const START_NS: u64 = 1_700_000_000_000_000_000;
@@ -262,6 +263,27 @@ fn a_hot_row_loses_nothing_and_restarts_nobody() {
         let check = database.begin(TxnOptions::default()).expect("the clock answers");
         let count = amount(check.get(account(1), LockStrength::None).await.expect("readable"));
         assert_eq!((count, retries), (160, 0));
+    });
+}
+
+/// The release of a lock travels as any request does, and must not be overtaken by one that its client sends afterwards.
+#[test]
+fn a_lock_is_free_once_its_holder_was_answered() {
+    run(async {
+        let database = database(4);
+        for round in 0..60 {
+            let holder = database.begin(TxnOptions::default()).expect("the clock answers");
+            holder.lock(&[account(1)], LockStrength::Exclusive, WaitPolicy::NoWait).await.expect("nobody holds it");
+            if round % 4 >= 2 {
+                // Long enough for a heartbeat to write its record.
+                tokio::time::sleep(Duration::from_secs(3)).await;
+            }
+            if round % 2 == 0 {
+                holder.commit().await.expect("it commits");
+            } else {
+                holder.rollback().await;
+            }
+        }
     });
 }
 

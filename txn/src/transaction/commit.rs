@@ -94,6 +94,7 @@ impl Transaction {
         }
         match self.try_commit().await {
             Ok(outcome) => {
+                self.wait_for_release().await;
                 if let Err(fenced) = self.wait_for_effect().await {
                     return Err(Error::Ambiguous(format!("it cannot be said yet that it did: {fenced}")));
                 }
@@ -107,6 +108,7 @@ impl Transaction {
                 };
                 let phase = if matches!(error, Error::Ambiguous(_)) { Phase::Unknown } else { Phase::RolledBack };
                 self.end(phase, Ending::RollBack);
+                self.wait_for_release().await;
                 // What failed promises nothing that a wrong clock could break.
                 let _ = self.wait_for_effect().await;
                 Err(error)
@@ -303,7 +305,16 @@ impl Transaction {
         };
         self.gateway.heartbeats.remove(leftovers.meta.id);
         if phase != Phase::Unknown {
-            cleanup::start(&self.gateway, leftovers, ending);
+            let release = cleanup::start(&self.gateway, leftovers, ending);
+            self.state.lock().release = release;
+        }
+    }
+
+    /// After the end: waits until its replicated locks, if it had any, are in nobody's way.
+    pub(super) async fn wait_for_release(&self) {
+        let release = self.state.lock().release.take();
+        if let Some(release) = release {
+            release.wait().await;
         }
     }
 

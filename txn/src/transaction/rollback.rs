@@ -4,11 +4,12 @@ use super::{Phase, State, Transaction};
 use crate::cleanup::{Ending, Leftovers};
 
 impl Transaction {
-    /// Rolls back, and returns when the client may be told. Intents and locks go in the background. Does nothing to a transaction
-    /// that has ended.
+    /// Rolls back, and returns when the client may be told. Intents and unreplicated locks go in the background. Does nothing to a
+    /// transaction that has ended.
     pub async fn rollback(&self) {
         if self.state.lock().phase == Phase::Active {
             self.end(Phase::RolledBack, Ending::RollBack);
+            self.wait_for_release().await;
             // What did not happen promises nothing that a wrong clock could break.
             let _ = self.wait_for_effect().await;
         }
