@@ -207,7 +207,7 @@ impl Hlc {
         Timestamp::new(self.source.now().latest_ns, u32::MAX).plus(2 * self.max_clock_error)
     }
 
-    /// Commit wait: returns once true time is strictly past the timestamp's wall time.
+    /// Commit wait: returns once true time is strictly past the timestamp's wall time. Answers how long that was to take.
     ///
     /// Two things prove that: a reading whose `earliest` is past it, or the reading at the beginning with what has elapsed since. The
     /// second holds whatever becomes of the clock meanwhile. It trusts the reading at the beginning, taken by the same clock as the
@@ -216,16 +216,16 @@ impl Hlc {
     /// # Errors
     /// [`HlcError::Fenced`] when the clock by which it was waited must not be relied on; soon after it is fenced.
     #[allow(clippy::disallowed_methods, reason = "measures what has elapsed; virtual under simulation")]
-    pub async fn wait_until_past(&self, effect: Timestamp) -> Result<(), HlcError> {
+    pub async fn wait_until_past(&self, effect: Timestamp) -> Result<Duration, HlcError> {
         let left_after =
             |earliest_ns: u64| Duration::from_nanos(effect.wall_ns.saturating_add(1).saturating_sub(earliest_ns));
         let mut left = left_after(self.source.now().earliest_ns);
-        let elapsed_suffices = tokio::time::Instant::now() + left + left / ELAPSED_MARGIN;
+        let (whole, elapsed_suffices) = (left, tokio::time::Instant::now() + left + left / ELAPSED_MARGIN);
         loop {
             self.check_fence()?;
             let by_elapsed = elapsed_suffices.saturating_duration_since(tokio::time::Instant::now());
             if left.is_zero() || by_elapsed.is_zero() {
-                return Ok(());
+                return Ok(whole);
             }
             tokio::time::sleep(left.min(by_elapsed).min(LOOK_AGAIN)).await;
             left = left_after(self.source.now().earliest_ns);

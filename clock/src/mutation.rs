@@ -138,6 +138,14 @@ mutants! {
     ChecksNotVerified = "checks-not-verified",
     /// At READ COMMITTED, a statement that meets a newer version goes on with what it has read, instead of being executed again.
     StatementNotRepeated = "statement-not-repeated",
+    /// A timestamp is closed while writes below it are still on their way.
+    ClosedAboveWrites = "closed-above-writes",
+    /// A leaseholder closes timestamps that its lease does not cover.
+    ClosedBeyondLease = "closed-beyond-lease",
+    /// A follower goes by a closed timestamp before it has applied the entries that came before it.
+    ClosedBeforeApplied = "closed-before-applied",
+    /// The victim of a deadlock depends on where the walk along its cycle began.
+    VictimByWalk = "victim-by-walk",
 }
 
 /// Whether this process is the mutant.

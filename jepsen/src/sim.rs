@@ -19,6 +19,7 @@ pub mod audit;
 pub mod cluster;
 pub mod command;
 mod coordinators;
+mod follower_reader;
 pub mod invariants;
 pub mod links;
 pub mod monitor;

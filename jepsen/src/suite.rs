@@ -10,6 +10,7 @@ pub mod differential;
 mod disk;
 mod drivers;
 mod faults;
+mod follower_reads;
 mod footprint;
 mod garbage;
 mod hibernation;
@@ -99,6 +100,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("splits at once", |_, arguments| Box::pin(splits::at_once(arguments.clusters))),
     ("definitions are stopped", |_, _| Box::pin(definitions::stopped())),
     ("notifications", |_, _| Box::pin(notifications::check())),
+    ("follower reads", |_, _| Box::pin(follower_reads::check())),
     ("a minority refuses", |cluster, _| Box::pin(limits::minority(cluster))),
     ("disk full", |_, _| Box::pin(limits::disk_full())),
     ("any two of five nodes are lost", |_, _| Box::pin(losses::any_two())),

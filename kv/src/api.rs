@@ -14,6 +14,7 @@
 //! A batch is evaluated atomically when it falls into one range. The router refuses to split a
 //! batch that contains [`EndTxn`] together with writes of more than one range, unless it only stages the commit.
 
+mod cost;
 mod error;
 mod locking;
 mod mvcc_stats;
@@ -21,6 +22,7 @@ mod requests;
 mod responses;
 mod txn_meta;
 
+pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
 pub use locking::{AcquireLock, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;
@@ -28,7 +30,12 @@ pub use requests::*;
 pub use responses::*;
 pub use txn_meta::{Isolation, SequenceSpan, TxnId, TxnMeta, TxnStatus};
 
+use std::time::Duration;
+
 use async_trait::async_trait;
+
+/// How far closed timestamps trail true time, where the settings say nothing else.
+pub const CLOSED_TIMESTAMP_LAG: Duration = Duration::from_secs(3);
 
 /// Sends batches to wherever their keys live.
 #[async_trait]

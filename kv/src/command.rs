@@ -37,6 +37,9 @@ pub struct Command {
     /// What else happens.
     #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12")]
     pub trigger: Option<Trigger>,
+    /// Every write at or below it lies before this entry in the log.
+    #[prost(message, optional, tag = "13")]
+    pub closed_timestamp: Option<Timestamp>,
 }
 
 impl Command {

@@ -117,6 +117,8 @@ pub(crate) struct Evaluated {
     pub rest: Option<BatchRequest>,
     /// The newest timestamp at which anything was read or written: the lease must cover it.
     pub final_timestamp: Timestamp,
+    /// The oldest timestamp at which a key was written that readers could pass before: it must not be closed.
+    pub oldest_write: Option<Timestamp>,
 }
 
 /// How many times a batch that may move is tried before the conflict is reported.
@@ -362,6 +364,7 @@ impl<'a> Evaluation<'a> {
             observed_timestamp: self.observed,
             ranges: vec![self.input.descriptor.range_id],
             read_timestamp: self.stand.read,
+            cost: Cost::default(),
         };
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
         if !self.overlay.is_empty() || self.trigger.is_some() {

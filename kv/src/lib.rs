@@ -28,6 +28,8 @@
 //! 7. **Answer.** The latches leave, and the client is told. If the answer is lost, the router repeats only what is safe to repeat. A
 //!    commit whose outcome it cannot find out is [ambiguous](api::KvError::Ambiguous), never failed.
 //!
+//! A read of the past goes to the nearest replica instead, which serves it without the lease if its timestamp is closed: see [`replica`].
+//!
 //! # Beside requests
 //!
 //! A [`Node`] holds one store and one router, and keeps them healthy. It says that it lives ([`liveness`]); it splits, merges and moves

@@ -25,7 +25,10 @@ use crate::settings::SettingRow;
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
-    #[prost(oneof = "NodeRequestKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21")]
+    #[prost(
+        oneof = "NodeRequestKind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22"
+    )]
     pub kind: Option<NodeRequestKind>,
 }
 
@@ -92,13 +95,16 @@ pub enum NodeRequestKind {
     /// A question of the SQL layer, for yours.
     #[prost(bytes = "bytes", tag = "21")]
     Peer(Bytes),
+    /// Which timestamps of these ranges are closed? Close later ones.
+    #[prost(message, tag = "22")]
+    AskClosed(AskClosed),
 }
 
 /// An answer from node to node.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeAnswer {
     /// Which one.
-    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16")]
+    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17")]
     pub kind: Option<NodeAnswerKind>,
 }
 
@@ -150,6 +156,9 @@ pub enum NodeAnswerKind {
     /// To a question of the SQL layer.
     #[prost(bytes = "bytes", tag = "16")]
     Peer(Bytes),
+    /// To the question for closed timestamps.
+    #[prost(message, tag = "17")]
+    Closed(ClosedTimestamps),
 }
 
 /// See [`NodeRequestKind::Ping`].
@@ -256,6 +265,36 @@ pub struct AwaitReplicas {
     /// Which ranges.
     #[prost(uint64, repeated, tag = "1")]
     pub range_ids: Vec<u64>,
+}
+
+/// See [`NodeRequestKind::AskClosed`].
+#[derive(Clone, PartialEq, Message)]
+pub struct AskClosed {
+    /// Which ranges.
+    #[prost(uint64, repeated, tag = "1")]
+    pub range_ids: Vec<u64>,
+}
+
+/// See [`NodeAnswerKind::Closed`].
+#[derive(Clone, PartialEq, Message)]
+pub struct ClosedTimestamps {
+    /// Of those ranges that the node has a replica of.
+    #[prost(message, repeated, tag = "1")]
+    pub ranges: Vec<ClosedTimestamp>,
+}
+
+/// A promise: every write of a range at or below a timestamp lies at or before an index of its log.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct ClosedTimestamp {
+    /// Which range.
+    #[prost(uint64, tag = "1")]
+    pub range_id: u64,
+    /// Whoever has applied this entry may go by it.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// What is closed, inclusive.
+    #[prost(message, required, tag = "3")]
+    pub timestamp: Timestamp,
 }
 
 /// See [`NodeRequestKind::Measure`].

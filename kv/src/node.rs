@@ -32,6 +32,7 @@ mod peers;
 mod protection;
 mod range_view;
 mod replicate_queue;
+mod side_transport;
 mod zones;
 
 #[cfg(test)]
@@ -288,6 +289,7 @@ impl Node {
         drop(tasks.spawn("maintenance", maintenance::run(shared.clone())));
         drop(tasks.spawn("hibernation", hibernation::run(shared.clone())));
         drop(tasks.spawn("newborn", hibernation::confirm_newborn(shared.clone())));
+        drop(tasks.spawn("side transport", side_transport::run(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));
         drop(tasks.spawn("fence", fence::run(shared.clone())));

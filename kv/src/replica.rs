@@ -9,6 +9,7 @@
 //! - [`Replica::serve`] is the leaseholder's side ([`mod@send`], [`propose`], [`lease`]); its [`ConcurrencyManager`] keeps
 //!   requests out of each other's way.
 //! - [`raft_groups::StateMachine`] is every copy's side ([`mod@apply`]).
+//! - Any copy serves reads of the past ([`mod@follower_read`]), up to the [`mod@closed_timestamp`].
 //!
 //! Invariants: `propose_once` (a command is handed to the log at most once; what is retried is the request, and only
 //! when its command certainly cannot apply); `latches_until_outcome` (latches leave only after the command applied
@@ -16,7 +17,7 @@
 //! `applied_with_effects` in the modules they belong to. Bounds and threshold are read from the same engine
 //! snapshot as the data: both change only under the write half of the view's lock, which spans the engine's write.
 //!
-//! Lock order: `lease` before `proposals`; `view` is taken alone. None is held over an `await`.
+//! Lock order: `lease` before `proposals`, `closed` before `applied`; `view` is taken alone. None is held over an `await`.
 //!
 //! A replica knows nothing of other ranges; what it needs of them (pushes, resolution) goes through its
 //! [`Sender`]. Who holds it learns of changes through [`ReplicaEvents`].
@@ -26,7 +27,9 @@ mod apply;
 mod audit;
 mod check;
 mod clear;
+mod closed_timestamp;
 mod events;
+mod follower_read;
 mod gc;
 mod lease;
 mod load;
@@ -51,7 +54,7 @@ use raft_groups::LogPosition;
 
 pub use audit::{RecordStatus, checksum as audit_checksum, record_status};
 pub use check::CheckAnswer;
-pub use events::{NoEvents, ReplicaEvents};
+pub use events::{NoEvents, ReplicaEvents, RequestCounts};
 pub use load::Served;
 pub use local::{first_range_state, local_range};
 pub use proposer::{LocalProposer, Proposer};
@@ -154,6 +157,7 @@ pub struct Replica {
     /// Rings when the lease, the leadership or the replica's existence changed.
     changed: tokio::sync::Notify,
     proposals: Mutex<Proposals>,
+    closed: Mutex<closed_timestamp::Closed>,
 
     concurrency: ConcurrencyManager,
     upkeep: gc::Upkeep,
@@ -211,6 +215,7 @@ impl Replica {
             applied: Mutex::new(state),
             changed: tokio::sync::Notify::new(),
             proposals: Mutex::new(Proposals::default()),
+            closed: Mutex::default(),
             concurrency: ConcurrencyManager::new(low_water),
             upkeep: gc::Upkeep::default(),
             touched: touched::Touched::default(),

@@ -1,14 +1,17 @@
 //! The numbers that a node is started with, each with its unit last, and what they start from.
 //!
-//! Durations that guard timestamps (`lease_duration_ms`, `record_retention_ms`) must be the same on all
+//! Durations that guard timestamps (`lease_duration_ms`, `record_retention_ms`, `closed_timestamp_lag_ms`) must be the same on all
 //! nodes; the others may differ. Those that the whole cluster goes by are only where [`cluster`] begins from.
 
 pub mod cluster;
 
 use std::time::Duration;
 
+use clock::{Interval, Timestamp};
+
 pub use cluster::{ClusterSettings, ClusterValues, InvalidSetting, SettingInfo, SettingRow};
 
+use crate::api::CLOSED_TIMESTAMP_LAG;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 
@@ -44,8 +47,12 @@ pub struct Settings {
     pub lease_duration_ms: u64,
     /// How long a request waits for locks and quorums when its batch does not say.
     pub request_timeout_ms: u64,
-    /// How far closed timestamps trail the clock.
+    /// How far closed timestamps trail true time. A transaction that writes after longer than that is pushed, where they are closed.
     pub closed_timestamp_lag_ms: u64,
+    /// How often a follower asks for the closed timestamps of the ranges that are read there.
+    pub closed_timestamp_interval_ms: u64,
+    /// For how long after the last such read it goes on asking.
+    pub follower_reads_idle_ms: u64,
     /// How long versions that were overwritten stay readable, where their zone does not say.
     pub gc_ttl_ms: u64,
     /// How often a leaseholder looks for garbage to collect.
@@ -103,7 +110,9 @@ impl Default for Settings {
             hibernate_after_ms: 300_000,
             lease_duration_ms: 2_000,
             request_timeout_ms: 10_000,
-            closed_timestamp_lag_ms: 3_000,
+            closed_timestamp_lag_ms: CLOSED_TIMESTAMP_LAG.as_millis() as u64,
+            closed_timestamp_interval_ms: 200,
+            follower_reads_idle_ms: 30_000,
             gc_ttl_ms: 4 * 3_600_000,
             gc_interval_ms: 60_000,
             gc_garbage_bytes_min: 64 << 10,
@@ -151,6 +160,11 @@ impl Settings {
     /// How long a learner of a range of so many bytes may take.
     pub fn learner_patience(&self, bytes: u64) -> Duration {
         Duration::from_millis(self.learner_patience_ms) + Duration::from_secs(bytes / COPIED_BYTES_A_SECOND_MIN)
+    }
+
+    /// The newest timestamp that may be closed when a clock reads so.
+    pub fn closable(&self, now: Interval) -> Timestamp {
+        Timestamp::new(now.earliest_ns, 0).minus(Duration::from_millis(self.closed_timestamp_lag_ms))
     }
 
     /// How long a lease lasts.

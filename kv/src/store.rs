@@ -23,6 +23,7 @@ mod data;
 mod disk;
 mod events;
 mod failure;
+mod follower_reads;
 mod hibernation;
 mod lifecycle;
 mod local;
@@ -39,7 +40,7 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use clock::{Hlc, Random, Tasks};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use raft_groups::MultiRaft;
 use tokio::sync::{Notify, mpsc};
 
@@ -60,7 +61,7 @@ use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
-use crate::replica::Replica;
+use crate::replica::{Replica, RequestCounts};
 use crate::router::{LocalRanges, Router};
 use crate::settings::ClusterSettings;
 
@@ -102,6 +103,8 @@ pub struct Store {
     limits: Arc<CheckLimits>,
     sending: sending::Sending,
     newborn: hibernation::Newborn,
+    follower_reads: follower_reads::FollowerReads,
+    counts: Mutex<RequestCounts>,
     /// Where what is cleared is cleared.
     cleanups: Tasks,
     /// Why the store cannot go on, once it cannot.
@@ -188,6 +191,11 @@ impl Store {
     /// How many replicas there are.
     pub fn count(&self) -> usize {
         self.held.read().len()
+    }
+
+    /// What they have done.
+    pub fn request_counts(&self) -> RequestCounts {
+        *self.counts.lock()
     }
 
     /// Bytes of their keys and values.

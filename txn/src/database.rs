@@ -1,6 +1,7 @@
 //! The door to the ranges: begins transactions, and does the few things that need none.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
@@ -10,7 +11,10 @@ use kv::api::{
 
 use crate::gateway::Gateway;
 use crate::heartbeat::Heartbeats;
-use crate::{Error, Settings, Transaction, TxnOptions, audit};
+use crate::{Error, Settings, SharedCounts, Transaction, TxnOptions, audit};
+
+/// How long a closed timestamp may take to get to a follower: two intervals of its asking, a write under way, and the way there.
+const CLOSED_TIMESTAMP_TRAVEL: Duration = Duration::from_millis(800);
 
 /// What begins transactions on one gateway. Cheap to clone.
 #[derive(Clone)]
@@ -29,7 +33,8 @@ impl Database {
         settings: Settings,
     ) -> Self {
         let heartbeats = Heartbeats::start(sender.clone(), hlc.clone(), &tasks, settings.heartbeat_interval);
-        Database { gateway: Arc::new(Gateway { sender, hlc, tasks, random, node_id: gateway, settings, heartbeats }) }
+        let (node_id, counts) = (gateway, SharedCounts::default());
+        Database { gateway: Arc::new(Gateway { sender, hlc, tasks, random, node_id, settings, heartbeats, counts }) }
     }
 
     /// Begins a transaction: takes its snapshot, sends nothing.
@@ -75,6 +80,17 @@ impl Database {
     /// [`Error::Clock`].
     pub fn now(&self) -> Result<Timestamp, Error> {
         Ok(self.gateway.hlc.now()?)
+    }
+
+    /// How far behind [`Database::now`] a read must lie for any follower that is in touch with its leaseholder to serve it.
+    pub fn follower_read_delay(&self) -> Duration {
+        // This clock may be two errors ahead of true time, and the leaseholder's two behind.
+        self.gateway.settings.closed_timestamp_lag + 4 * self.gateway.hlc.max_clock_error() + CLOSED_TIMESTAMP_TRAVEL
+    }
+
+    /// What its transactions have met.
+    pub fn counts(&self) -> SharedCounts {
+        self.gateway.counts.clone()
     }
 
     /// The node whose gateway this is.

@@ -150,6 +150,7 @@ impl Conflict {
             RetryReason::LockLost => "another took a lock that it had held until the range's lease or bounds changed",
             RetryReason::LeaseExpired => "its node's lease ran out, and a definition that it used has changed",
             RetryReason::CheckOutdated => "another has written what it had checked a constraint by",
+            RetryReason::NotClosed => "the nearest replica has only an older snapshot",
             RetryReason::Outdated => "its snapshot is older than what is kept of the past",
         };
         if self.message.is_empty() { what.to_owned() } else { format!("{what} ({})", self.message) }
@@ -203,6 +204,7 @@ impl From<KvError> for Error {
         match error {
             KvError::WriteTooOld(detail) | KvError::Overwritten(detail) => retry(RetryReason::WriteTooOld, detail),
             KvError::LockLost(detail) => retry(RetryReason::LockLost, detail),
+            KvError::NotClosed(detail) => retry(RetryReason::NotClosed, detail),
             KvError::Uncertain(detail) => retry(RetryReason::Uncertain, detail),
             KvError::RefreshFailed(detail) | KvError::CommitPushed(detail) => retry(RetryReason::CommitPushed, detail),
             KvError::TxnAborted(detail) | KvError::Forgotten(detail) => {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use clock::{Hlc, Random, Tasks};
 use kv::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
 
-use crate::Settings;
 use crate::heartbeat::Heartbeats;
+use crate::{Settings, SharedCounts};
 
 /// What every transaction of a gateway shares.
 pub(crate) struct Gateway {
@@ -17,6 +17,7 @@ pub(crate) struct Gateway {
     pub node_id: u64,
     pub settings: Settings,
     pub heartbeats: Arc<Heartbeats>,
+    pub counts: SharedCounts,
 }
 
 impl Gateway {

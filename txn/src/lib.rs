@@ -14,6 +14,7 @@ mod audit;
 mod buffer;
 mod checks;
 mod cleanup;
+mod counts;
 mod database;
 mod error;
 mod gateway;
@@ -28,6 +29,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use counts::{Counts, SharedCounts};
 pub use database::Database;
 pub use error::{Conflict, Error};
 pub use settings::Settings;
@@ -38,4 +40,4 @@ pub use transaction::{
 
 // Of the crates below, only what this one's own signatures name.
 pub use clock::Timestamp;
-pub use kv::api::{Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};
+pub use kv::api::{Cost, Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};

@@ -25,6 +25,8 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     /// How long after a commit was sent its outcome is reported as unknown, if no answer came and nobody could be asked.
     pub ambiguous_commit_bound: Duration,
+    /// How far the ranges' closed timestamps trail true time. Must be what their own settings say.
+    pub closed_timestamp_lag: Duration,
 }
 
 impl Default for Settings {
@@ -40,6 +42,7 @@ impl Default for Settings {
             request_timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_millis(500),
             ambiguous_commit_bound: Duration::from_secs(12),
+            closed_timestamp_lag: kv::api::CLOSED_TIMESTAMP_LAG,
         }
     }
 }

@@ -40,7 +40,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{BatchHeader, BatchResponse, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta};
+use kv::api::{BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta};
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
@@ -65,6 +65,9 @@ pub struct TxnOptions {
     pub relaxed: bool,
     /// Read a past snapshot, and nothing else.
     pub as_of: Option<Timestamp>,
+    /// Bounded staleness: rather than wait for a leaseholder, fail with [`RetryReason::NotClosed`](crate::RetryReason) and the newest
+    /// snapshot that the nearest replica has, if that is no older than this. Until [`Transaction::keep_snapshot`].
+    pub min_timestamp: Option<Timestamp>,
     /// How long each wait for a lock may take; `None`: as long as it takes.
     pub lock_timeout: Option<Duration>,
     /// The higher one wins a conflict or a deadlock. Raise it with each automatic retry.
@@ -86,11 +89,14 @@ pub struct Transaction {
     bulk: Bulk,
     /// See [`Transaction::rounds`].
     rounds: AtomicU32,
+    cost: Mutex<Cost>,
 }
 
 struct State {
     meta: TxnMeta,
     lock_timeout: Option<Duration>,
+    /// See [`TxnOptions::min_timestamp`].
+    min_timestamp: Option<Timestamp>,
     phase: Phase,
     /// Why nothing but a rollback is left.
     failure: Option<Error>,
@@ -180,6 +186,7 @@ impl Transaction {
         let state = State {
             meta,
             lock_timeout: options.lock_timeout,
+            min_timestamp: options.min_timestamp,
             phase: Phase::Active,
             failure: None,
             must_rewind: None,
@@ -217,6 +224,7 @@ impl Transaction {
             moving: tokio::sync::Mutex::default(),
             bulk: Bulk::default(),
             rounds: AtomicU32::new(0),
+            cost: Mutex::default(),
         })
     }
 
@@ -256,11 +264,26 @@ impl Transaction {
         self.rounds.load(Ordering::Relaxed)
     }
 
+    /// What those requests have cost.
+    pub fn cost(&self) -> Cost {
+        *self.cost.lock()
+    }
+
     async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
-        let round = self.rounds().saturating_add(1);
+        let (round, begun) = (self.rounds().saturating_add(1), self.cost());
         let answer = self.gateway.send(header, requests).await;
         self.rounds.fetch_max(round, Ordering::Relaxed);
-        answer
+        answer.inspect(|response| self.cost.lock().add(begun, response.cost))
+    }
+
+    /// Ends the search of bounded staleness: from here on, what the nearest replica cannot serve is read at the leaseholder.
+    ///
+    /// # Errors
+    /// When a read has found an older snapshot before, or the transaction has failed otherwise.
+    pub fn keep_snapshot(&self) -> Result<(), Error> {
+        let mut state = self.state.lock();
+        state.min_timestamp = None;
+        state.check_active()
     }
 
     /// Bytes of writes buffered at the gateway.
@@ -321,6 +344,9 @@ impl Transaction {
             state.failure = Some(Error::Retry(conflict.clone()));
             return Err(Error::Retry(conflict));
         }
+        if let Some(conflict) = conflict {
+            *self.gateway.counts.lock().statement_retries.entry(conflict.reason.word()).or_default() += 1;
+        }
         state.buffer.rewind();
         if std::mem::take(&mut state.statement_spilled) {
             let before = state.statement_sequence;
@@ -341,6 +367,7 @@ impl Transaction {
             let header = BatchHeader {
                 read_timestamp: state.meta.read_timestamp,
                 historical: true,
+                min_timestamp: state.min_timestamp,
                 ..self.gateway.header(None)
             };
             return Ok((header, state.moves));

@@ -21,6 +21,8 @@ pub enum Audited {
     },
     /// A leaseholder answers a read.
     Read(Read),
+    /// A follower does.
+    FollowerRead(Read),
     /// A strict transaction has its snapshot.
     Began {
         /// Its gateway.
@@ -144,17 +146,14 @@ impl Fields {
         let at = Timestamp::new(self.number("wall_ns"), u32::try_from(self.number("logical")).ok()?);
         let range = self.number("range");
         let pushed = |told| Audited::Pushed { node, record: self.start.clone(), told, at };
+        let read = || {
+            let (start, end) = (self.start.clone(), self.end.clone());
+            Read { node, range, start, end, at, rows: self.number("rows"), checksum: self.number("checksum") }
+        };
         Some(match self.event.as_str() {
             "served" => Audited::Served { node, range, sequence: self.number("sequence"), at },
-            "read" => Audited::Read(Read {
-                node,
-                range,
-                start: self.start.clone(),
-                end: self.end.clone(),
-                at,
-                rows: self.number("rows"),
-                checksum: self.number("checksum"),
-            }),
+            "read" => Audited::Read(read()),
+            "follower_read" => Audited::FollowerRead(read()),
             "applies" => {
                 let (replica, index) = (self.number("replica"), self.number("index"));
                 Audited::Applies { range, replica, index, synced: self.number("synced") }

@@ -15,7 +15,7 @@ mod sampling;
 mod striking;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
 
+use super::follower_reader;
 use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{self, Parts};
@@ -66,6 +67,8 @@ struct Shared {
     identities: Mutex<BTreeMap<u64, (usize, u64)>>,
     database: SimDatabase,
     monitor: Monitor,
+    /// Whether the [`follower_reader`]s, if there are any, are at work.
+    reads_followers: Arc<AtomicBool>,
 }
 
 /// Where a node stands.
@@ -140,6 +143,7 @@ impl SimCluster {
             identities: Mutex::default(),
             database,
             monitor,
+            reads_followers: Arc::default(),
         };
         let cluster = SimCluster { shared: Arc::new(shared) };
         cluster.begin_sampling();
@@ -264,6 +268,10 @@ impl SimCluster {
         self.end_when_it_must(&parts, &node);
         let sql = node::start_sql(&parts, &node).await?;
         self.unless_dead(index, life).await;
+        if parts.settings.follower_reads {
+            let (is_on, random) = (self.shared.reads_followers.clone(), parts.random.fork("follower reads"));
+            parts.tasks.spawn("follower reader", follower_reader::run(node, is_on, random));
+        }
         let mut slots = self.shared.slots.lock();
         slots[index].standing = Standing::Up;
         if !slots[index].is_drained {
@@ -322,6 +330,11 @@ impl SimCluster {
             cluster.shared.monitor.note(&format!("node {}: {why}, the process ends", index + 1));
             cluster.die(index, Some(life), Death::Kill);
         });
+    }
+
+    /// Lets the readers of followers begin, or stop.
+    pub(super) fn set_reads_followers(&self, is_on: bool) {
+        self.shared.reads_followers.store(is_on, Ordering::Relaxed);
     }
 
     /// Ends a node's process.

@@ -15,12 +15,14 @@
 //! | [`implicit_commit_stable`] | transaction records |
 //! | [`push_stands`] | what pushers are told, and what becomes of their pushees |
 //! | [`read_protected`] | every read answered, read again at the end |
+//! | [`closed_ts_final`] | the same of followers |
 //! | [`clock_fencing`] | what a node does after its clock was fenced |
 //!
 //! Two more, `progress` and `boundedness`, hold only once all is healed: the [run](super::run) checks them at its end.
 
 pub mod applied_is_synced;
 pub mod clock_fencing;
+pub mod closed_ts_final;
 pub mod external_consistency;
 pub mod hlc_monotonic;
 pub mod implicit_commit_stable;
@@ -114,6 +116,7 @@ pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Inv
         Box::new(implicit_commit_stable::ImplicitCommitStable::default()),
         Box::new(push_stands::PushStands::new(record_retention)),
         Box::new(read_protected::ReadProtected::default()),
+        Box::new(closed_ts_final::ClosedTsFinal::default()),
         Box::new(clock_fencing::ClockFencing::default()),
     ]
 }

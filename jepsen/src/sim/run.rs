@@ -177,7 +177,10 @@ async fn safety_and_liveness(
     let load = Load { clients: CLIENTS, duration: options.duration, seed: options.seed, pause: Duration::ZERO };
     let recorder = Recorder::new();
     let nemesis = async {
+        // Not while tables are set up: what is loaded into one that nobody can see yet may land below any read.
+        cluster.set_reads_followers(true);
         nemesis::carry_out(cluster, plan, options.duration, &recorder).await;
+        cluster.set_reads_followers(false);
         Ok(())
     };
     let failed = |problem: anyhow::Error| cluster.monitor().report("liveness", &format!("{problem:#}"));

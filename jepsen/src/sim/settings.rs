@@ -23,6 +23,8 @@ pub struct SimSettings {
     pub thinking: Duration,
     /// The share of parallel commits whose coordinator is cut off in the middle.
     pub stalled_commits: f64,
+    /// Whether followers are read at beside the workload.
+    pub follower_reads: bool,
     /// What each session asks for first.
     pub prelude: Option<&'static str>,
     /// How far the last of the nodes that found it is from the others, one way.
@@ -41,6 +43,7 @@ impl Default for SimSettings {
             rate: Some(20),
             thinking: Duration::ZERO,
             stalled_commits: 0.0,
+            follower_reads: false,
             prelude: None,
             far: None,
         }

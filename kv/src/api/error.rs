@@ -9,7 +9,7 @@ use super::TxnId;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WireError {
     /// Which one.
-    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20")]
+    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
     pub kind: Option<KvError>,
 }
 
@@ -97,6 +97,10 @@ pub enum KvError {
     #[error("the key was written since it was read, at {}", .0.actual)]
     #[prost(message, tag = "20")]
     Overwritten(error_detail::Conflict),
+    /// To a read of bounded staleness: the nearest replica can serve it at `actual`, and no later.
+    #[error("the nearest replica serves reads up to {}", .0.actual)]
+    #[prost(message, tag = "21")]
+    NotClosed(error_detail::Conflict),
 }
 
 impl KvError {
@@ -152,6 +156,26 @@ pub enum RetryReason {
     LeaseExpired,
     /// What it has read to check a constraint was written before it could commit.
     CheckOutdated,
+    /// It may read an older snapshot, and the nearest replica has only that.
+    NotClosed,
+}
+
+impl RetryReason {
+    /// Its name in metrics.
+    pub fn word(self) -> &'static str {
+        match self {
+            RetryReason::WriteTooOld => "write_too_old",
+            RetryReason::Uncertain => "uncertain",
+            RetryReason::CommitPushed => "commit_pushed",
+            RetryReason::Aborted => "aborted",
+            RetryReason::Deadlock => "deadlock",
+            RetryReason::Outdated => "outdated",
+            RetryReason::LockLost => "lock_lost",
+            RetryReason::LeaseExpired => "lease_expired",
+            RetryReason::CheckOutdated => "check_outdated",
+            RetryReason::NotClosed => "not_closed",
+        }
+    }
 }
 
 /// The contents of the variants of [`KvError`].

@@ -52,6 +52,13 @@ pub struct BatchHeader {
     /// Another transaction of the same client, which cannot go on while this batch waits: a deadlock may run through its locks.
     #[prost(message, optional, boxed, tag = "11")]
     pub companion: Option<Box<TxnMeta>>,
+    /// The replica that is asked may serve this historical read without the lease. Set by the router, for the nearest one.
+    #[prost(bool, tag = "12")]
+    pub follower_read: bool,
+    /// Bounded staleness: a follower that cannot serve this historical read, but could at or above this timestamp, says so by
+    /// `KvError` `NotClosed` instead of sending it to the leaseholder.
+    #[prost(message, optional, tag = "13")]
+    pub min_timestamp: Option<Timestamp>,
 }
 
 /// One request.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{Span, TxnMeta, TxnStatus, WaitEdge};
+use super::{Cost, Span, TxnMeta, TxnStatus, WaitEdge};
 
 /// The answer to a batch.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -23,6 +23,9 @@ pub struct BatchResponse {
     /// The timestamp the batch read at (chosen by the leaseholder for a batch without one).
     #[prost(message, required, tag = "5")]
     pub read_timestamp: Timestamp,
+    /// What it has cost.
+    #[prost(message, required, tag = "6")]
+    pub cost: Cost,
 }
 
 /// One response.

@@ -16,6 +16,7 @@
 use std::collections::BTreeMap;
 
 use clock::Timestamp;
+use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 
 use crate::api::{TxnId, TxnMeta, WaitEdge};
@@ -65,7 +66,8 @@ impl WaitForGraph {
 /// When the cycle is empty.
 pub fn victim(cycle: &[TxnMeta]) -> TxnId {
     let rank = |txn: &&TxnMeta| (std::cmp::Reverse(txn.priority), txn.begin_timestamp, txn.id);
-    let chosen = cycle.iter().max_by_key(rank).expect("a cycle has members").id;
+    let chosen = if mutation::is(Mutant::VictimByWalk) { cycle.first() } else { cycle.iter().max_by_key(rank) };
+    let chosen = chosen.expect("a cycle has members").id;
     debug_assert!(
         cycle.iter().rev().max_by_key(rank).is_some_and(|other| other.id == chosen),
         "deterministic_victim: the order of the cycle must not matter"

@@ -103,13 +103,15 @@ impl Evaluation<'_> {
     }
 
     /// Panics unless a write stands where [`Self::first_writable`] allows it.
-    fn check_placement(&self, key: &Bytes, written: Timestamp) {
+    fn check_placement(&mut self, key: &Bytes, written: Timestamp) {
+        self.out.oldest_write = Some(self.out.oldest_write.map_or(written, |oldest| oldest.min(written)));
         let threshold = self.input.gc_threshold;
         assert!(written >= threshold, "write_above_threshold: a write at {written} would land below {threshold}");
         self.input.cache.check_read_protected(key, written, self.txn_id());
     }
 
-    /// Writes where nobody can look yet. A repeated request finds its own version, and leaves it.
+    /// Writes where nobody can look yet. A repeated request finds its own version, and leaves it. It may land below the closed
+    /// timestamp: the commit that lets others look lies above.
     pub(super) fn write_invisible(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<(), Refusal> {
         let mut commit_timestamp = self.stand.write;
         loop {

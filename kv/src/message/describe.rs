@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
+use super::{ClosedTimestamp, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::api::{BatchRequest, BatchResponse, RequestKind, ResponseKind, Span, TxnStatus};
 
 /// Requests of a batch that are named.
@@ -44,6 +44,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::PrepareMerge(right) => format!("get ready to merge range {}", right.range_id),
         NodeRequestKind::Hibernate(at) => format!("range {} hibernates at {}", at.range_id, at.index),
         NodeRequestKind::AwaitReplicas(wanted) => format!("have you replicas of {:?}?", wanted.range_ids),
+        NodeRequestKind::AskClosed(ask) => format!("what is closed of {:?}?", ask.range_ids),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
         NodeRequestKind::Peer(question) => format!("a question of {} bytes for SQL", question.len()),
         NodeRequestKind::Explain(explain) => format!("why is range {} where it is?", explain.range_id),
@@ -128,6 +129,11 @@ fn answer_words(kind: &NodeAnswerKind) -> String {
         NodeAnswerKind::Nodes(list) => format!("{} nodes", list.nodes.len()),
         NodeAnswerKind::MembershipSet(set) => format!("it has {} replicas", set.replicas),
         NodeAnswerKind::Drained(drained) => format!("{} leases are left", drained.leases),
+        NodeAnswerKind::Closed(closed) => {
+            let words =
+                |it: &ClosedTimestamp| format!("range {} to {} from {} on", it.range_id, it.timestamp, it.index);
+            format!("closed: {}", closed.ranges.iter().map(words).collect::<Vec<_>>().join(", "))
+        }
         NodeAnswerKind::Peer(answer) => format!("an answer of {} bytes from SQL", answer.len()),
         NodeAnswerKind::Explained(explained) => format!("{} decisions", explained.decisions.len()),
         NodeAnswerKind::Piece(piece) => format!("{} entries, {:08x}", piece.digest.entries, piece.digest.crc),

@@ -23,6 +23,7 @@ use crate::directory;
 use crate::keys;
 use crate::liveness::{Membership, NodeDescriptor, NodeStatus};
 use crate::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
+use crate::replica::RequestCounts;
 use crate::settings::{ClusterValues, InvalidSetting, SettingInfo, Settings};
 use crate::zone::Zone;
 
@@ -99,6 +100,8 @@ pub struct StatusInfo {
     pub free_bytes: u64,
     /// What the checks that it began came to.
     pub checks: CheckCounts,
+    /// What its replicas have done.
+    pub counts: RequestCounts,
 }
 
 /// What people, and SQL on their behalf, ask of the cluster beside data.
@@ -427,6 +430,7 @@ impl Admin for Shared {
             live.is_some_and(|voters| voters.len() < self.voters_wanted(&held.replica.descriptor()))
         };
         StatusInfo {
+            counts: self.store.request_counts(),
             cluster_id: self.identity.cluster_id(),
             node_id: self.identity.node_id,
             replicas: held.len(),

@@ -72,6 +72,7 @@ impl Handler for KvHandler {
             },
             NodeRequestKind::Drain(_) => NodeAnswerKind::Drained(node.drain().await),
             NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question)?),
+            NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
             NodeRequestKind::PrepareMerge(right) => {
                 node.store.prepare_merge(&right).await?;

@@ -47,6 +47,7 @@ enum After {
     Descriptor,
     Check(Check),
     Condemn(String),
+    Close(Timestamp),
 }
 
 /// Entries on their way into one engine batch.
@@ -197,6 +198,7 @@ impl Replica {
             Some(Trigger::Condemn(condemn)) => self.stage_condemn(staged, condemn),
             Some(Trigger::Lease(_)) | None => {}
         }
+        staged.after.extend(command.closed_timestamp.map(After::Close));
         staged.after.push(After::FinishProposal(proposal, ProposalOutcome::Applied));
         Ok(ends_batch)
     }
@@ -329,6 +331,7 @@ impl Replica {
                 }
             }
             After::Check(check) => self.check_applied(&check),
+            After::Close(timestamp) => self.advance_closed(timestamp),
             After::Condemn(words) => self.events.condemned(self.range_id, &words),
         }
     }

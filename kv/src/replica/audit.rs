@@ -3,6 +3,7 @@
 //! ```text
 //!   conclude ─▶ served: range, lease sequence, up to which timestamp
 //!            └▶ read:   span, timestamp, checksum of what was answered      an auditor reads the same later, and compares
+//!   a follower ▶ follower_read: the same
 //!   answer ───▶ pushed: what a push was told of its pushee              an auditor looks at what becomes of the pushee
 //!   apply ────▶ applied: the lease sequences of evaluation and of application, which must be one
 //! ```
@@ -37,6 +38,14 @@ impl Replica {
             wall_ns = at.wall_ns,
             logical = at.logical,
         );
+        self.audit_reads("read", batch, evaluated);
+    }
+
+    /// Tells what reads are about to be answered, under the name of an event.
+    pub(super) fn audit_reads(&self, event: &'static str, batch: &BatchRequest, evaluated: &Evaluated) {
+        if !tracing::enabled!(target: "audit", tracing::Level::TRACE) {
+            return;
+        }
         // A response a read: without limits, and with nothing of the transaction's own in the way, they pair up.
         let reads = &evaluated.reads;
         let whole = batch.header.max_rows == 0 && batch.header.max_bytes == 0;
@@ -56,7 +65,7 @@ impl Replica {
             }
             tracing::trace!(
                 target: "audit",
-                event = "read",
+                event,
                 node = self.node_id,
                 range = self.range_id,
                 start = %Hex(&read.start),

@@ -12,6 +12,19 @@ use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::lease::Lease;
 
+/// What the replicas of a store have done since it started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RequestCounts {
+    /// Pushes of transactions that are anchored here.
+    pub pushes: u64,
+    /// Recoveries of staging transactions whose coordinators were silent.
+    pub recoveries: u64,
+    /// Batches that were served without the lease.
+    pub follower_reads: u64,
+    /// Those that could not be, and went on to the leaseholder.
+    pub follower_redirects: u64,
+}
+
 /// The holder of a replica: the store. Calls come from application, in log order; none may block.
 #[async_trait]
 pub trait ReplicaEvents: Send + Sync + 'static {
@@ -99,6 +112,12 @@ pub trait ReplicaEvents: Send + Sync + 'static {
 
     /// The holder has remembered that. It serves nothing any more.
     fn condemned(&self, _range_id: u64, _words: &str) {}
+
+    /// The replica was asked for a follower read: the holder is to keep its closed timestamp fresh for a while.
+    fn follower_read_asked(&self, _range_id: u64) {}
+
+    /// Something is to be counted.
+    fn count(&self, _count: fn(&mut RequestCounts)) {}
 
     /// Whether the engine has room for a write. Without, what is committed waits to be applied.
     fn has_room(&self) -> bool {

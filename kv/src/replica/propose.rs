@@ -79,6 +79,7 @@ impl Replica {
         let Some(proposer) = self.proposer.get().cloned() else { return Ok(ProposalOutcome::Rejected) };
         command.proposal = self.random.next_u64();
         command.lease_sequence = held.sequence;
+        command.closed_timestamp = Some(self.closed_timestamp()).filter(|closed| !closed.is_min());
         let bytes = command.encode_to_vec();
         if bytes.len() > COMMAND_LIMIT_BYTES {
             return Err(KvError::too_large(bytes.len(), COMMAND_LIMIT_BYTES));

@@ -25,6 +25,7 @@ impl Replica {
         let is_found = |answer: &Response| answer.kind == Some(ResponseKind::IntentFound(IntentFound { found: true }));
         let committed = found.responses.iter().all(is_found);
         tracing::debug!(range = self.range_id, txn = %txn.id, committed, "a staging transaction is recovered");
+        self.events.count(|counts| counts.recoveries += 1);
         let recorded = send(vec![RequestKind::RecoverTxn(RecoverTxn { txn: txn.clone(), committed }).into()]).await?;
         match recorded.responses.into_iter().next().and_then(|answer| answer.kind) {
             Some(ResponseKind::Record(record)) => Ok(record),

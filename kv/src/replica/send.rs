@@ -39,10 +39,17 @@ pub(super) enum Phase {
 
 /// Where a batch stands in time at this replica.
 #[derive(Clone, Copy, Debug)]
-struct Times {
+pub(super) struct Times {
     read: Timestamp,
     write: Timestamp,
     uncertainty_limit: Timestamp,
+}
+
+impl Times {
+    /// Of a batch without a transaction that names its timestamp.
+    pub fn historical(at: Timestamp) -> Self {
+        Times { read: at, write: at, uncertainty_limit: at }
+    }
 }
 
 /// What one round through the replica came to.
@@ -62,6 +69,7 @@ struct Attempt<'a> {
     floor: Timestamp,
     /// The lease that a former round held.
     held: Option<HeldLease>,
+    cost: Cost,
 }
 
 impl Attempt<'_> {
@@ -103,8 +111,14 @@ impl Replica {
             // Not by way of the lease: once the others are merged, there is no quorum to give one.
             return Err(self.not_leaseholder(0));
         }
+        if batch.header.follower_read
+            && let Some(response) = Box::pin(self.follower_read(batch)).await?
+        {
+            return Ok(response);
+        }
         if let [Request { kind: Some(kind) }] = &batch.requests[..] {
             match kind {
+                RequestKind::PushTxn(_) => self.events.count(|counts| counts.pushes += 1),
                 RequestKind::SplitRange(split) => {
                     let right_range_id = Box::pin(self.split(split)).await?;
                     return Ok(self.plain(ResponseKind::Split(SplitDone { right_range_id })));
@@ -149,20 +163,20 @@ impl Replica {
         batch: &BatchRequest,
         phase: &Mutex<Phase>,
     ) -> Result<BatchResponse, KvError> {
-        let mut batch = std::borrow::Cow::Borrowed(batch);
+        let (mut batch, mut cost) = (std::borrow::Cow::Borrowed(batch), Cost::default());
         loop {
-            let mut attempt = Attempt::default();
+            let mut attempt = Attempt { cost, ..Attempt::default() };
             let rest = loop {
                 match self.round(&batch, &mut attempt, phase).await? {
                     Round::Answer(response) => {
                         self.audit_pushes(&batch, &response);
-                        return Ok(response);
+                        return Ok(BatchResponse { cost: attempt.cost, ..response });
                     }
                     Round::Rest(rest) => break rest,
                     Round::Again => {}
                 }
             };
-            batch = std::borrow::Cow::Owned(rest);
+            (batch, cost) = (std::borrow::Cow::Owned(rest), attempt.cost);
         }
     }
 
@@ -176,7 +190,9 @@ impl Replica {
         times.read = times.read.max(attempt.floor);
         *phase.lock() = Phase::Begun;
         if attempt.trusted_lease().is_none() {
-            self.lease_for(times.read.max(times.write)).await?;
+            let at = times.read.max(times.write);
+            attempt.cost.lease_waits += u32::from(self.lease.lock().serve(at).is_none());
+            self.lease_for(at).await?;
         }
         let view = self.view.read().clone();
         if view.is_closed() {
@@ -216,7 +232,7 @@ impl Replica {
                 self.hlc.absorb(moved).map_err(|error| KvError::invalid(error.to_string()))?;
                 Ok(Round::Again)
             }
-            Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase).await,
+            Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
             Err(refusal) => self.take_in(refusal).map(|()| Round::Again),
         }
     }
@@ -279,7 +295,7 @@ impl Replica {
     }
 
     /// Evaluates a batch, a long one where it delays no other task.
-    async fn evaluate_fairly(&self, batch: &BatchRequest, times: Times) -> Result<Evaluated, Refusal> {
+    pub(super) async fn evaluate_fairly(&self, batch: &BatchRequest, times: Times) -> Result<Evaluated, Refusal> {
         if batch.requests.len() <= EVALUATED_INLINE {
             return self.evaluate(batch, times);
         }
@@ -318,6 +334,7 @@ impl Replica {
         held: HeldLease,
         guard: LatchGuard,
         phase: &Mutex<Phase>,
+        cost: &mut Cost,
     ) -> Result<Round, KvError> {
         // Absorbed before the lease is looked at, as on arrival: evaluation may have moved up.
         self.hlc.absorb(evaluated.final_timestamp).map_err(|error| KvError::invalid(error.to_string()))?;
@@ -329,6 +346,7 @@ impl Replica {
             self.lease_for(evaluated.final_timestamp).await?;
             return Ok(Round::Again);
         }
+        evaluated.oldest_write.into_iter().for_each(|written| self.check_not_closed(written));
         self.audit(batch, &evaluated, held);
         self.concurrency.note_reads(&evaluated.reads);
         if let (Some(txn), false) = (&batch.header.txn, evaluated.locks.is_empty()) {
@@ -346,6 +364,8 @@ impl Replica {
             }
             Some(command) => {
                 *phase.lock() = Phase::Proposed;
+                cost.consensus_rounds += 1;
+                cost.log_syncs += self.view.read().descriptor.voters().count() as u32 / 2 + 1;
                 self.propose(command, held, guard, lock_updates).await?
             }
         };
@@ -375,11 +395,7 @@ impl Replica {
                 let now = self.clock_now()?;
                 Times { read: now, write: now, uncertainty_limit: self.hlc.uncertainty_limit() }
             }
-            None => Times {
-                read: header.read_timestamp,
-                write: header.read_timestamp,
-                uncertainty_limit: header.read_timestamp,
-            },
+            None => Times::historical(header.read_timestamp),
         })
     }
 

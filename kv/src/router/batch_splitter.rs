@@ -20,8 +20,8 @@ use futures::stream::FuturesOrdered;
 use super::request_state::RequestState;
 use super::{Router, spans};
 use crate::api::{
-    BatchRequest, BatchResponse, KvError, LockStrength, NotBegun, Request, RequestKind, Response, ResponseKind, Rows,
-    Scan, Sender, Span,
+    BatchRequest, BatchResponse, Cost, KvError, LockStrength, NotBegun, Request, RequestKind, Response, ResponseKind,
+    Rows, Scan, Sender, Span,
 };
 use crate::descriptor::RangeDescriptor;
 
@@ -90,8 +90,9 @@ async fn send_unlimited(
     let (mut whole, shares) = (Merge::new(batch), shares.into_values().collect::<Vec<_>>());
     for some in shares.chunks(RANGES_AT_ONCE) {
         let calls = some.iter().map(|share| route_again(router, share.batch.clone(), state));
+        let begun = whole.whole.cost;
         for (share, answer) in some.iter().zip(futures::future::join_all(calls).await) {
-            whole.add(&share.origins, answer?)?;
+            whole.add(&share.origins, begun, answer?)?;
         }
         state.renew();
     }
@@ -157,11 +158,11 @@ impl<'b> Merge<'b> {
         Merge { batch, parts: vec![Vec::new(); batch.requests.len()], whole }
     }
 
-    fn add(&mut self, origins: &[usize], answer: BatchResponse) -> Result<(), KvError> {
+    fn add(&mut self, origins: &[usize], begun: Cost, answer: BatchResponse) -> Result<(), KvError> {
         if answer.responses.len() != origins.len() {
             return Err(KvError::invalid("a range answered more or fewer requests than it was asked"));
         }
-        note(&mut self.whole, &answer);
+        note(&mut self.whole, begun, &answer);
         for (origin, response) in origins.iter().zip(answer.responses) {
             let Some(kind) = response.kind else { return Err(KvError::invalid("a response of an unknown kind")) };
             self.parts[*origin].push(kind);
@@ -180,8 +181,9 @@ impl<'b> Merge<'b> {
     }
 }
 
-/// Takes over what one answer says about the batch as a whole.
-fn note(whole: &mut BatchResponse, answer: &BatchResponse) {
+/// Takes over what one answer says about the batch as a whole. It was asked for when the whole had cost `begun`.
+fn note(whole: &mut BatchResponse, begun: Cost, answer: &BatchResponse) {
+    whole.cost.add(begun, answer.cost);
     whole.write_timestamp = whole.write_timestamp.max(answer.write_timestamp);
     whole.observed_timestamp = whole.observed_timestamp.max(answer.observed_timestamp);
     for range in &answer.ranges {
@@ -267,7 +269,8 @@ async fn send_limited(router: &Router, batch: &BatchRequest, state: &RequestStat
         } else if let Some(scan) = spans::scan_of(request) {
             ResponseKind::Rows(scan_limited(router, batch, scan, &mut budget, &mut whole, state).await?)
         } else {
-            take(route_again(router, budget.batch(batch, request.clone()), state).await?, &mut whole, state)?
+            let answer = route_again(router, budget.batch(batch, request.clone()), state).await?;
+            take(answer, whole.cost, &mut whole, state)?
         };
         if !matches!(kind, ResponseKind::Rows(_)) {
             budget.spend(&kind);
@@ -296,9 +299,10 @@ async fn scan_limited(
             if at == 0 { route_again(router, batch, state) } else { read_ahead(router, batch, state) }
         };
         let mut answers: FuturesOrdered<_> = pieces.iter().enumerate().map(ask).collect();
+        let begun = whole.cost;
         for (at, piece) in pieces.iter().enumerate() {
             let answer = match answers.next().await {
-                Some(Ok(answer)) => take(answer, whole, state)?,
+                Some(Ok(answer)) => take(answer, begun, whole, state)?,
                 Some(Err(error)) if at == 0 => return Err(error),
                 _ => break,
             };
@@ -370,9 +374,14 @@ fn read_ahead<'r>(
 }
 
 /// The answer to one request by itself.
-fn take(answer: BatchResponse, whole: &mut BatchResponse, state: &RequestState) -> Result<ResponseKind, KvError> {
+fn take(
+    answer: BatchResponse,
+    begun: Cost,
+    whole: &mut BatchResponse,
+    state: &RequestState,
+) -> Result<ResponseKind, KvError> {
     state.renew();
-    note(whole, &answer);
+    note(whole, begun, &answer);
     let response: Option<Response> = answer.responses.into_iter().next();
     response.and_then(|response| response.kind).ok_or_else(|| KvError::invalid("a range gave no answer"))
 }

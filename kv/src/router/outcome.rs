@@ -100,5 +100,6 @@ pub(super) fn committed_before(
         observed_timestamp: commit_timestamp,
         ranges,
         read_timestamp: batch.header.txn.as_ref().map_or(batch.header.read_timestamp, |txn| txn.read_timestamp),
+        ..BatchResponse::default()
     })
 }

@@ -12,7 +12,7 @@ use super::circuit_breaker::Approach;
 use super::outcome::{self, commit_of};
 use super::request_state::{Backoff, RequestState};
 use super::{GRACE, Routed, Router, spans};
-use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
+use crate::api::{BatchHeader, BatchRequest, BatchResponse, KvError, error_detail};
 use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
@@ -43,14 +43,16 @@ enum Verdict {
 }
 
 impl Router {
-    /// Sends a batch that lies in one range to that range's leaseholder, wherever it has gone.
+    /// Sends a batch that lies in one range to that range's leaseholder, wherever it has gone; a read of the past to its nearest
+    /// replica first.
     pub(super) async fn send_to_range(
         &self,
         mut range: CachedRange,
         batch: &mut BatchRequest,
         state: &RequestState,
     ) -> Result<BatchResponse, Routed> {
-        let mut backoff = Backoff::new();
+        let (mut backoff, mut nearest) = (Backoff::new(), self.nearest_follower(&range, &batch.header));
+        let mut network_rounds = 0;
         loop {
             state.enter(&range.descriptor);
             batch.header.range_id = range.descriptor.range_id;
@@ -58,20 +60,24 @@ impl Router {
             let mut hint = range.leaseholder;
             let mut nodes: Option<std::vec::IntoIter<u64>> = None;
             let mut hints = 0;
-            while let Some(node) =
-                hint.take().or_else(|| nodes.get_or_insert_with(|| self.order_of(&range).into_iter()).next())
+            while let Some(node) = nearest
+                .or_else(|| hint.take())
+                .or_else(|| nodes.get_or_insert_with(|| self.order_of(&range).into_iter()).next())
             {
+                batch.header.follower_read = nearest.take().is_some();
+                network_rounds += u32::from(node != self.transport.node_id().0);
                 batch.header.timeout_ms = state.remaining_ms();
                 match self.try_node(node, &range, batch, state).await {
-                    Verdict::Answer(response) => {
-                        if range.leaseholder != Some(node) {
+                    Verdict::Answer(mut response) => {
+                        response.cost.network_rounds = network_rounds;
+                        if range.leaseholder != Some(node) && response.cost.follower_reads == 0 {
                             self.cache.lock().set_leaseholder(&range.descriptor, Some(node));
                         }
                         return Ok(response);
                     }
                     Verdict::Elsewhere(holder) if hints < HINTS => {
                         hints += 1;
-                        hint = holder.filter(|holder| *holder != node);
+                        hint = holder.filter(|holder| *holder != node).or(hint);
                     }
                     Verdict::Elsewhere(_) => {}
                     Verdict::Replan => return Err(Routed::Replan),
@@ -81,6 +87,24 @@ impl Router {
             backoff.pause().await;
             range = Box::pin(self.relearn(&range, state)).await?;
         }
+    }
+
+    /// The nearest replica, for a read so far in the past that its timestamp may be closed: the leaseholder where none is nearer.
+    fn nearest_follower(&self, range: &CachedRange, header: &BatchHeader) -> Option<u64> {
+        let oldest = header.min_timestamp.unwrap_or(header.read_timestamp);
+        if !header.historical || oldest > self.settings.closable(self.hlc.interval()) {
+            return None;
+        }
+        let own = self.transport.node_id().0;
+        let nodes = range.descriptor.voters().chain(range.descriptor.non_voters()).map(|replica| replica.node_id);
+        nodes.min_by_key(|node| {
+            (
+                *node != own,
+                !self.registry.is_live(*node),
+                self.registry.distance(*node),
+                range.leaseholder != Some(*node),
+            )
+        })
     }
 
     /// The nodes to ask beside who answered last, best first: this node, those that live, the rest; non-voters last.

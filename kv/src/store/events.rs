@@ -18,7 +18,7 @@ use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::lease::Lease;
-use crate::replica::{Proposer, Replica, ReplicaEvents};
+use crate::replica::{Proposer, Replica, ReplicaEvents, RequestCounts};
 
 #[async_trait]
 impl ReplicaEvents for Store {
@@ -142,6 +142,14 @@ impl ReplicaEvents for Store {
             let _ = store.sync_engine().await;
             store.failure.tell(|| words);
         });
+    }
+
+    fn follower_read_asked(&self, range_id: u64) {
+        self.note_follower_read(range_id);
+    }
+
+    fn count(&self, count: fn(&mut RequestCounts)) {
+        count(&mut self.counts.lock());
     }
 
     fn has_room(&self) -> bool {

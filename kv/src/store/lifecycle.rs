@@ -77,6 +77,8 @@ impl Store {
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),
             sending: Sending::new(),
             newborn: Newborn::default(),
+            follower_reads: Default::default(),
+            counts: Default::default(),
             parts,
             held: RwLock::new(BTreeMap::new()),
             awake: RwLock::default(),

@@ -3,6 +3,7 @@
 mod locks;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,6 +51,8 @@ struct Pins {
     open: BTreeMap<u64, Use>,
     /// When the catalog in force was last seen to be the newest.
     read_at: Timestamp,
+    /// When it was first seen to be. Versions only rise, so it was the newest at all times in between.
+    first_read_at: Timestamp,
     /// The end of the lease in force. One that was renewed too late is another lease: those who began under the former keep that.
     expiration: Expiration,
 }
@@ -70,10 +73,16 @@ pub struct Pin {
     /// The tables noted already, so that the shared list is not locked again for them.
     noted: Vec<u32>,
     read_at: Timestamp,
+    first_read_at: Timestamp,
     expiration: Expiration,
 }
 
 impl Pin {
+    /// The times at which its catalog is known to have been the newest.
+    pub fn known_current(&self) -> RangeInclusive<Timestamp> {
+        self.first_read_at..=self.read_at
+    }
+
     /// Whether the transaction has used a table.
     pub fn has_used(&self, table: u32) -> bool {
         self.noted.contains(&table)
@@ -175,8 +184,8 @@ impl CatalogManager {
         let id = pins.next;
         pins.next += 1;
         pins.open.insert(id, Use { version: catalog.version, snapshot: None, tables: Vec::new(), by: by.clone() });
-        let (read_at, expiration) = (pins.read_at, pins.expiration.clone());
-        (catalog, Pin { manager: self.clone(), id, noted: Vec::new(), read_at, expiration })
+        let (read_at, first_read_at, expiration) = (pins.read_at, pins.first_read_at, pins.expiration.clone());
+        (catalog, Pin { manager: self.clone(), id, noted: Vec::new(), read_at, first_read_at, expiration })
     }
 
     /// The lowest timestamp at which a running transaction may read.
@@ -292,8 +301,10 @@ impl CatalogManager {
         let version = catalog.version;
         {
             let mut pins = self.pins.lock();
-            self.current.store(catalog);
             pins.read_at = transaction.read_timestamp();
+            if self.current.swap(catalog).version != version {
+                pins.first_read_at = pins.read_at;
+            }
         }
         self.changed.send_if_modified(|told| std::mem::replace(told, version) != version);
         transaction.commit().await?;

@@ -49,6 +49,8 @@ pub struct SessionBase {
     pub random: clock::Random,
     /// Where hidden row IDs come from.
     pub row_ids: Arc<RowIds>,
+    /// How far back a read must lie for followers to serve it.
+    pub follower_read_delay: std::time::Duration,
 }
 
 /// Settings that functions of a query ask to be changed: name, value, and whether only until the transaction ends.

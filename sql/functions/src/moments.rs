@@ -47,6 +47,11 @@ fn clocks(r: &mut Registry) {
         Ok(Datum::TimestampTz(begun.unwrap_or(i64::MIN).max(call.settings().transaction_micros)))
     })
     .stable();
+    r.strict("follower_read_timestamp", &[], TimestampTz, |call, _| {
+        let delay_micros = i64::try_from(call.context.session.follower_read_delay.as_micros()).unwrap_or(i64::MAX);
+        Ok(Datum::TimestampTz(call.settings().transaction_micros.saturating_sub(delay_micros)))
+    })
+    .stable();
     r.strict("localtimestamp", &[], Timestamp, |call, _| {
         Ok(Datum::Timestamp(local(call, call.settings().transaction_micros)))
     })

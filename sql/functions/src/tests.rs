@@ -22,6 +22,7 @@ fn functions_give_what_postgres_gives() {
         settings: [].into(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(sql_context::RowIds::new(1, 0)),
+        follower_read_delay: std::time::Duration::ZERO,
         timeouts: sql_context::Timeouts::default(),
         asked_settings: sql_context::AskedSettings::default(),
     };

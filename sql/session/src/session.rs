@@ -246,7 +246,7 @@ impl Session {
             self.notices.push(Notice { severity: "NOTICE", error: SqlError::new(code::NAME_TOO_LONG, message) });
         }
         if !statement.begins_transaction() && !statement.sets_transaction() {
-            self.adopt_as_of(statement).await?;
+            self.adopt_as_of(statement, None).await?;
             if self.open.as_of.is_some() && !statement.ends_transaction() && !statement.is_about_session() {
                 // The tables are those of that time.
                 self.handle().await?;

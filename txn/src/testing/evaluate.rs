@@ -79,6 +79,7 @@ impl Ranges {
             write_timestamp: progress.write_timestamp,
             observed_timestamp: progress.observed,
             ranges: progress.ranges,
+            ..BatchResponse::default()
         })
     }
 

@@ -136,7 +136,8 @@ impl Runner {
             Some(other) => return Err(format!("no level {other}").into()),
         };
         let lock_timeout = Some(Duration::ZERO);
-        let transaction = self.database.begin(TxnOptions { as_of, relaxed, lock_timeout, priority: 0, isolation })?;
+        let options = TxnOptions { as_of, relaxed, lock_timeout, isolation, ..TxnOptions::default() };
+        let transaction = self.database.begin(options)?;
         let told = format!("reads at {}\n", ms(transaction.read_timestamp()));
         self.open.insert(name.into(), Open { transaction, mark: None, savepoints: BTreeMap::new() });
         Ok(told)

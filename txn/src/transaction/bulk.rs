@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use clock::Timestamp;
 use kv::api::{BatchResponse, KvError, Put, Request, RequestKind, TxnMeta};
 use tokio::task::JoinHandle;
 
@@ -87,6 +88,20 @@ impl Transaction {
             self.bulk.busy.store(false, Ordering::Release);
         }
         self.catch_up().await
+    }
+
+    /// Puts the commit of a load above every timestamp that was closed before its last row was written. The rows may lie below one:
+    ///
+    /// ```text
+    ///   begins at 5 ─▶ 10 is closed ─▶ a row is loaded at 5 ─▶ commits at 5 ─▶ a follower that lacks the row reads the table at 8
+    /// ```
+    pub(super) fn rise_above_closed(&self) {
+        let mut state = self.state.lock();
+        if state.loaded {
+            let latest = Timestamp::new(self.gateway.hlc.interval().latest_ns, 1);
+            let open = latest.minus(self.gateway.settings.closed_timestamp_lag);
+            state.meta.write_timestamp = state.meta.write_timestamp.max(open);
+        }
     }
 
     fn send_batch(&self, load: &mut Load) -> Result<(), Error> {

@@ -14,10 +14,12 @@
 mod ambiguous_commit;
 mod parallel_commit;
 
+use std::time::Duration;
+
 use clock::mutation::{self, Mutant};
 use clock::{HlcError, Timestamp};
 use kv::api::{
-    BatchHeader, BatchResponse, EndTxn, KvError, Request, RequestKind, ResponseKind, RetryReason, TxnStatus,
+    BatchHeader, BatchResponse, Cost, EndTxn, KvError, Request, RequestKind, ResponseKind, RetryReason, TxnStatus,
 };
 
 use super::refresh::Attempts;
@@ -39,6 +41,10 @@ pub struct CommitOutcome {
     pub ranges: Vec<u64>,
     /// [`Transaction::rounds`], those of the commit included.
     pub rounds: u32,
+    /// [`Transaction::cost`], likewise.
+    pub cost: Cost,
+    /// How long it waited for the clock, beyond what the ranges took.
+    pub commit_wait: Duration,
 }
 
 /// How the record ended.
@@ -95,11 +101,10 @@ impl Transaction {
         match self.try_commit().await {
             Ok(outcome) => {
                 self.wait_for_release().await;
-                if let Err(fenced) = self.wait_for_effect().await {
-                    return Err(Error::Ambiguous(format!("it cannot be said yet that it did: {fenced}")));
-                }
+                let unknown = |fenced| Error::Ambiguous(format!("it cannot be said yet that it did: {fenced}"));
+                let commit_wait = self.wait_for_effect().await.map_err(unknown)?;
                 self.audit_acknowledgement();
-                Ok(outcome)
+                Ok(CommitOutcome { commit_wait, ..outcome })
             }
             Err(error) => {
                 let error = match error {
@@ -107,6 +112,7 @@ impl Transaction {
                     other => other,
                 };
                 let phase = if matches!(error, Error::Ambiguous(_)) { Phase::Unknown } else { Phase::RolledBack };
+                self.state.lock().failure = Some(error.clone());
                 self.end(phase, Ending::RollBack);
                 self.wait_for_release().await;
                 // What failed promises nothing that a wrong clock could break.
@@ -132,6 +138,7 @@ impl Transaction {
             self.deadline().await?;
             return Ok(self.commit_reads());
         }
+        self.rise_above_closed();
         self.catch_up().await?;
         let in_one = if spilled { None } else { self.one_phase().await? };
         let committed = match in_one {
@@ -156,6 +163,7 @@ impl Transaction {
             }
             state.ranges.clone()
         };
+        self.count_commit(committed);
         let ending = if committed.is_implicit { Ending::Staged } else { Ending::Committed };
         self.end(Phase::Committed, ending(committed.timestamp));
         Ok(CommitOutcome {
@@ -164,7 +172,18 @@ impl Transaction {
             wrote: true,
             ranges,
             rounds: self.rounds(),
+            cost: self.cost(),
+            commit_wait: Duration::ZERO,
         })
+    }
+
+    fn count_commit(&self, committed: Committed) {
+        let mut counts = self.gateway.counts.lock();
+        match committed {
+            Committed { one_phase: true, .. } => counts.one_phase_commits += 1,
+            Committed { is_implicit: true, .. } => counts.parallel_commits += 1,
+            Committed { .. } => counts.two_phase_commits += 1,
+        }
     }
 
     /// Nothing was written: the reads hold at the snapshot, and that is all there is to it.
@@ -181,6 +200,8 @@ impl Transaction {
                 wrote: state.loaded,
                 ranges: state.ranges.clone(),
                 rounds: self.rounds(),
+                cost: self.cost(),
+                commit_wait: Duration::ZERO,
             }
         };
         self.end(Phase::Committed, Ending::RollBack);
@@ -301,6 +322,9 @@ impl Transaction {
             state.phase = phase;
             state.buffer = crate::buffer::WriteBuffer::default();
             state.forget_reads();
+            if let Some(Error::Retry(conflict) | Error::Deadlock(conflict)) = &state.failure {
+                *self.gateway.counts.lock().restarts.entry(conflict.reason.word()).or_default() += 1;
+            }
             state.take_leftovers()
         };
         self.gateway.heartbeats.remove(leftovers.meta.id);
@@ -325,16 +349,22 @@ impl Transaction {
         }
     }
 
-    /// Commit wait. Having found nothing is an answer too, which a fenced clock must not give.
-    pub(super) async fn wait_for_effect(&self) -> Result<(), HlcError> {
+    /// Commit wait; answers how much was left of it. Having found nothing is an answer too, which a fenced clock must not give.
+    pub(super) async fn wait_for_effect(&self) -> Result<Duration, HlcError> {
         let (effect, relaxed) = {
             let state = self.state.lock();
             (state.observed, state.meta.relaxed)
         };
-        if !relaxed && !mutation::is(Mutant::NoCommitWait) {
-            self.gateway.hlc.wait_until_past(effect).await?;
+        if relaxed || mutation::is(Mutant::NoCommitWait) {
+            return Ok(Duration::ZERO);
         }
-        Ok(())
+        let left = self.gateway.hlc.wait_until_past(effect).await?;
+        if !left.is_zero() {
+            let mut counts = self.gateway.counts.lock();
+            counts.commit_waits += 1;
+            counts.commit_wait_time += left;
+        }
+        Ok(left)
     }
 }
 

@@ -60,6 +60,7 @@ impl Transaction {
             KvError::WriteTooOld(detail) => Conflict::new(RetryReason::WriteTooOld, detail),
             KvError::Uncertain(detail) => Conflict::new(RetryReason::Uncertain, detail),
             KvError::CommitPushed(detail) => Conflict::new(RetryReason::CommitPushed, detail),
+            KvError::NotClosed(_) => return self.state.lock().give_up_snapshot(error),
             // Reads and intents may be sent twice. A commit's ambiguity never comes here.
             KvError::Ambiguous(_) if attempts.lost < MAX_LOST_ANSWERS => return Ok(()),
             KvError::Ambiguous(detail) => return Err(unanswered(detail).into()),
@@ -157,6 +158,7 @@ impl Transaction {
         loop {
             match self.send(self.gateway.header(Some(meta.clone())), requests.clone()).await {
                 Ok(response) => {
+                    self.gateway.counts.lock().refreshes += 1;
                     self.state.lock().absorb(&response);
                     return Ok(());
                 }
@@ -166,7 +168,11 @@ impl Transaction {
                         return Err(unanswered(detail));
                     }
                 }
-                Err(error) => return Err(error),
+                Err(error) => {
+                    self.gateway.counts.lock().failed_refreshes +=
+                        u64::from(matches!(error, KvError::RefreshFailed(_)));
+                    return Err(error);
+                }
             }
         }
     }
@@ -196,6 +202,14 @@ impl Conflict {
 }
 
 impl State {
+    /// Fails for the sake of an older snapshot, unless it has been told meanwhile to keep this one.
+    fn give_up_snapshot(&mut self, not_closed: KvError) -> Result<(), Error> {
+        if self.min_timestamp.is_none() {
+            return Ok(());
+        }
+        Err(self.failure.get_or_insert(not_closed.into()).clone())
+    }
+
     /// `None` when the snapshot has moved far enough since.
     fn plan_move(&mut self, conflict: &Conflict, moves: u64) -> Option<Move> {
         self.observed = self.observed.max(conflict.timestamp);

@@ -30,27 +30,28 @@ impl Invariant for ReadProtected {
     }
 
     fn end(&mut self, sample: &Sample) -> Result<(), String> {
-        for read in std::mem::take(&mut self.reads) {
-            let Some((rows, checksum)) = read_again(sample, &read, read.at) else { continue };
-            let answered = (read.rows, read.checksum);
-            // Its own transaction may have committed at the very timestamp it read at, and nobody else. What was before is
-            // gone if the threshold has come to that very timestamp, which the transaction protected.
-            let differs = |again| again != answered;
-            if differs((rows, checksum)) && read_again(sample, &read, before(read.at)).is_some_and(differs) {
-                return Err(format!(
-                    "node {} answered a read of {}..{} in range {} at {} with {} rows; read again it has {rows} rows, \
-                     or others",
-                    read.node,
-                    read.start.escape_ascii(),
-                    read.end.escape_ascii(),
-                    read.range,
-                    read.at,
-                    read.rows
-                ));
-            }
-        }
-        Ok(())
+        self.reads.drain(..).try_for_each(|read| check_again(sample, &read))
     }
+}
+
+/// Whether a read has answered what the stores hold at its timestamp.
+pub(super) fn check_again(sample: &Sample, read: &Read) -> Result<(), String> {
+    let Some((rows, checksum)) = read_again(sample, read, read.at) else { return Ok(()) };
+    // Its own transaction may have committed at the very timestamp it read at, and nobody else. What was before is
+    // gone if the threshold has come to that very timestamp, which the transaction protected.
+    let differs = |again| again != (read.rows, read.checksum);
+    if differs((rows, checksum)) && read_again(sample, read, before(read.at)).is_some_and(differs) {
+        return Err(format!(
+            "node {} answered a read of {}..{} in range {} at {} with {} rows; read again it has {rows} rows, or others",
+            read.node,
+            read.start.escape_ascii(),
+            read.end.escape_ascii(),
+            read.range,
+            read.at,
+            read.rows
+        ));
+    }
+    Ok(())
 }
 
 /// Rows and checksum now; `None` when that cannot be known: something is in the way, or was collected as garbage.

@@ -115,6 +115,22 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
     }
     if !options.plain {
         make_smaller(options, settings);
+        close_timestamps(options, settings);
+    }
+}
+
+/// In some runs followers are read at, and timestamps are closed so close behind the present that writes are still under way there.
+fn close_timestamps(options: &RunOptions, settings: &mut SimSettings) {
+    let random = Random::from_seed(options.seed).fork("closed timestamps");
+    let one_of = |choices: &[u64]| choices[usize::try_from(random.range(0, choices.len() as u64)).unwrap_or(0)];
+    // Indexes that are being built are not for anybody to read.
+    if options.workload != "ddl" && random.chance(0.4) {
+        let lag_ms = one_of(&[20, 20, 200, 3_000]);
+        settings.follower_reads = true;
+        settings.kv.closed_timestamp_lag_ms = lag_ms;
+        settings.kv.closed_timestamp_interval_ms = one_of(&[20, 50, 200]);
+        settings.kv.follower_reads_idle_ms = 1_500;
+        settings.transactions.closed_timestamp_lag = Duration::from_millis(lag_ms);
     }
 }
 

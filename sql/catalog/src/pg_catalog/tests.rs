@@ -116,6 +116,7 @@ fn context() -> Context {
         settings: [("server_version".to_owned(), "15.0".to_owned())].into(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(RowIds::new(1, 0)),
+        follower_read_delay: std::time::Duration::ZERO,
         timeouts: sql_context::Timeouts::default(),
         asked_settings: sql_context::AskedSettings::default(),
     };

@@ -4,22 +4,28 @@
 //!   SELECT … AS OF SYSTEM TIME '-10s'              the implicit transaction of the statement reads there
 //!   BEGIN AS OF SYSTEM TIME '2026-01-01 12:00'     so does every statement up to COMMIT
 //!   SET TRANSACTION AS OF SYSTEM TIME …            likewise, before the first statement
+//!   … AS OF SYSTEM TIME follower_read_timestamp()  far enough back for the nearest replica to serve it
+//!   … AS OF SYSTEM TIME with_max_staleness('10s')  as new as the nearest replicas have it, and no older than that; or with_min_timestamp(…)
 //! ```
 //!
 //! The time is an expression without columns: a time, an interval counted from now, or nanoseconds since 1970, perhaps with a
 //! logical part (`1580361670629466905.0000000001`). The tables are those of that time, too. Nothing is locked, and nothing can be
 //! written. The syntax is CockroachDB's; PostgreSQL has none.
+//!
+//! A statement of bounded staleness begins at the present. A follower that is not that far says how far it is, and the statement begins
+//! anew there, as long as no row has left. So only the ranges that it reads have a say, and all are read at one timestamp.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use sql_bind::Binder;
-use sql_bind::tree::EvalContext;
+use sql_bind::tree::{EvalContext, Expr};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
-use sql_types::{CastContext, Datum, Interval, PgType, add_interval, cast, interval, parse_text};
+use sql_types::{CastContext, Datum, PgType, add_interval, cast, interval, parse_text};
 use sqlparser::ast;
-use txn::Timestamp;
+use txn::{RetryReason, Timestamp};
 
 use super::Session;
 
@@ -29,16 +35,80 @@ pub(super) struct AsOf {
     asked: String,
     /// What that came to.
     pub timestamp: Timestamp,
+    /// With bounded staleness, how old it may get.
+    bound: Option<Timestamp>,
+    /// How often it has gone back for that.
+    steps: u32,
+}
+
+/// How often a statement of bounded staleness begins anew. Ranges that are further behind still are read at their leaseholders.
+const STEPS_MAX: u32 = 8;
+
+/// What the expression of the clause tells.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// The time to read at.
+    Exact,
+    /// The oldest that will do.
+    MinTimestamp,
+    /// How long ago that is.
+    MaxStaleness,
+}
+
+impl AsOf {
+    /// Whether any timestamp within a bound will do.
+    pub fn is_bounded(&self) -> bool {
+        self.bound.is_some()
+    }
+
+    /// How far a follower may still send it back.
+    pub fn min_timestamp(&self) -> Option<Timestamp> {
+        self.bound.filter(|_| self.steps < STEPS_MAX)
+    }
+}
+
+/// Binds the expression of the clause; of a function of bounded staleness, its argument.
+pub(super) fn bind(asked: &ast::Expr, binder: &mut Binder<'_>) -> Result<(Form, Expr), SqlError> {
+    if let ast::Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) = asked
+        && let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] = &list.args[..]
+    {
+        let form = match name.to_string().to_lowercase().as_str() {
+            "with_min_timestamp" => Some((Form::MinTimestamp, PgType::TimestampTz)),
+            "with_max_staleness" => Some((Form::MaxStaleness, PgType::Interval)),
+            _ => None,
+        };
+        if let Some((form, ty)) = form {
+            let argument = binder.bind(argument)?;
+            return Ok((form, binder.assign_to(argument, &ty.into(), || format!("argument of {name}"))?));
+        }
+    }
+    Ok((Form::Exact, binder.bind_resolved(asked)?))
 }
 
 impl Session {
-    /// Takes in when the statement wants to read, before it is planned or executed.
+    /// Takes in when the statement wants to read, before it is planned or executed. The types and values of its parameters are there
+    /// when it is executed; a time that depends on them waits until then, and the statement is described by the tables of the present.
     ///
     /// # Errors
     /// 22023 for what is no time, or lies ahead; 25001 when the transaction has begun already.
-    pub(super) async fn adopt_as_of(&mut self, statement: &Statement) -> Result<(), SqlError> {
+    pub(super) async fn adopt_as_of(
+        &mut self,
+        statement: &Statement,
+        params: Option<(&[PgType], &[Datum])>,
+    ) -> Result<(), SqlError> {
         let Some(asked) = &statement.as_of else { return Ok(()) };
-        let text = asked.to_string();
+        let mut text = asked.to_string();
+        let numbers = parameters_of(asked);
+        if params.is_none() && !numbers.is_empty() {
+            return Ok(());
+        }
+        let ((types, values), view) = (params.unwrap_or_default(), self.view());
+        for (number, (ty, value)) in (1..).zip(types.iter().zip(values)).filter(|(number, _)| numbers.contains(number))
+        {
+            let value =
+                if value.is_null() { "NULL".to_owned() } else { sql_types::to_text(value, *ty, -1, &view.types) };
+            text = format!("{text}, with ${number} = {value},");
+        }
         if self.open.as_of.as_ref().is_some_and(|known| known.asked == text) {
             return Ok(());
         }
@@ -50,44 +120,80 @@ impl Session {
             )
             .hint("In a transaction block, use BEGIN AS OF SYSTEM TIME."));
         }
-        let timestamp = self.past_timestamp(asked, statement)?;
+        let (form, timestamp) = self.past_timestamp(statement, asked, &text, (types, values))?;
+        if form != Form::Exact && of_transaction {
+            let error = SqlError::unsupported("bounded staleness for a transaction block");
+            return Err(error.hint("Give it to a single statement, or use follower_read_timestamp()."));
+        }
         let now = self.shared.database.now()?;
         if timestamp > now {
             return Err(invalid(&text).detail("It lies in the future."));
         }
         let handle = self.open.handle.take();
         self.discard(handle).await;
-        self.open.as_of = Some(AsOf { asked: text, timestamp });
+        let (timestamp, bound) = if form == Form::Exact { (timestamp, None) } else { (now, Some(timestamp)) };
+        self.open.as_of = Some(AsOf { asked: text, timestamp, bound, steps: 0 });
         self.open.read_only = Some(true);
         Ok(())
     }
 
-    fn past_timestamp(&self, asked: &ast::Expr, statement: &Statement) -> Result<Timestamp, SqlError> {
+    /// Goes back to the snapshot that a follower has offered, if that is what the error is about. REQUIRES: no transaction proper is open.
+    pub(super) fn take_older_snapshot(&mut self, error: &SqlError) -> bool {
+        let offer = error.conflict.as_ref().filter(|conflict| conflict.reason == RetryReason::NotClosed);
+        let Some((as_of, offer)) = self.open.as_of.as_mut().zip(offer) else { return false };
+        (as_of.timestamp, as_of.steps) = (offer.timestamp, as_of.steps + 1);
+        true
+    }
+
+    /// Before a statement's first rows leave: its snapshot is what it is.
+    ///
+    /// # Errors
+    /// When a follower has offered an older one just before.
+    pub(super) fn keep_snapshot(&self) -> Result<(), SqlError> {
+        match (&self.open.as_of, &self.open.handle) {
+            (Some(as_of), Some(handle)) if as_of.is_bounded() => Ok(handle.transaction.keep_snapshot()?),
+            _ => Ok(()),
+        }
+    }
+
+    fn past_timestamp(
+        &self,
+        statement: &Statement,
+        asked: &ast::Expr,
+        text: &str,
+        (types, params): (&[PgType], &[Datum]),
+    ) -> Result<(Form, Timestamp), SqlError> {
         let (catalog, view) = (self.shared.manager.current(), self.view());
         let now_micros = i64::try_from(self.shared.database.now()?.wall_ns / 1_000).unwrap_or(i64::MAX);
         let mut view = (*view).clone();
         view.types.transaction_micros = now_micros;
         let view = Arc::new(view);
         let context = FunctionContext { catalog: &catalog, session: &view };
-        let bound = Binder::new(context, &statement.text, &[]).bind(asked)?;
-        let value = bound.eval(&EvalContext::new(context))?;
-        let wrong = || invalid(&asked.to_string());
+        let given: Vec<_> = types.iter().copied().map(Some).collect();
+        let (form, bound) = bind(asked, &mut Binder::new(context, &statement.text, &given))?;
+        let value = bound.eval(&EvalContext { params, ..EvalContext::new(context) })?;
+        let wrong = || invalid(text);
         let of_micros = |micros: i64| {
             let wall_ns = u64::try_from(micros).ok().and_then(|micros| micros.checked_mul(1_000));
             wall_ns.map(|wall_ns| Timestamp::new(wall_ns, 0)).ok_or_else(wrong)
         };
-        match value {
+        let timestamp = match value {
+            Datum::Interval(age) if form == Form::MaxStaleness => {
+                // Older than the epoch is as good as any age.
+                let age_micros = add_interval(now_micros, age)?.saturating_sub(now_micros);
+                of_micros(now_micros.saturating_sub(age_micros).max(0))
+            }
             Datum::Text(text) => {
                 if let Ok(Datum::TimestampTz(micros)) = parse_text(&text, PgType::TimestampTz, -1, &view.types) {
-                    return of_micros(micros);
+                    return Ok((form, of_micros(micros)?));
                 }
                 match (of_decimal(&text), interval::parse(&text, -1)) {
                     (Some(timestamp), _) => Ok(timestamp),
-                    (None, Ok(back)) => of_micros(back_from(now_micros, back)?),
+                    (None, Ok(back)) => of_micros(add_interval(now_micros, back)?),
                     (None, Err(_)) => Err(wrong()),
                 }
             }
-            Datum::Interval(back) => of_micros(back_from(now_micros, back)?),
+            Datum::Interval(back) => of_micros(add_interval(now_micros, back)?),
             Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_) => {
                 let text = sql_types::to_text(&value, bound.ty.base, -1, &view.types);
                 of_decimal(&text).ok_or_else(wrong)
@@ -97,12 +203,21 @@ impl Session {
                 Datum::TimestampTz(micros) => of_micros(micros),
                 _ => Err(wrong()),
             },
-        }
+        };
+        Ok((form, timestamp?))
     }
 }
 
-fn back_from(now_micros: i64, back: Interval) -> Result<i64, SqlError> {
-    add_interval(now_micros, back)
+/// The numbers of the parameters that an expression names.
+fn parameters_of(asked: &ast::Expr) -> Vec<usize> {
+    let mut numbers = Vec::new();
+    let _ = ast::visit_expressions(asked, |expr| {
+        if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) = expr {
+            numbers.extend(name.trim_start_matches('$').parse::<usize>());
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    numbers
 }
 
 /// Nanoseconds since 1970, the logical part as ten decimals.

@@ -48,7 +48,7 @@ impl Session {
         self.activity.runs(&prepared.statement.sql, self.now_micros());
         self.settings.show_isolation(self.isolation());
         self.time_transaction(options.begun);
-        let result = match self.adopt_as_of(&prepared.statement).await {
+        let result = match self.adopt_as_of(&prepared.statement, Some((&prepared.params, &params))).await {
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),
         };
@@ -227,7 +227,8 @@ impl Session {
             }
             // Only the first statement of a transaction stands for all of it.
             let first = self.open.statements == 0;
-            let error = match self.once(prepared, &params, options, &mut deadline).await {
+            let result = self.once(prepared, &params, options, &mut deadline).await;
+            let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
                     if self.settings.take_asked(&mut self.parameter_changes)? {
                         self.hold_settings()?;
@@ -270,8 +271,10 @@ impl Session {
                 let handle = self.open.handle.take();
                 self.discard(handle).await;
                 self.open.attempts = attempts;
-                let spread = self.shared.random.range(0, 1 + u64::from(attempt.min(20)));
-                tokio::time::sleep(Duration::from_millis(spread)).await;
+                if !self.take_older_snapshot(&error) {
+                    let spread = self.shared.random.range(0, 1 + u64::from(attempt.min(20)));
+                    tokio::time::sleep(Duration::from_millis(spread)).await;
+                }
             }
         }
     }
@@ -447,8 +450,8 @@ impl Session {
             };
             let missing = matches!(&result, Err(error) if is_missing(error));
             // The past has what it had: a newer catalog is not the one to plan by.
-            let is_fixed =
-                self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) || self.open.as_of.is_some();
+            let is_fixed = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some())
+                || self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded());
             if !missing || refreshed || is_fixed {
                 let mut planned = result?;
                 if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {

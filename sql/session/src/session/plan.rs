@@ -96,6 +96,10 @@ impl Planned {
                 _ => None,
             };
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
+            if let Some(as_of) = &statement.as_of {
+                // For the types of its parameters.
+                super::as_of::bind(as_of, &mut binder)?;
+            }
             let locking = binder.locks_rows.map(|clause| format!("SELECT {clause}"));
             let query_writes = binder.has_steps.then(|| "SELECT".to_owned()).or(locking);
             let changed = changed_tables(&plan, &with, statement, context);

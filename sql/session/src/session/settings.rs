@@ -153,6 +153,7 @@ impl Settings {
             asked_settings: AskedSettings::default(),
             random: shared.random.fork(&format!("session {}", activity.backend_pid)),
             row_ids: shared.row_ids.clone(),
+            follower_read_delay: shared.database.follower_read_delay(),
         };
         let mut settings = Settings {
             base: Arc::new(base),

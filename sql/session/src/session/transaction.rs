@@ -123,19 +123,26 @@ impl Session {
             let (mut catalog, pin) = self.shared.manager.pin(&self.activity);
             let isolation = self.isolation();
             self.open.isolation = Some(isolation);
+            let (as_of, known_current) = (self.open.as_of.as_ref(), pin.known_current());
+            // Bounded staleness goes by the tables as they are, and so no further back than they have been so.
+            let min_timestamp = as_of.and_then(AsOf::min_timestamp).map(|min| min.max(*known_current.start()));
+            let is_bounded = as_of.is_some_and(AsOf::is_bounded);
             let options = TxnOptions {
+                min_timestamp,
                 isolation: isolation.runs_as,
                 relaxed: self.settings.relaxed(),
                 priority: 1 + self.open.attempts,
                 lock_timeout: self.settings.timeouts().lock,
-                as_of: self.open.as_of.as_ref().map(|as_of| as_of.timestamp),
+                as_of: as_of.map(|as_of| {
+                    if is_bounded { as_of.timestamp.max(*known_current.start()) } else { as_of.timestamp }
+                }),
             };
             let transaction = self.shared.database.begin(options)?;
             let micros = i64::try_from(transaction.begin_timestamp().wall_ns / 1_000).unwrap_or(i64::MAX);
             self.activity.begins(transaction.id(), micros);
             self.advisory_locks.accompany(&transaction);
             pin.reads_from(transaction.read_timestamp());
-            if transaction.is_historical() {
+            if transaction.is_historical() && !is_bounded && !known_current.contains(&transaction.read_timestamp()) {
                 catalog = self.shared.manager.catalog_of(&transaction, catalog).await?;
             }
             let view = Arc::new(self.settings.view(micros, &catalog));

@@ -103,7 +103,8 @@ impl Transaction {
                 let message = "another transaction ended it, or its coordinator was silent for too long".to_owned();
                 Err(self.fail(KvError::TxnAborted(error_detail::Ended { message, other: None }).into()))
             }
-            TxnStatus::Pending | TxnStatus::Staging => Ok(None),
+            TxnStatus::Pending => Ok(None),
+            TxnStatus::Staging => Err(unknown("its record is still staged")),
         }
     }
 

@@ -10,16 +10,15 @@ use sql_execute::{RowStream, executor};
 use sql_parser::Statement;
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
-use txn::CommitOutcome;
+use txn::{CommitOutcome, Cost};
 
 use super::plain;
 use crate::session::plan::Plan;
 use crate::session::settings::boolean;
 use crate::session::{Outcome, RowsTag, Session};
 
-/// The last lines of the summary: how many requests to ranges were waited for one after the other, and which ranges answered.
+/// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
 const ROUNDS: &str = "Rounds";
-const RANGES: &str = "Ranges Touched";
 
 /// The options of an EXPLAIN. BUFFERS, WAL and SETTINGS are taken and add nothing, as where PostgreSQL has nothing to tell of them.
 pub(super) fn options(explain: &ast::Statement) -> Result<ReportOptions, SqlError> {
@@ -95,7 +94,7 @@ impl Session {
         self.handle().await?;
         self.use_tables(&planned.tables).await?;
         let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
-        let rounds_before = running.transaction.rounds();
+        let (rounds_before, cost_before) = (running.transaction.rounds(), running.transaction.cost());
         if options.analyze {
             self.check_writable(&planned, &statement)?;
         }
@@ -121,8 +120,9 @@ impl Session {
         report.nodes.append(&mut planned.with.explain(&running));
         if options.analyze {
             report.summary.push(("Execution Time", Property::Time(self.since(begun))));
-            report.summary.push((ROUNDS, rounds(running.transaction.rounds() - rounds_before)));
-            report.summary.push((RANGES, ranges(&running.transaction.ranges_touched())));
+            let transaction = &running.transaction;
+            let (rounds, cost) = (transaction.rounds() - rounds_before, transaction.cost().since(cost_before));
+            add_cost(&mut report, rounds, cost, &transaction.ranges_touched());
         }
         let outcome = told(&report);
         self.report = (options.analyze && planned.writes(&statement).is_some()).then_some(report);
@@ -142,13 +142,13 @@ pub(in crate::session) fn with_commit(
     took: Duration,
 ) -> Result<Outcome, SqlError> {
     let phases = Property::Number(if committed.one_phase { "1" } else { "2" }.to_owned());
-    report.summary.retain(|(label, _)| ![ROUNDS, RANGES].contains(label));
+    report.summary.truncate(report.summary.iter().take_while(|(label, _)| *label != ROUNDS).count());
     report.summary.extend([
         ("Commit Phases", phases),
         ("Commit Time", Property::Time(took)),
-        (ROUNDS, rounds(committed.rounds)),
-        (RANGES, ranges(&committed.ranges)),
+        ("Commit Wait", Property::Time(committed.commit_wait)),
     ]);
+    add_cost(&mut report, committed.rounds, committed.cost, &committed.ranges);
     told(&report)
 }
 
@@ -158,8 +158,18 @@ fn told(report: &Report) -> Result<Outcome, SqlError> {
     Ok(Outcome::Rows { columns: columns(report.options), rows, tag: RowsTag::Fixed("EXPLAIN") })
 }
 
-fn rounds(count: u32) -> Property {
-    Property::Number(count.to_string())
+/// Ends the summary with what was waited for, and which ranges answered.
+fn add_cost(report: &mut Report, rounds: u32, cost: Cost, range_ids: &[u64]) {
+    let always = [
+        (ROUNDS, rounds),
+        ("Network Rounds", cost.network_rounds),
+        ("Consensus Rounds", cost.consensus_rounds),
+        ("Log Syncs", cost.log_syncs),
+    ];
+    let if_any = [("Lease Waits", cost.lease_waits), ("Follower Reads", cost.follower_reads)];
+    let counts = always.into_iter().chain(if_any.into_iter().filter(|(_, count)| *count > 0));
+    report.summary.extend(counts.map(|(label, count)| (label, Property::Number(count.to_string()))));
+    report.summary.push(("Ranges Touched", ranges(range_ids)));
 }
 
 fn ranges(ids: &[u64]) -> Property {

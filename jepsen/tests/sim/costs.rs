@@ -1,0 +1,146 @@
+//! What statements cost, in three regions 60 ms apart: by what EXPLAIN ANALYZE counts, and by the virtual time that they take, which
+//! no count can fake.
+
+use std::time::Duration;
+
+use jepsen::client::{Client, run_anywhere};
+use jepsen::sim::links::LinkFault;
+use jepsen::sim::{Monitor, SimCluster, SimSettings};
+use kv::api::Span;
+use tokio::time::{Instant, sleep};
+
+const ROUND_TRIP: Duration = Duration::from_millis(60);
+
+/// What EXPLAIN ANALYZE says of a statement, and how long it took.
+struct Measured {
+    report: serde_json::Value,
+    took: Duration,
+}
+
+impl Measured {
+    async fn of(client: &mut dyn Client, statement: &str) -> Measured {
+        let begun = Instant::now();
+        let rows = client.run(&format!("EXPLAIN (ANALYZE, FORMAT JSON) {statement}")).await.expect(statement);
+        let report: serde_json::Value = serde_json::from_str(rows[0][0].as_deref().expect("a report")).expect("JSON");
+        Measured { report: report[0].clone(), took: begun.elapsed() }
+    }
+
+    fn count(&self, label: &str) -> u64 {
+        self.report[label].as_u64().unwrap_or(0)
+    }
+
+    /// Rounds of the network and of consensus, and syncs. Panics unless it took as many round trips, and less than one more.
+    fn rounds(&self) -> [u64; 3] {
+        let counts = ["Network Rounds", "Consensus Rounds", "Log Syncs"].map(|label| self.count(label));
+        let round_trips = self.took.as_millis() / ROUND_TRIP.as_millis();
+        assert_eq!(round_trips, u128::from(counts[0] + counts[1]), "it took {:?}: {}", self.took, self.report);
+        counts
+    }
+
+    fn commit_wait_ms(&self) -> f64 {
+        self.report["Commit Wait"].as_f64().expect("it has committed")
+    }
+}
+
+/// Runs a test with sessions on the node that holds all leases of a table of four ranges, and on another.
+fn in_three_regions(clock_error: Duration, test: impl AsyncFnOnce(&SimCluster, &mut dyn Client, &mut dyn Client)) {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .rng_seed(tokio::runtime::RngSeed::from_bytes(b"costs"))
+        .build();
+    runtime.expect("a runtime is to be had").block_on(async {
+        let usual = SimSettings::default();
+        let kv = kv::Settings {
+            lease_rebalancing: false,
+            lease_duration_ms: 60_000,
+            disk_floor_bytes: 0,
+            disk_ballast_bytes: 0,
+            ..usual.kv.clone()
+        };
+        let cluster = SimCluster::new(1, SimSettings { clock_error, kv, rate: None, ..usual }, Monitor::new(None));
+        for index in 0..3 {
+            cluster.start_node(index).await.expect("it starts");
+        }
+        let database = cluster.database();
+        for statement in [
+            "CREATE TABLE t (id int PRIMARY KEY, n int)",
+            "INSERT INTO t VALUES (1, 0), (2, 0), (101, 0), (201, 0), (301, 0)",
+            "ALTER TABLE t SPLIT AT VALUES (100), (200), (300)",
+        ] {
+            run_anywhere(&*database, statement).await.expect(statement);
+        }
+        sleep(Duration::from_secs(10)).await;
+        let first = cluster.node(0).expect("it runs");
+        let tables = Span { start: vec![kv::keys::TABLE].into(), end: vec![kv::keys::TABLE + 1].into() };
+        for range in first.admin().ranges(tables).await.expect("the directory answers") {
+            first.admin().transfer_lease(range.descriptor.start, first.node_id()).await.expect("it has a replica");
+        }
+        let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to))).filter(|(from, to)| from != to);
+        let slow = pairs.map(|(from, to)| LinkFault::Slow { from, to, by: (ROUND_TRIP / 2, ROUND_TRIP / 2) }).collect();
+        cluster.change_links(|links| links.begin(0, slow));
+        let (mut near, mut far) = (database.connect(0).await.expect("up"), database.connect(1).await.expect("up"));
+        for client in [&mut near, &mut far] {
+            // So that it knows where the ranges are.
+            client.run("SELECT count(*) FROM t").await.expect("it reads");
+        }
+        test(&cluster, &mut *near, &mut *far).await;
+    });
+}
+
+#[test]
+fn a_commit_takes_one_round_of_consensus_over_any_ranges_and_a_read_none() {
+    in_three_regions(Duration::from_millis(1), async |_, near, far| {
+        let read = "SELECT n FROM t WHERE id = 1";
+        assert_eq!(Measured::of(near, read).await.rounds(), [0, 0, 0]);
+        assert_eq!(Measured::of(far, read).await.rounds(), [1, 0, 0]);
+        let in_one_range = Measured::of(near, "UPDATE t SET n = n + 1 WHERE id IN (1, 2)").await;
+        assert_eq!((in_one_range.rounds(), in_one_range.commit_wait_ms()), ([0, 1, 2], 0.0));
+        let in_four = "UPDATE t SET n = n + 1 WHERE id IN (1, 101, 201, 301)";
+        assert_eq!(Measured::of(near, in_four).await.rounds(), [0, 1, 8]);
+        sleep(Duration::from_secs(1)).await;
+        // It reads and locks, and then commits.
+        assert_eq!(Measured::of(far, in_four).await.rounds(), [2, 1, 8]);
+    });
+}
+
+#[test]
+fn commit_wait_adds_only_what_the_clock_bound_exceeds_replication_by() {
+    in_three_regions(Duration::from_millis(50), async |_, near, _| {
+        let write = Measured::of(near, "UPDATE t SET n = n + 1 WHERE id = 1").await;
+        assert!((100..105).contains(&write.took.as_millis()), "twice the bound, in all: {:?}", write.took);
+        assert!((20.0..=40.0).contains(&write.commit_wait_ms()), "{}", write.report);
+    });
+}
+
+#[test]
+fn a_follower_read_sends_no_message() {
+    in_three_regions(Duration::from_millis(1), async |cluster, near, far| {
+        let sum = |time: &str| format!("SELECT sum(n) FROM t AS OF SYSTEM TIME {time}");
+        let (exact, bounded) = (sum("follower_read_timestamp()"), sum("with_max_staleness('10s')"));
+        assert_eq!(
+            Measured::of(far, &exact).await.count("Follower Reads"),
+            0,
+            "nobody had asked for closed timestamps"
+        );
+        sleep(Duration::from_secs(1)).await;
+        for statement in [&exact, &bounded] {
+            let read = Measured::of(far, statement).await;
+            assert_eq!((read.rounds(), read.count("Follower Reads"), read.took), ([0, 0, 0], 4, Duration::ZERO));
+        }
+        near.run("UPDATE t SET n = 1").await.expect("it writes");
+        let answer = async |client: &mut dyn Client, statement: &str| {
+            client.run(statement).await.expect(statement).remove(0).remove(0).expect("a sum")
+        };
+        assert_eq!(answer(far, &bounded).await, "0");
+        assert_eq!(answer(near, &bounded).await, "5", "the leaseholder has the present");
+        assert_eq!(answer(far, &sum("with_max_staleness('1s')")).await, "5", "no follower has so new a snapshot");
+        sleep(Duration::from_secs(4)).await;
+        assert_eq!([answer(far, &exact).await, answer(far, &bounded).await], ["5", "5"]);
+        // Cut off, it falls behind, and serves on within the bound.
+        let cuts = [0, 2].into_iter().flat_map(|other| [(1, other), (other, 1)]);
+        cluster.change_links(|links| links.begin(1, cuts.map(|(from, to)| LinkFault::Cut { from, to }).collect()));
+        sleep(Duration::from_millis(700)).await;
+        assert_eq!(answer(far, &bounded).await, "5");
+    });
+}

@@ -1,0 +1,52 @@
+//! Reads of the past at a replica without the lease.
+//!
+//! ```text
+//!   at or below the closed timestamp, and no intent in the way ─▶ answered here: no latch, no lock, no message
+//!   otherwise ─┬─ an older snapshot will do (bounded staleness) ─▶ NotClosed, with the newest that can be served
+//!              └─ on to the leaseholder
+//! ```
+//!
+//! An intent at or below the read may be committed there: only its record tells, and only the leaseholder can resolve it.
+
+use super::Replica;
+use super::send::Times;
+use crate::api::*;
+use crate::evaluate::Refusal;
+
+impl Replica {
+    /// Serves a batch that the router has marked as a follower read; `None` when it is for the leaseholder, which this replica may be.
+    pub(super) async fn follower_read(&self, batch: &BatchRequest) -> Result<Option<BatchResponse>, KvError> {
+        let at = batch.header.read_timestamp;
+        let leads = self
+            .proposer
+            .get()
+            .is_some_and(|log| log.leader_term().is_some() && log.heard_quorum_within(self.settings.lease_duration()));
+        if leads {
+            return Ok(None);
+        }
+        self.events.follower_read_asked(self.range_id);
+        // Before the data is looked at, which then has every write up to it.
+        let mut servable = self.closed_timestamp();
+        if at <= servable {
+            match self.evaluate_fairly(batch, Times::historical(at)).await {
+                Ok(mut evaluated) => {
+                    self.audit_reads("follower_read", batch, &evaluated);
+                    self.events.count(|counts| counts.follower_reads += 1);
+                    evaluated.response.cost.follower_reads = 1;
+                    return Ok(Some(evaluated.response));
+                }
+                Err(Refusal::Intents(intents)) => {
+                    servable = intents.iter().map(|intent| intent.txn.write_timestamp).fold(at, Ord::min).prev();
+                }
+                Err(Refusal::Engine(error)) => return Err(self.engine_failed(&error)),
+                // Its bounds may be older than the router's. Whatever else is wrong, the leaseholder says.
+                Err(_) => return Ok(None),
+            }
+        }
+        if batch.header.min_timestamp.is_some_and(|min| min.max(self.gc_threshold()) <= servable) {
+            return Err(KvError::NotClosed(error_detail::Conflict { actual: servable, ..Default::default() }));
+        }
+        self.events.count(|counts| counts.follower_redirects += 1);
+        Ok(None)
+    }
+}
