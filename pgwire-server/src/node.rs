@@ -42,7 +42,7 @@ use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
 pub use runtimes::Runtimes;
 pub(crate) use storage::Storage;
-pub use time::{MeasuredByDaemon, NodeTime, UNKEPT_CLOCK_ERROR};
+pub use time::{NodeTime, UNKEPT_CLOCK_ERROR};
 
 /// How long a node that cannot go on may take to end: an engine that failed may never let go of a thread.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(3);

@@ -34,8 +34,9 @@ const LICENCES: [&str; 17] = [
 
 /// Crates that are built in more than one version, with who holds on to the old one. Each costs build time and code; none is added
 /// unless both sides are beyond our reach.
-const DUPLICATES: [(&str, &str); 21] = [
+const DUPLICATES: [(&str, &str); 22] = [
     ("base64", "tonic and postgres-protocol are behind arrow and pgwire"),
+    ("bitflags", "ClockBound's client holds on to an old nix"),
     ("block-buffer", "by way of digest"),
     ("chrono-tz", "openraft's display-more is behind arrow"),
     ("const-oid", "by way of digest"),

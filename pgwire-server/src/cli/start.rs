@@ -9,7 +9,7 @@ use clock::{Adjtimex, KernelClock, TimeSource};
 use kv::node::error_bound;
 
 use super::args::{ClockError, Start};
-use crate::node::{Beginning, MeasuredByDaemon, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR};
+use crate::node::{Beginning, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR};
 
 pub(super) fn run_single(start: Start) -> Result<()> {
     if !start.join.is_empty() {
@@ -144,7 +144,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
 fn time_source(asked: ClockError, maintained: Option<Arc<dyn KernelClock>>, is_single: bool) -> Result<NodeTime> {
     let max_error = if let ClockError::AtMost(error) = asked { error } else { UNKEPT_CLOCK_ERROR };
     let time = match (maintained, asked) {
-        (None, ClockError::Auto) => NodeTime::automatic(Arc::new(MeasuredByDaemon)),
+        (None, ClockError::Auto) => NodeTime::automatic(),
         (None, ClockError::AtMost(_)) => NodeTime::configured(max_error),
         (Some(kernel), _) => NodeTime::maintained(kernel, max_error).with_context(|| {
             format!(

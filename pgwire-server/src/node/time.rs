@@ -3,14 +3,17 @@
 //! | | the bound |
 //! |---|---|
 //! | started as a single node, and no other has ever asked to join | none: see [`Solitude`] |
+//! | AWS's ClockBound runs | its bound, as it changes |
 //! | a daemon keeps the clock, and tells the kernel how far off it may be | the kernel's, as it changes |
 //! | otherwise | the cluster's maximum |
 //!
-//! That is `--clock-error auto`. The maximum is the same in all three cases, so that any of them can be in one cluster. Where the
+//! That is `--clock-error auto`. The maximum is the same in all these cases, so that any of them can be in one cluster. Where the
 //! operator gives a bound, that is the maximum, and nothing is found out.
 //!
 //! Nodes on one host have one clock too, but do not make use of it: each would have to hear of a node of another host, or of one that
 //! has moved there, before that serves, and one that is cut off hears of nothing.
+
+mod clock_bound;
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -18,6 +21,8 @@ use std::time::Duration;
 
 use clock::{Adjtimex, ClockFault, Interval, KernelClock, KernelReading, KernelTime, SystemTime, TimeSource};
 use kv::node::Solitude;
+
+use clock_bound::ClockBound;
 
 /// How far a clock that nobody keeps is taken to be off at most.
 pub const UNKEPT_CLOCK_ERROR: Duration = Duration::from_millis(250);
@@ -34,8 +39,8 @@ pub struct NodeTime {
 /// What is made of the kernel's word.
 enum Kernel {
     Unasked,
-    /// It counts while there is one. Meanwhile the bound is the maximum.
-    Offered(KernelTime),
+    /// It counts while there is one. Meanwhile the bound is the maximum. Beside it stands who gives it.
+    Offered(KernelTime, &'static str),
     /// The node does not serve without it.
     Required(KernelTime),
 }
@@ -55,9 +60,14 @@ impl NodeTime {
         Ok(NodeTime { kernel, ..NodeTime::configured(max_error) })
     }
 
-    /// With the kernel's bound whenever it has one, if it has one now.
-    pub fn automatic(kernel: Arc<dyn KernelClock>) -> Self {
-        let kernel = KernelTime::start(kernel, UNKEPT_CLOCK_ERROR).map_or(Kernel::Unasked, Kernel::Offered);
+    /// With the bound of ClockBound, or else of the kernel, whenever that has one, if it has one now.
+    pub fn automatic() -> Self {
+        NodeTime::first_of([(Arc::new(ClockBound::default()), "ClockBound"), (Arc::new(MeasuredByDaemon), "kernel")])
+    }
+
+    fn first_of<const N: usize>(sources: [(Arc<dyn KernelClock>, &'static str); N]) -> Self {
+        let offered = |(source, name)| Some(Kernel::Offered(KernelTime::start(source, UNKEPT_CLOCK_ERROR).ok()?, name));
+        let kernel = sources.into_iter().find_map(offered).unwrap_or(Kernel::Unasked);
         NodeTime { kernel, ..NodeTime::configured(UNKEPT_CLOCK_ERROR) }
     }
 
@@ -92,9 +102,9 @@ impl NodeTime {
     pub fn source(&self) -> &'static str {
         match &self.kernel {
             _ if self.is_alone() => "single node",
-            Kernel::Offered(time) if time.fault().is_none() => "kernel",
+            Kernel::Offered(time, name) if time.fault().is_none() => name,
             Kernel::Required(_) => "kernel",
-            Kernel::Unasked | Kernel::Offered(_) => "configured",
+            Kernel::Unasked | Kernel::Offered(..) => "configured",
         }
     }
 
@@ -107,7 +117,7 @@ impl TimeSource for NodeTime {
     fn now(&self) -> Interval {
         match &self.kernel {
             _ if self.is_alone() => SystemTime::with_error(Duration::ZERO).now(),
-            Kernel::Offered(time) | Kernel::Required(time) => time.now(),
+            Kernel::Offered(time, _) | Kernel::Required(time) => time.now(),
             Kernel::Unasked => SystemTime::with_error(self.max_error).now(),
         }
     }
@@ -122,7 +132,7 @@ impl TimeSource for NodeTime {
 /// chrony and ntpd tell the kernel their distance from the reference clock, and beside it an estimate of the error. systemd-timesyncd
 /// calls the clock synchronised too, but sets both to zero however far its server is: what the kernel has then is no bound.
 #[derive(Clone, Copy, Debug)]
-pub struct MeasuredByDaemon;
+struct MeasuredByDaemon;
 
 impl KernelClock for MeasuredByDaemon {
     fn read(&self) -> io::Result<KernelReading> {

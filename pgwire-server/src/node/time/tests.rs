@@ -31,21 +31,26 @@ fn host(is_kept: bool) -> Arc<Host> {
     Arc::new(Host { is_kept: is_kept.into(), seconds: 1_000.into() })
 }
 
+fn automatic(clock_bound_runs: bool, is_kept: bool) -> NodeTime {
+    NodeTime::first_of([(host(clock_bound_runs), "ClockBound"), (host(is_kept), "kernel")])
+}
+
 fn told(time: &NodeTime) -> (&'static str, u128, bool) {
     (time.source(), error_bound(time.now()).as_micros(), time.fault().is_some())
 }
 
 #[test]
 fn the_bound_is_the_kernels_where_a_daemon_keeps_the_clock() {
-    assert_eq!(told(&NodeTime::automatic(host(true))), ("kernel", 2_050, false));
-    assert_eq!(told(&NodeTime::automatic(host(false))), ("configured", 250_000, false));
+    assert_eq!(told(&automatic(false, true)), ("kernel", 2_050, false));
+    assert_eq!(told(&automatic(false, false)), ("configured", 250_000, false));
+    assert_eq!(told(&automatic(true, true)), ("ClockBound", 2_050, false));
 }
 
 #[test]
 fn a_daemon_that_stops_costs_time_and_not_the_node() {
     let host = host(true);
     let kernel = KernelTime::over(host.clone(), host.clone(), UNKEPT_CLOCK_ERROR).expect("it is kept");
-    let time = NodeTime { kernel: Kernel::Offered(kernel), ..NodeTime::configured(UNKEPT_CLOCK_ERROR) };
+    let time = NodeTime { kernel: Kernel::Offered(kernel, "kernel"), ..NodeTime::configured(UNKEPT_CLOCK_ERROR) };
     host.is_kept.store(false, Ordering::SeqCst);
     assert_eq!(told(&time), ("configured", 250_000, false));
     host.is_kept.store(true, Ordering::SeqCst);
@@ -60,7 +65,7 @@ fn a_daemon_that_measures_no_error_gives_no_bound() {
 
 #[test]
 fn a_single_node_has_its_bound_until_it_knows_that_it_is_alone() {
-    let time = NodeTime::automatic(host(false)).exact_while_alone();
+    let time = automatic(false, false).exact_while_alone();
     assert_eq!(told(&time), ("configured", 250_000, false));
     time.solitude.set(Solitude::default()).expect("it is set once");
     assert_eq!(told(&time), ("single node", 0, false));
