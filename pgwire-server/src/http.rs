@@ -24,6 +24,8 @@ use crate::metrics::{Metrics, Readings};
 pub struct HttpState {
     /// The node, once it has started; a connection that is kept open does not keep it.
     pub admin: Arc<OnceLock<Weak<dyn Admin>>>,
+    /// The counts of its transactions, from then on.
+    pub transactions: Arc<OnceLock<txn::SharedCounts>>,
     /// What it waits for until then.
     pub waiting: Waiting,
     /// Its counters.
@@ -132,6 +134,8 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         disk_free_bytes: i64::try_from(status.free_bytes).unwrap_or(i64::MAX),
         live_nodes: count(live_nodes),
         clock_error: status.clock_error,
+        gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),
+        store: status.counts,
         clock_fenced: status.clock_fault.is_some().into(),
         checks: [
             ("consistent", as_gauge(status.checks.consistent)),

@@ -1,5 +1,7 @@
 //! What a node counts, in Prometheus's text format.
 
+mod transactions;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -11,6 +13,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
+
+use transactions::TransactionMetrics;
 
 /// The counters of one node.
 pub struct Metrics {
@@ -31,6 +35,7 @@ pub struct Metrics {
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
+    transactions: TransactionMetrics,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -73,6 +78,10 @@ pub struct Readings {
     pub clock_fenced: i64,
     /// How far its clock may be off.
     pub clock_error: Duration,
+    /// What the transactions that it coordinates have met.
+    pub gateway: txn::Counts,
+    /// What its replicas have done.
+    pub store: kv::replica::RequestCounts,
 }
 
 impl Metrics {
@@ -97,6 +106,7 @@ impl Metrics {
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
+            transactions: TransactionMetrics::default(),
             registry: Mutex::new(Registry::default()),
         };
         registry.register("sql_connections", "Open SQL connections", metrics.connections.clone());
@@ -143,6 +153,7 @@ impl Metrics {
             metrics.clock_fenced.clone(),
         );
         registry.register("clock_error_seconds", "Half of what a commit waits, at most", metrics.clock_error.clone());
+        metrics.transactions.register(&mut registry);
         *metrics.registry.lock() = registry;
         Arc::new(metrics)
     }
@@ -171,6 +182,7 @@ impl Metrics {
 
     /// The text that Prometheus reads.
     pub fn render(&self, readings: Readings) -> String {
+        self.transactions.set(&readings.gateway, readings.store);
         self.replicas.set(readings.replicas);
         self.leases.set(readings.leases);
         self.requests.set(readings.requests);

@@ -176,9 +176,10 @@ impl StartingNode {
         let begin = begin(self.options.beginning, &*transport);
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting, admin) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
-        let connections = self.clients.scope();
+        let (connections, transactions) = (self.clients.scope(), Arc::new(OnceLock::new()));
         let state = HttpState {
             admin: Arc::clone(&admin),
+            transactions: Arc::clone(&transactions),
             waiting: waiting.clone(),
             metrics: Arc::clone(&metrics),
             faults: self.hooks,
@@ -206,14 +207,15 @@ impl StartingNode {
         };
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
         let (time, memory_bytes) = (self.options.time, self.options.sql_memory_bytes);
-        let sql = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory_bytes).await?;
+        let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory_bytes).await?;
         let shared = Arc::new(Shared {
             sql,
             tasks: connections.clone(),
             metrics: Arc::clone(&metrics),
             shutdown: Shutdown::default(),
         });
-        // The first and only word on it.
+        // The first and only word on them.
+        let _ = transactions.set(counts);
         let _ = admin.set(Arc::downgrade(&kv.admin()));
         drop(sql_port::serve(sql_listener, Arc::clone(&shared)));
         let kv = Arc::new(kv);
@@ -249,7 +251,7 @@ async fn start_sql(
     queries: &Tasks,
     random: &Random,
     memory_bytes: usize,
-) -> Result<SqlNode> {
+) -> Result<(SqlNode, txn::SharedCounts)> {
     time.learn_of(kv).await;
     let database = txn::Database::new(
         kv.sender(),
@@ -259,6 +261,7 @@ async fn start_sql(
         kv.node_id(),
         txn::Settings::default(),
     );
+    let counts = database.counts();
     let sql = SqlNode::start(SqlNodeConfig {
         database,
         cluster: cluster_view::with_time(&kv.admin(), time),
@@ -268,7 +271,7 @@ async fn start_sql(
         random: random.fork("sql"),
         settings: SqlSettings { query_memory_bytes: memory_bytes, ..SqlSettings::default() },
     });
-    sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))
+    Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
 }
 
 /// What the node's first life begins with; one that is to join can be told to found a cluster instead.
