@@ -16,6 +16,7 @@
 //! lags does a caller wait for the disk. No disk is waited for under the lock of the state. Lock order: `durable`, then
 //! `state`.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -91,6 +92,8 @@ pub struct Hlc {
     state: Mutex<State>,
     /// Set once, for good.
     fence: OnceLock<ClockFault>,
+    /// See [`Hlc::share_until`].
+    shared_until_ns: AtomicU64,
 }
 
 struct State {
@@ -111,7 +114,16 @@ impl Hlc {
     ) -> Self {
         let state = Mutex::new(State { newest: former_ceiling, ceiling: former_ceiling });
         let (durable, fence) = (Mutex::new(former_ceiling), OnceLock::new());
-        Hlc { source, max_clock_error, ceiling, former_ceiling, durable, state, fence }
+        Hlc {
+            source,
+            max_clock_error,
+            ceiling,
+            former_ceiling,
+            durable,
+            state,
+            fence,
+            shared_until_ns: AtomicU64::new(0),
+        }
     }
 
     /// The bound M on every node's clock error.
@@ -207,7 +219,38 @@ impl Hlc {
         Timestamp::new(self.source.now().latest_ns, u32::MAX).plus(2 * self.max_clock_error)
     }
 
-    /// Commit wait: returns once true time is strictly past the timestamp's wall time. Answers how long that was to take.
+    /// See [`TimeSource::identity`].
+    pub fn identity(&self) -> &str {
+        self.source.identity()
+    }
+
+    /// Says that no transaction begins by a clock of another identity before true time has passed this, in nanoseconds.
+    pub fn share_until(&self, until_ns: u64) {
+        self.shared_until_ns.fetch_max(until_ns, Ordering::Relaxed);
+    }
+
+    /// Whether all transactions begin by this very clock at present, so that commits need not wait.
+    pub fn is_shared(&self) -> bool {
+        self.is_past_for_all(Timestamp::MIN)
+    }
+
+    fn is_past_for_all(&self, effect: Timestamp) -> bool {
+        let until_ns = self.shared_until_ns.load(Ordering::Relaxed);
+        effect.wall_ns < until_ns && (effect.wall_ns + 1..until_ns).contains(&self.source.now().latest_ns)
+    }
+
+    /// Commit wait: returns once every transaction that begins afterwards begins above the timestamp. Answers how long that was to take.
+    ///
+    /// # Errors
+    /// As [`Hlc::wait_until_past`].
+    pub async fn commit_wait(&self, effect: Timestamp) -> Result<Duration, HlcError> {
+        if self.is_past_for_all(effect) {
+            return self.check_fence().map(|()| Duration::ZERO);
+        }
+        self.wait_until_past(effect).await
+    }
+
+    /// Returns once true time is strictly past the timestamp's wall time. Answers how long that was to take.
     ///
     /// Two things prove that: a reading whose `earliest` is past it, or the reading at the beginning with what has elapsed since. The
     /// second holds whatever becomes of the clock meanwhile. It trusts the reading at the beginning, taken by the same clock as the

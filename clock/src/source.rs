@@ -16,6 +16,11 @@ pub trait TimeSource: Send + Sync + 'static {
     fn fault(&self) -> Option<ClockFault> {
         None
     }
+
+    /// A name that only such sources have whose `latest` is the same as this one's at every moment; empty if it knows of none.
+    fn identity(&self) -> &str {
+        ""
+    }
 }
 
 /// Why a clock must not be relied on.

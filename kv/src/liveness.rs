@@ -6,8 +6,8 @@
 //!   \x03 m <node> ─▶ NodeMembership {membership}               written when an operator decommissions the node
 //! ```
 //!
-//! Safety never rests on these records: leases live in timestamp space, and Raft counts its own votes. They
-//! steer placement, and name the missing nodes in errors.
+//! Safety never rests on heartbeats: leases live in timestamp space, and Raft counts its own votes. They
+//! steer placement, and name the missing nodes in errors. Descriptors also tell whether all nodes read one clock.
 
 mod registry;
 
@@ -41,6 +41,9 @@ pub struct NodeDescriptor {
     /// The version of the program.
     #[prost(string, tag = "6")]
     pub version: String,
+    /// The [identity](clock::TimeSource::identity) of its clock.
+    #[prost(string, tag = "7")]
+    pub clock_identity: String,
 }
 
 /// That a node lives, and what room it has.

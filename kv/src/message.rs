@@ -178,6 +178,9 @@ pub struct ClockReading {
     /// In nanoseconds since the Unix epoch.
     #[prost(fixed64, tag = "2")]
     pub latest_ns: u64,
+    /// The node takes it for the only clock of the cluster.
+    #[prost(bool, tag = "3")]
+    pub is_shared: bool,
 }
 
 /// See [`NodeRequestKind::Join`].

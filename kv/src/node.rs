@@ -32,6 +32,7 @@ mod peers;
 mod protection;
 mod range_view;
 mod replicate_queue;
+mod shared_clock;
 mod side_transport;
 mod zones;
 
@@ -249,6 +250,7 @@ impl Node {
             locality: config.locality,
             started: config.hlc.now()?,
             version: config.version,
+            clock_identity: config.hlc.identity().to_owned(),
         };
         registry.learn(&descriptor);
         let shared = Arc::new(Shared {

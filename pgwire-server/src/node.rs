@@ -252,7 +252,7 @@ async fn start_sql(
     random: &Random,
     memory_bytes: usize,
 ) -> Result<(SqlNode, txn::SharedCounts)> {
-    time.learn_of(kv).await;
+    time.register(kv).await.map_err(|error| anyhow::anyhow!("the node cannot be registered: {error}"))?;
     let database = txn::Database::new(
         kv.sender(),
         Arc::clone(kv.hlc()),
@@ -287,6 +287,11 @@ fn begin(beginning: Beginning, transport: &dyn Transport) -> Begin {
 }
 
 impl RunningNode {
+    /// Whether all nodes read its clock, so that commits do not wait.
+    pub fn shares_clock(&self) -> bool {
+        self.kv.hlc().is_shared()
+    }
+
     /// The node's ID.
     pub fn node_id(&self) -> u64 {
         self.kv.node_id()

@@ -73,8 +73,8 @@ impl ClusterView for OneRange {
     async fn clocks(&self) -> Vec<sql::ClockView> {
         let (source, error_bound) = (Some("kernel"), Some(Duration::from_micros(1_500)));
         vec![
-            sql::ClockView { node_id: 1, source, error_bound, offset_ns: Some(0) },
-            sql::ClockView { node_id: 2, source: None, error_bound, offset_ns: Some(-250_000) },
+            sql::ClockView { node_id: 1, source, error_bound, offset_ns: Some(0), is_shared: false },
+            sql::ClockView { node_id: 2, source: None, error_bound, offset_ns: Some(-250_000), is_shared: true },
             sql::ClockView { node_id: 3, ..sql::ClockView::default() },
         ]
     }

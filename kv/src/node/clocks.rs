@@ -55,6 +55,8 @@ pub struct ClockInfo {
     pub error_bound: Option<Duration>,
     /// How far it is ahead of this node's, in nanoseconds, give or take half a round trip; likewise.
     pub offset_ns: Option<i64>,
+    /// All nodes read it, so that commits there do not wait.
+    pub is_shared: bool,
 }
 
 impl Node {
@@ -79,18 +81,23 @@ impl Shared {
     async fn read_clock(&self, node_id: u64) -> ClockInfo {
         let asked = self.hlc.interval();
         if node_id == self.identity.node_id {
-            return ClockInfo { node_id, error_bound: Some(error_bound(asked)), offset_ns: Some(0) };
+            return ClockInfo {
+                node_id,
+                error_bound: Some(error_bound(asked)),
+                offset_ns: Some(0),
+                is_shared: self.hlc.is_shared(),
+            };
         }
         let question = NodeRequest::encode_kind(NodeRequestKind::ReadClock(Ping {}));
         let answer = self.transport.call(NodeId(node_id), Class::Kv, question, READING_TIMEOUT).await;
-        let theirs = match answer.ok().and_then(|answer| NodeAnswer::decode(answer).ok()?.kind) {
-            Some(NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns })) => {
-                Some(Interval { earliest_ns, latest_ns })
+        let (theirs, is_shared) = match answer.ok().and_then(|answer| NodeAnswer::decode(answer).ok()?.kind) {
+            Some(NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, is_shared })) => {
+                (Some(Interval { earliest_ns, latest_ns }), is_shared)
             }
-            _ => None,
+            _ => (None, false),
         };
         let offset_ns = theirs.map(|theirs| Comparison::skew_ns(asked, theirs, self.hlc.interval()));
-        ClockInfo { node_id, error_bound: theirs.map(error_bound), offset_ns }
+        ClockInfo { node_id, error_bound: theirs.map(error_bound), offset_ns, is_shared }
     }
 }
 

@@ -57,7 +57,7 @@ impl Handler for KvHandler {
             NodeRequestKind::Measure(measure) => NodeAnswerKind::Measured(node.measure(measure)),
             NodeRequestKind::ReadClock(_) => {
                 let Interval { earliest_ns, latest_ns } = node.hlc.interval();
-                NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns })
+                NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, is_shared: node.hlc.is_shared() })
             }
             NodeRequestKind::CheckRange(check) => match node.check_range(check.range_id).await {
                 Ok(checked) => NodeAnswerKind::RangeChecked(checked),

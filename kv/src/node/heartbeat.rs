@@ -140,7 +140,11 @@ pub(super) async fn run(shared: Arc<Shared>) {
             // The others may have moved, and this node too: whoever has heard of either brings them together.
             shared.announce().await;
         }
-        if let Err(error) = shared.read_records(timeout_ms).await {
+        let read = match is_registered {
+            true => shared.read_and_share_clock(timeout_ms).await,
+            false => shared.read_records(timeout_ms).await,
+        };
+        if let Err(error) = read {
             tracing::debug!(%error, "the other nodes' heartbeats were not read");
         }
         shared.end_if_decommissioned();

@@ -39,7 +39,7 @@ fn run_node(start: Start, beginning: Beginning) -> Result<()> {
             node = node.serve() => node?,
             signal = &mut stop => return signal,
         };
-        announce_clock_error(&time);
+        announce_clock_error(&time, node.shares_clock());
         tracing::info!(
             node_id = node.node_id(),
             sql = %node.sql_addr(),
@@ -98,11 +98,13 @@ fn check_exposure(start: &Start) -> Result<()> {
     Ok(())
 }
 
-/// Each commit waits for about as long as the clock's interval is wide.
-fn announce_clock_error(time: &NodeTime) {
+/// Each commit waits for about as long as the clock's interval is wide, unless all nodes read that one clock.
+fn announce_clock_error(time: &NodeTime, is_shared: bool) {
     let error = error_bound(time.now());
     tracing::info!(source = time.source(), bound_us = error.as_micros(), "the error bound of the clock");
-    if error >= Duration::from_millis(50) {
+    if is_shared {
+        tracing::info!("all nodes read this host's clock: commits wait for nothing until one runs elsewhere");
+    } else if error >= Duration::from_millis(50) {
         tracing::warn!(
             "clock error bound {} ms: each commit waits up to {} ms before it is acknowledged. Have a time daemon such as \
              chrony keep the clock, and start the node with --clock-error auto",

@@ -128,9 +128,9 @@ impl ClusterView for View {
     async fn clocks(&self) -> Vec<ClockView> {
         let Ok(admin) = self.admin() else { return Vec::new() };
         let own = admin.status().node_id;
-        let view = |kv::node::ClockInfo { node_id, error_bound, offset_ns }| {
+        let view = |kv::node::ClockInfo { node_id, error_bound, offset_ns, is_shared }| {
             let source = self.1.as_ref().filter(|_| node_id == own).map(|time| time.source());
-            ClockView { node_id, source, error_bound, offset_ns }
+            ClockView { node_id, source, error_bound, offset_ns, is_shared }
         };
         admin.clocks().await.into_iter().map(view).collect()
     }

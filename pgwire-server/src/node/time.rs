@@ -10,8 +10,8 @@
 //! That is `--clock-error auto`. The maximum is the same in all these cases, so that any of them can be in one cluster. Where the
 //! operator gives a bound, that is the maximum, and nothing is found out.
 //!
-//! Nodes on one host have one clock too, but do not make use of it: each would have to hear of a node of another host, or of one that
-//! has moved there, before that serves, and one that is cut off hears of nothing.
+//! In the last case the clock is named after its host's boot. While all nodes give that one name, commits wait for nothing: see
+//! [`kv::node::Node::register_clock`]. That trusts the host's clock not to be set back.
 
 mod clock_bound;
 
@@ -34,6 +34,8 @@ pub struct NodeTime {
     /// Whether it is to be exact while its node is alone.
     may_be_alone: bool,
     solitude: OnceLock<Solitude>,
+    /// See [`TimeSource::identity`].
+    identity: String,
 }
 
 /// What is made of the kernel's word.
@@ -48,7 +50,13 @@ enum Kernel {
 impl NodeTime {
     /// With the bound that the operator gives.
     pub fn configured(max_error: Duration) -> Self {
-        NodeTime { max_error, kernel: Kernel::Unasked, may_be_alone: false, solitude: OnceLock::new() }
+        NodeTime {
+            max_error,
+            kernel: Kernel::Unasked,
+            may_be_alone: false,
+            solitude: OnceLock::new(),
+            identity: String::new(),
+        }
     }
 
     /// With the kernel's bound, for which the operator vouches, and never without.
@@ -62,7 +70,13 @@ impl NodeTime {
 
     /// With the bound of ClockBound, or else of the kernel, whenever that has one, if it has one now.
     pub fn automatic() -> Self {
-        NodeTime::first_of([(Arc::new(ClockBound::default()), "ClockBound"), (Arc::new(MeasuredByDaemon), "kernel")])
+        let time = NodeTime::first_of([
+            (Arc::new(ClockBound::default()), "ClockBound"),
+            (Arc::new(MeasuredByDaemon), "kernel"),
+        ]);
+        // A bound that changes is not the same for two processes at each moment.
+        let identity = if matches!(time.kernel, Kernel::Unasked) { boot_identity() } else { None };
+        NodeTime { identity: identity.unwrap_or_default(), ..time }
     }
 
     fn first_of<const N: usize>(sources: [(Arc<dyn KernelClock>, &'static str); N]) -> Self {
@@ -82,8 +96,18 @@ impl NodeTime {
         self.max_error
     }
 
+    /// Returns once its node may begin transactions.
+    pub(super) async fn register(&self, node: &kv::node::Node) -> Result<(), kv::api::KvError> {
+        // In no cluster with another maximum does a clock have an identity.
+        if self.max_error == UNKEPT_CLOCK_ERROR {
+            node.register_clock().await?;
+        }
+        self.learn_of(node).await;
+        Ok(())
+    }
+
     /// Finds out whether its node is alone, if that counts, and returns once commits no longer wait then.
-    pub(super) async fn learn_of(&self, node: &kv::node::Node) {
+    async fn learn_of(&self, node: &kv::node::Node) {
         if !self.may_be_alone {
             return;
         }
@@ -125,6 +149,24 @@ impl TimeSource for NodeTime {
     fn fault(&self) -> Option<ClockFault> {
         if let Kernel::Required(time) = &self.kernel { time.fault() } else { None }
     }
+
+    fn identity(&self) -> &str {
+        &self.identity
+    }
+}
+
+/// A name of the host's wall clock; `None` where this process may be shown another.
+#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+fn boot_identity() -> Option<String> {
+    // As by libfaketime.
+    if std::env::var_os("LD_PRELOAD").is_some_and(|preloaded| !preloaded.is_empty()) {
+        return None;
+    }
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    // Machines that were resumed from one snapshot have one boot ID. Their clocks were set since, and the time of the boot with them.
+    let statistics = std::fs::read_to_string("/proc/stat").ok()?;
+    let boot_time = statistics.lines().find_map(|line| line.strip_prefix("btime "))?;
+    Some(format!("{} {boot_time}", boot_id.trim()))
 }
 
 /// The kernel's word, where it is that of a daemon which measures the clock's error.

@@ -90,6 +90,8 @@ pub struct ClockView {
     pub error_bound: Option<Duration>,
     /// How far it is ahead of this node's, in nanoseconds, if it answers.
     pub offset_ns: Option<i64>,
+    /// All nodes read it, so that commits there do not wait.
+    pub is_shared: bool,
 }
 
 /// What the check of a range came to, as `CHECK REPLICAS` prints it.

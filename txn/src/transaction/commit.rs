@@ -358,7 +358,7 @@ impl Transaction {
         if relaxed || mutation::is(Mutant::NoCommitWait) {
             return Ok(Duration::ZERO);
         }
-        let left = self.gateway.hlc.wait_until_past(effect).await?;
+        let left = self.gateway.hlc.commit_wait(effect).await?;
         if !left.is_zero() {
             let mut counts = self.gateway.counts.lock();
             counts.commit_waits += 1;

@@ -34,6 +34,23 @@ pub fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
     runtime.expect("a runtime without I/O starts").block_on(test)
 }
 
+/// A clock with an identity.
+struct Named(SimulatedTime, &'static str);
+
+impl TimeSource for Named {
+    fn now(&self) -> clock::Interval {
+        self.0.now()
+    }
+
+    fn fault(&self) -> Option<clock::ClockFault> {
+        self.0.fault()
+    }
+
+    fn identity(&self) -> &str {
+        self.1
+    }
+}
+
 /// One node's lasting parts, and its present life.
 struct Machine {
     log: SimDir,
@@ -50,6 +67,8 @@ pub struct Cluster {
     pub network: SimNetwork,
     pub settings: Settings,
     pub groups: GroupConfig,
+    /// What the clocks of nodes that start call themselves.
+    pub clock_identity: &'static str,
     random: Random,
     tasks: Tasks,
     time: SimulatedTime,
@@ -66,7 +85,17 @@ impl Cluster {
         let time = SimulatedTime::starting_at(1_700_000_000_000_000_000, CLOCK_ERROR);
         let settings = Settings { disk_floor_bytes: 0, disk_ballast_bytes: 0, ..Settings::default() };
         let groups = GroupConfig::default();
-        Cluster { network, settings, groups, random, tasks, time, machines: BTreeMap::new(), lives: 0 }
+        Cluster {
+            network,
+            settings,
+            groups,
+            clock_identity: "",
+            random,
+            tasks,
+            time,
+            machines: BTreeMap::new(),
+            lives: 0,
+        }
     }
 
     /// A cluster of so many nodes.
@@ -152,7 +181,12 @@ impl Cluster {
         self.lives += 1;
         let machine = &self.machines[&id];
         let is_new = machine.last_time.is_min();
-        let hlc = Hlc::new(Arc::new(machine.time.clone()), CLOCK_ERROR, Arc::new(VolatileCeiling), machine.last_time);
+        let hlc = Hlc::new(
+            Arc::new(Named(machine.time.clone(), self.clock_identity)),
+            CLOCK_ERROR,
+            Arc::new(VolatileCeiling),
+            machine.last_time,
+        );
         let hlc = Arc::new(hlc);
         let address = format!("node-{id}");
         let known = NodeId(if is_new { 0 } else { id });

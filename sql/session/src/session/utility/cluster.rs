@@ -66,7 +66,7 @@ fn clock_row(clock: ClockView) -> Row {
         Datum::Int8(clock.node_id as i64),
         clock.source.map_or(Datum::Null, Datum::from),
         span(bound_us),
-        span(bound_us.map(|bound_us| 2 * bound_us)),
+        span(bound_us.map(|bound_us| if clock.is_shared { 0 } else { 2 * bound_us })),
         span(clock.offset_ns.map(|offset_ns| offset_ns / 1_000)),
     ]
 }
