@@ -18,7 +18,7 @@ import psycopg
 
 LEVELS = ["read committed", "repeatable read", "serializable"]
 PATIENCE = 60
-SET_UP = """DROP TABLE IF EXISTS child, test;
+SET_UP = """DROP TABLE IF EXISTS child, test CASCADE;
 CREATE TABLE test (id int PRIMARY KEY, value int); INSERT INTO test VALUES (1, 10), (2, 20);
 CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES test)"""
 

@@ -71,8 +71,12 @@ impl Planner<'_> {
 
     /// Puts a WITH query in the place of its only reader.
     fn inline(&self, rel: &mut Rel) {
-        let is_wanted =
-            |cte: &Arc<Cte>| Arc::strong_count(cte) == 1 && !cte.is_fenced && !cte.traits.has(Traits::VOLATILE);
+        let is_wanted = |cte: &Arc<Cte>| {
+            Arc::strong_count(cte) == 1
+                && !cte.is_fenced
+                && !cte.traits.has(Traits::VOLATILE)
+                && !locks_without_limit(&cte.rel)
+        };
         if matches!(&rel.node, Node::Cte(cte, _) if is_wanted(cte))
             && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
         {
@@ -118,6 +122,15 @@ impl Planner<'_> {
             }
             self.subqueries.insert(shared.id, shared.clone());
         });
+    }
+}
+
+/// Whether conditions from above could change which rows are locked. Those of a WITH query's reader must not, as in PostgreSQL.
+fn locks_without_limit(rel: &Rel) -> bool {
+    match &rel.node {
+        Node::Limit(..) => false,
+        Node::Lock(..) => !matches!(rel.inputs[0].node, Node::Limit(..)),
+        _ => rel.inputs.iter().any(|input| level(|| locks_without_limit(input))),
     }
 }
 

@@ -14,7 +14,7 @@ use super::call::{function_name, positional};
 use super::column_name::name_of;
 use super::expression::fields_of;
 use super::json_record::needs_definitions;
-use super::lock::Lockable;
+use super::lock::{LockMode, Lockable};
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
 use super::{Binder, Clause, Output, Result, fail, name_parts, normalize};
@@ -62,9 +62,9 @@ impl Binder<'_> {
     }
 
     /// Reads a table or a view.
-    fn read(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
+    fn read(&mut self, table: &Arc<Table>, lock: Option<LockMode>) -> Result<(Rel, Item)> {
         let (rel, mut item) = match &table.view {
-            Some(view) if !view.is_materialized => self.expand_view(table, view)?,
+            Some(view) if !view.is_materialized => self.expand_view(table, view, lock)?,
             _ => self.scan(table)?,
         };
         self.note_read(table, &mut item);
@@ -180,7 +180,7 @@ impl Binder<'_> {
         let ((rel, item), alias) = match factor {
             TableFactor::Table { name, alias, sample, .. } => {
                 let location = name.0[0].as_ident().map(|first| first.span.start);
-                let found = self.relation(&name_parts(name)?);
+                let found = self.relation(&name_parts(name)?, alias.as_ref());
                 let (rel, item) =
                     found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
                 ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, sample))?, item), alias)
@@ -202,21 +202,27 @@ impl Binder<'_> {
                 (self.functions(calls, *with_ordinality, alias.as_ref())?, alias)
             }
             TableFactor::Derived { lateral, subquery, alias, .. } => {
-                let query =
-                    self.without_items(if *lateral { 0 } else { start }, |binder| binder.resolved_query(subquery))?;
+                let (lock, hidden) = (self.lock_mode(None, alias.as_ref()), if *lateral { 0 } else { start });
+                let (query, lockable) = self.without_items(hidden, |binder| binder.query_in_from(subquery, lock))?;
                 let (names, (rel, ids)) = (query.names(), self.materialize(query));
-                let (columns, lockable) = (self.named_columns(names, &ids), Lockable::Hidden("a subquery in FROM"));
-                ((rel, Item { columns, lockable, ..Item::default() }), alias)
+                ((rel, Item { columns: self.named_columns(names, &ids), lockable, ..Item::default() }), alias)
             }
             TableFactor::NestedJoin { table_with_joins, alias: None } => return self.joined(table_with_joins),
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let rel = self.joined(table_with_joins)?;
-                let columns = visible(&self.scope().items.split_off(start)).cloned().collect();
-                ((rel, Item { columns, lockable: Lockable::Hidden("a join with an alias"), ..Item::default() }), alias)
+                let hidden = self.scope().items.split_off(start);
+                let columns = visible(&hidden).cloned().collect();
+                ((rel, Item { columns, lockable: Lockable::Join(hidden), ..Item::default() }), alias)
             }
             other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
         };
         self.add_item(item, alias.as_ref()).map(|()| rel)
+    }
+
+    /// How the SELECT at hand locks what has this name in its FROM, or this alias.
+    fn lock_mode(&mut self, name: Option<&str>, alias: Option<&ast::TableAlias>) -> Option<LockMode> {
+        let alias = alias.map(|alias| normalize(&alias.name));
+        self.scope().locks.mode_of(alias.as_deref().or(name))
     }
 
     /// A call in FROM, with the name of its function. `unnest` of several arrays is a call for each.
@@ -261,7 +267,7 @@ impl Binder<'_> {
     }
 
     /// What a name stands for: a WITH query, a system table, a table or a view.
-    fn relation(&mut self, parts: &[String]) -> Result<(Rel, Item)> {
+    fn relation(&mut self, parts: &[String], alias: Option<&ast::TableAlias>) -> Result<(Rel, Item)> {
         let name = parts.last().cloned();
         if let [only] = parts
             && let Some((rel, columns)) = self.read_named(only)?
@@ -281,8 +287,9 @@ impl Binder<'_> {
         }
         match catalog.resolve_in_query(session.database_id, path, &parts)? {
             Some(RelationRef::Table(id)) => {
-                let (rel, item) =
-                    self.read(catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?)?;
+                let table = catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?;
+                let lock = self.lock_mode(name.as_deref(), alias);
+                let (rel, item) = self.read(table, lock)?;
                 Ok((rel, Item { name, ..item }))
             }
             Some(RelationRef::Index { .. }) => {

@@ -1,15 +1,54 @@
 //! FOR UPDATE and its kin: the rows of which tables they lock, and how.
+//!
+//! A clause that covers a view or a subquery in FROM is pushed down to the tables in there, but not into WITH queries. Their rows are
+//! locked as late as can be, so that those which the query around it leaves out stay free:
+//!
+//! ```text
+//!   SELECT … FROM (SELECT … FROM t) s WHERE … FOR UPDATE            t ─▶ WHERE ─▶ lock
+//!   SELECT … FROM (SELECT … FROM t LIMIT 5) s WHERE … FOR UPDATE    t ─▶ LIMIT ─▶ lock ─▶ WHERE
+//! ```
+//!
+//! As in PostgreSQL, a subquery locks its rows itself if it has a LIMIT, which counts those that are not skipped, or a locking clause
+//! of its own.
 
 use std::sync::Arc;
 
 use sql_catalog::Table;
+use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
-use sqlparser::ast::{self, LockType, NonBlock};
+use sqlparser::ast::{self, LockType, NonBlock, SetExpr};
 
 use super::scope::Item;
-use super::{Binder, Result, fail, name_parts};
+use super::{Binder, Query, Result, fail, name_parts};
 use crate::tree::{Expr, LockWait, LockedTable, Node, Rel, RowLock};
+
+/// What a locking clause asks for.
+#[derive(Clone, Copy)]
+pub(super) struct LockMode {
+    strength: RowLock,
+    wait: LockWait,
+}
+
+/// The locking clauses of one SELECT.
+#[derive(Default)]
+pub(super) struct Locks {
+    /// Its own, each with the name behind OF.
+    written: Vec<(Option<String>, LockMode)>,
+    /// What the query asks for in whose FROM it stands.
+    pushed_down: Option<LockMode>,
+    /// What it tells that query, once it is bound.
+    result: SubqueryLocks,
+}
+
+/// What has become of a clause that was pushed down into a view or a subquery.
+#[derive(Clone, Default)]
+pub(super) struct SubqueryLocks {
+    /// It has met a table, at whatever depth.
+    has_tables: bool,
+    /// The tables whose rows are left for the query around it to lock.
+    pulled_up: Vec<LockedTable>,
+}
 
 /// What something in FROM is, as far as locks care.
 #[derive(Clone, Default)]
@@ -18,19 +57,65 @@ pub(super) enum Lockable {
     #[default]
     Nothing,
     Table(Arc<Table>),
-    /// It is made of tables that are out of sight; what it is, in words.
-    Hidden(&'static str),
+    /// A view, too.
+    Subquery(SubqueryLocks),
+    /// A join with an alias, which hides these from all but the locking clauses.
+    Join(Vec<Item>),
+}
+
+impl Locks {
+    fn clauses(&self) -> impl Iterator<Item = (Option<&str>, LockMode)> {
+        let written = self.written.iter().map(|(of, mode)| (of.as_deref(), *mode));
+        written.chain(self.pushed_down.map(|mode| (None, mode)))
+    }
+
+    /// The strongest of what is asked for what has this name in FROM.
+    pub fn mode_of(&self, name: Option<&str>) -> Option<LockMode> {
+        let modes = self.clauses().filter(|(of, _)| of.is_none() || *of == name).map(|(_, mode)| mode);
+        modes.reduce(|one, other| LockMode {
+            strength: one.strength.max(other.strength),
+            wait: one.wait.max(other.wait),
+        })
+    }
+
+    /// Adds the tables that are locked among these items. Answers whether they have any, be it one that a subquery locks itself.
+    fn gather(&self, items: &[Item], is_nullable: bool, tables: &mut Vec<LockedTable>) -> Result<bool> {
+        let mut has_tables = false;
+        for item in items {
+            let is_nullable = is_nullable || item.is_present.is_some();
+            let strength = match (&item.lockable, self.mode_of(item.name.as_deref())) {
+                (Lockable::Join(hidden), _) => {
+                    has_tables |= level(|| self.gather(hidden, is_nullable, tables))?;
+                    continue;
+                }
+                (Lockable::Table(table), Some(_)) if table.view.is_some() => {
+                    let message = format!("cannot lock rows in materialized view \"{}\"", table.name);
+                    return fail(code::WRONG_OBJECT_TYPE, message);
+                }
+                (Lockable::Table(table), Some(LockMode { strength, wait })) => {
+                    tables.push(LockedTable { table: table.clone(), key: item.key.clone(), strength, wait });
+                    strength
+                }
+                (Lockable::Subquery(inner), Some(mode)) if inner.has_tables => {
+                    tables.extend(inner.pulled_up.iter().cloned());
+                    mode.strength
+                }
+                _ => continue,
+            };
+            if is_nullable {
+                let message = format!("{} cannot be applied to the nullable side of an outer join", words(strength));
+                return fail(code::FEATURE_NOT_SUPPORTED, message);
+            }
+            has_tables = true;
+        }
+        Ok(has_tables)
+    }
 }
 
 impl Binder<'_> {
-    /// The tables that these clauses lock, among those in the FROM of the SELECT at hand.
-    pub(super) fn locked_tables(
-        &mut self,
-        locks: &[ast::LockClause],
-        select: &ast::Select,
-        is_grouped: bool,
-    ) -> Result<Vec<LockedTable>> {
-        let how = |(place, lock): (usize, &ast::LockClause)| {
+    /// Takes in the clauses of the SELECT at hand, before its FROM is bound.
+    pub(super) fn note_locks(&mut self, locks: &[ast::LockClause], select: &ast::Select) -> Result<()> {
+        for (place, lock) in locks.iter().enumerate() {
             let strength = match (lock.lock_type, self.annotations.is_key_lock(select, place)) {
                 (LockType::Share, true) => RowLock::KeyShare,
                 (LockType::Share, false) => RowLock::Share,
@@ -42,10 +127,51 @@ impl Binder<'_> {
                 Some(NonBlock::SkipLocked) => LockWait::SkipLocked,
                 Some(NonBlock::Nowait) => LockWait::NoWait,
             };
-            (strength, wait)
+            let mut of = lock.of.as_ref().map(name_parts).transpose()?.unwrap_or_default();
+            if of.len() > 1 {
+                return fail(
+                    code::SYNTAX_ERROR,
+                    format!("{} must specify unqualified relation names", words(strength)),
+                );
+            }
+            self.scope().locks.written.push((of.pop(), LockMode { strength, wait }));
+        }
+        Ok(())
+    }
+
+    /// Binds a subquery in FROM, or the query of a view, under the locking clause that covers it, if one does.
+    pub(super) fn query_in_from(&mut self, query: &ast::Query, mode: Option<LockMode>) -> Result<(Query, Lockable)> {
+        let (bound, locks) = match mode {
+            Some(mode) => level(|| self.with(query.with.as_ref(), |binder| binder.push_down(query, mode)))?,
+            None => (self.query(query)?, SubqueryLocks::default()),
         };
-        let hows: Vec<(RowLock, LockWait)> = locks.iter().enumerate().map(how).collect();
-        let Some(clause) = hows.first().map(|(strength, _)| words(*strength)) else { return Ok(Vec::new()) };
+        Ok((Query { rel: bound.rel, outputs: self.resolve_outputs(bound.outputs)? }, Lockable::Subquery(locks)))
+    }
+
+    fn push_down(&mut self, query: &ast::Query, mode: LockMode) -> Result<(Query, SubqueryLocks)> {
+        sql_context::interrupt::check()?;
+        let clause = words(mode.strength);
+        match &*query.body {
+            SetExpr::Select(select) => self.nested(|binder| {
+                binder.scope().locks.pushed_down = Some(mode);
+                let bound = binder.select(select, Some(query))?;
+                Ok((bound, std::mem::take(&mut binder.scope().locks.result)))
+            }),
+            SetExpr::SetOperation { .. } => {
+                fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} is not allowed with UNION/INTERSECT/EXCEPT"))
+            }
+            // The parser has merged all others with the query in their parentheses.
+            SetExpr::Query(_) => {
+                Err(SqlError::unsupported(format!("{clause} of a query with a second WITH, ORDER BY, LIMIT or OFFSET")))
+            }
+            _ => Ok((self.query_behind_with(query)?, SubqueryLocks::default())),
+        }
+    }
+
+    /// The tables that the SELECT at hand locks, or leaves for the query around it to lock.
+    pub(super) fn locked_tables(&mut self, select: &ast::Select, is_grouped: bool) -> Result<Vec<LockedTable>> {
+        let Some((_, first)) = self.scope().locks.clauses().next() else { return Ok(Vec::new()) };
+        let clause = words(first.strength);
         self.locks_rows = Some(clause);
         let scope = self.scope();
         let obstacles = [
@@ -59,30 +185,39 @@ impl Binder<'_> {
         if let Some((_, what)) = obstacles.iter().find(|(is_there, _)| *is_there) {
             return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} is not allowed with {what}"));
         }
-        let mut wanted: Vec<Option<(RowLock, LockWait)>> = vec![None; scope.items.len()];
-        for (lock, (strength, wait)) in locks.iter().zip(hows) {
-            let place = lock.of.as_ref().map(|name| place_of(name, &scope.items, words(strength))).transpose()?;
-            for known in &mut wanted[place.map_or(0..scope.items.len(), |place| place..place + 1)] {
-                *known = Some(known.map_or((strength, wait), |known| (known.0.max(strength), known.1.max(wait))));
+        for (of, mode) in &scope.locks.written {
+            of.iter().try_for_each(|name| check_named(name, &scope.items, words(mode.strength)))?;
+        }
+        let mut tables = Vec::new();
+        scope.locks.result.has_tables = scope.locks.gather(&scope.items, false, &mut tables)?;
+        Ok(tables)
+    }
+
+    /// Locks the rows of the SELECT at hand, unless the query around it can. LIMIT counts those that are not skipped, and none is
+    /// locked that it would leave out.
+    pub(super) fn locking(&mut self, mut rel: Rel, tables: Vec<LockedTable>) -> Result<Rel> {
+        let locks = &mut self.scope().locks;
+        let skips = tables.iter().any(|table| table.wait == LockWait::SkipLocked);
+        match &rel.node {
+            _ if tables.is_empty() => Ok(rel),
+            Node::Limit(_, ties) if skips && !ties.is_empty() => {
+                if locks.written.iter().any(|(_, mode)| mode.wait == LockWait::SkipLocked) {
+                    return fail(code::SYNTAX_ERROR, "SKIP LOCKED and WITH TIES options cannot be used together");
+                }
+                Err(SqlError::unsupported("SKIP LOCKED of a view or a subquery that has WITH TIES"))
+            }
+            Node::Limit(..) if skips => {
+                let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
+                Ok(rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node))
+            }
+            node if matches!(node, Node::Limit(..)) || !locks.written.is_empty() => {
+                Ok(rel.then(Node::Lock(tables, Vec::new())))
+            }
+            _ => {
+                locks.result.pulled_up = tables;
+                Ok(rel)
             }
         }
-        scope.items.iter().zip(wanted).filter_map(|(item, how)| locked(item, how?).transpose()).collect()
-    }
-}
-
-/// Locks the rows of a query. LIMIT counts those that are not skipped, and none is locked that it would leave out.
-pub(super) fn locking(mut rel: Rel, tables: Vec<LockedTable>) -> Result<Rel> {
-    let skips = tables.iter().any(|table| table.wait == LockWait::SkipLocked);
-    match &rel.node {
-        _ if tables.is_empty() => Ok(rel),
-        Node::Limit(_, ties) if skips && !ties.is_empty() => {
-            fail(code::SYNTAX_ERROR, "SKIP LOCKED and WITH TIES options cannot be used together")
-        }
-        Node::Limit(..) if skips => {
-            let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
-            Ok(rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node))
-        }
-        _ => Ok(rel.then(Node::Lock(tables, Vec::new()))),
     }
 }
 
@@ -95,31 +230,21 @@ fn words(strength: RowLock) -> &'static str {
     }
 }
 
-fn place_of(name: &ast::ObjectName, items: &[Item], clause: &str) -> Result<usize> {
-    let [name] = &name_parts(name)?[..] else {
-        return fail(code::SYNTAX_ERROR, format!("{clause} must specify unqualified relation names"));
-    };
-    match items.iter().position(|item| item.name.as_ref() == Some(name)) {
-        Some(place) if matches!(items[place].lockable, Lockable::Nothing) => {
-            fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""))
+/// Checks a name behind OF.
+fn check_named(name: &str, items: &[Item], clause: &str) -> Result<()> {
+    let mut open: Vec<&Item> = items.iter().rev().collect();
+    while let Some(item) = open.pop() {
+        match (&item.lockable, item.name.as_deref() == Some(name)) {
+            (Lockable::Table(_) | Lockable::Subquery(_), true) => return Ok(()),
+            (Lockable::Join(_), true) => {
+                return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to a join"));
+            }
+            (Lockable::Nothing, true) => {
+                return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""));
+            }
+            (Lockable::Join(hidden), false) => open.extend(hidden.iter().rev()),
+            (_, false) => {}
         }
-        Some(place) => Ok(place),
-        None => fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in {clause} clause not found in FROM clause")),
     }
-}
-
-fn locked(item: &Item, (strength, wait): (RowLock, LockWait)) -> Result<Option<LockedTable>> {
-    let clause = words(strength);
-    match &item.lockable {
-        Lockable::Nothing => Ok(None),
-        Lockable::Hidden(what) => Err(SqlError::unsupported(format!("{clause} of {what}"))),
-        Lockable::Table(_) if item.is_present.is_some() => fail(
-            code::FEATURE_NOT_SUPPORTED,
-            format!("{clause} cannot be applied to the nullable side of an outer join"),
-        ),
-        Lockable::Table(table) if table.view.is_some() => {
-            fail(code::WRONG_OBJECT_TYPE, format!("cannot lock rows in materialized view \"{}\"", table.name))
-        }
-        Lockable::Table(table) => Ok(Some(LockedTable { table: table.clone(), key: item.key.clone(), strength, wait })),
-    }
+    fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in {clause} clause not found in FROM clause"))
 }

@@ -9,7 +9,7 @@ use sql_parser::FrameExclusion;
 use sql_types::{Datum, Type};
 use sqlparser::ast;
 
-use super::lock::Lockable;
+use super::lock::{Lockable, Locks};
 use super::window::BoundWindow;
 use super::{Binder, Output, Result, fail, normalize};
 use crate::tree::{AggregateCall, ColumnId, Expr, Op, Rel};
@@ -36,6 +36,7 @@ pub(super) struct Scope {
     pub windows: Vec<(ColumnId, BoundWindow)>,
     pub set_functions: Vec<(ColumnId, Expr)>,
     pub named_windows: Vec<(String, (ast::WindowSpec, FrameExclusion))>,
+    pub locks: Locks,
 }
 
 /// Something in FROM.

@@ -22,6 +22,7 @@ impl Binder<'_> {
         if select.into.is_some() {
             return fail(code::SYNTAX_ERROR, "SELECT ... INTO is not allowed here");
         }
+        self.note_locks(around.map_or(&[], |query| &query.locks), select)?;
         let from = self.sources(&select.from)?;
         self.name_windows(&select.named_window)?;
         self.scope().clause = Clause::Output;
@@ -31,7 +32,7 @@ impl Binder<'_> {
         let order = around.and_then(|query| query.order_by.as_ref());
         let mut ordering = self.ordering(order, select.distinct.as_ref(), &mut outputs)?;
         let mut grouping = self.group_by(&select.group_by, &mut outputs)?;
-        let locked = self.locked_tables(around.map_or(&[], |query| &query.locks), select, grouping.is_written)?;
+        let locked = self.locked_tables(select, grouping.is_written)?;
         let scope = self.scope();
         let (mut windows, mut sets) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.set_functions));
         if grouping.is_written || select.having.is_some() || !scope.aggregates.is_empty() || !scope.groupings.is_empty()
@@ -47,7 +48,7 @@ impl Binder<'_> {
         }
         let rel = expand(self.windows(rel, windows), sets);
         let Query { rel, outputs } = self.finish(Query { rel, outputs }, ordering, around)?;
-        Ok(Query { rel: super::lock::locking(rel, locked)?, outputs })
+        Ok(Query { rel: self.locking(rel, locked)?, outputs })
     }
 
     /// The condition of a clause, if it has one.

@@ -13,7 +13,7 @@ use sql_parser::{KeptQuery, parse_view};
 use sql_types::{TimeZone, Type, TypeSettings};
 use sqlparser::ast;
 
-use super::lock::Lockable;
+use super::lock::{LockMode, Lockable};
 use super::scope::{Item, Scope};
 use super::type_name::find_type;
 use super::{Binder, Query, Result, fail};
@@ -69,6 +69,16 @@ impl Binder<'_> {
 
     /// Binds the query that the view of this OID keeps, as one within the scope at hand that sees nothing of it.
     pub fn view_query(&mut self, id: u32, definition: &ViewDefinition) -> Result<Query> {
+        self.view_in_from(id, definition, None).map(|(query, _)| query)
+    }
+
+    /// The same under the locking clause that covers the view, if one does.
+    fn view_in_from(
+        &mut self,
+        id: u32,
+        definition: &ViewDefinition,
+        lock: Option<LockMode>,
+    ) -> Result<(Query, Lockable)> {
         let statement = parse_view(&definition.query)?;
         let Some(ast::Statement::Query(query)) = statement.ast() else {
             return Err(SqlError::internal("a view keeps something else than a query"));
@@ -89,7 +99,7 @@ impl Binder<'_> {
             },
             ..Binder::of_statement(FunctionContext { session: &session, ..self.context }, &statement, &[])
         };
-        let bound = with_room(statement.levels(), || inner.resolved_query(query));
+        let bound = with_room(statement.levels(), || inner.query_in_from(query, lock));
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
         self.sequences.append(&mut inner.sequences);
@@ -100,13 +110,18 @@ impl Binder<'_> {
         bound.map_err(SqlError::without_position)
     }
 
-    pub(super) fn expand_view(&mut self, view: &Arc<Table>, definition: &ViewDefinition) -> Result<(Rel, Item)> {
+    pub(super) fn expand_view(
+        &mut self,
+        view: &Arc<Table>,
+        definition: &ViewDefinition,
+        lock: Option<LockMode>,
+    ) -> Result<(Rel, Item)> {
         if self.views.open.contains(&view.id) {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return fail(code::INVALID_OBJECT_DEFINITION, message);
         }
         self.tables.insert(view.id);
-        let Query { rel, outputs } = self.view_query(view.id, definition)?;
+        let (Query { rel, outputs }, lockable) = self.view_in_from(view.id, definition, lock)?;
         let mut computed = Vec::new();
         for (position, output) in outputs.into_iter().enumerate().take(view.columns.len()) {
             let id = self.new_column(output.expr.ty.clone());
@@ -115,7 +130,7 @@ impl Binder<'_> {
         }
         let names = view.columns.iter().map(|column| column.name.clone()).collect();
         let columns = self.named_columns(names, &computed.iter().map(|(id, _)| *id).collect::<Vec<_>>());
-        Ok((rel.map(computed), Item { columns, lockable: Lockable::Hidden("a view"), ..Item::default() }))
+        Ok((rel.map(computed), Item { columns, lockable, ..Item::default() }))
     }
 
     pub(super) fn is_within_view(&self) -> bool {

@@ -77,13 +77,28 @@ pub(super) fn expect_few(mut rel: &mut Rel, counts: &[Expr]) {
         let place = match &mut rel.node {
             Node::Scan(scan) => return scan.access.wanted = counts.to_vec(),
             Node::Probe(_) if rel.inputs.len() == 2 => 1,
-            Node::Filter(_) | Node::Map(_) | Node::Lock(..) => 0,
+            Node::Filter(_) | Node::Map(_) => 0,
+            Node::Lock(_, wanted) => {
+                lock_few(wanted, counts);
+                0
+            }
+            Node::Limit(..) => {
+                if let Node::Lock(_, wanted) = &mut rel.inputs[0].node {
+                    lock_few(wanted, counts);
+                }
+                return;
+            }
             Node::Join(..) if streams(&rel.inputs[1]) => 0,
             _ => return,
         };
         rel.is_vectorized = false;
         rel = &mut rel.inputs[place];
     }
+}
+
+/// Keeps a batch of locks from reaching beyond a LIMIT. Which of two is the lower may not be known yet: then rows are locked one by one.
+fn lock_few(wanted: &mut Vec<Expr>, counts: &[Expr]) {
+    *wanted = if wanted.is_empty() || wanted == counts { counts.to_vec() } else { vec![count(1)] };
 }
 
 /// Whether the right side of a join gives its first rows without being read whole.

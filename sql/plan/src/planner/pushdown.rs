@@ -60,6 +60,12 @@ fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
         Node::Window(window) => only_on(&window.partition),
         Node::Unique(keys) => only_on(keys),
         Node::Sort(..) => std::mem::take(conditions),
+        // What a condition leaves out is not locked, unless a LIMIT has counted it. Conditions on outer columns stay above, so that
+        // the rows are read and locked once.
+        Node::Lock(..) if !matches!(rel.inputs[0].node, Node::Limit(..)) => {
+            let defined = rel.defined();
+            take(conditions, |condition| !condition.uses(|id| !defined.contains(&id)))
+        }
         Node::Map(list) => {
             let computed = |id| list.iter().find(|(own, _)| *own == id);
             rename(conditions, |id| computed(id)?.1.as_column());
