@@ -8,11 +8,15 @@
 //! Each lock is a replicated lock of the holder. So it queues, is shared, takes part in the search for deadlocks and survives the loss
 //! of nodes as the lock on a row does; and it goes when its session does, or when that session's node has been silent for a few
 //! seconds. How often the session has taken it, and for how long, is known here alone.
+//!
+//! A wait that is given up does not end at a leaseholder on another node, which may yet grant the lock to nobody who knows of it. So
+//! for as long as that request can live, whatever it has been granted is released again and again.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use clock::Tasks;
 use parking_lot::Mutex;
 use sql_bind::tree::{Advisory, AdvisoryScope};
 use sql_catalog::AdvisoryKey;
@@ -25,6 +29,7 @@ use txn::{Database, HeldLocks, LockStrength, Transaction, TxnOptions, WaitPolicy
 /// What a call of one of the functions is made in.
 pub(crate) struct Caller<'a> {
     pub database: &'a Database,
+    pub tasks: &'a Tasks,
     pub transaction: &'a Transaction,
     pub session: &'a SessionView,
     pub memory: &'a ClientMemory,
@@ -33,6 +38,11 @@ pub(crate) struct Caller<'a> {
 /// What a lock takes here and at its leaseholder, and what each further taking of it does.
 const LOCK_BYTES: usize = 1 << 10;
 const TAKING_BYTES: usize = 64;
+
+/// How often what an abandoned request may have been granted is released, and how many times: for well over the ten seconds that a
+/// leaseholder gives a request.
+const SWEEP_PAUSE: Duration = Duration::from_millis(100);
+const SWEEPS: u32 = 150;
 
 /// One session's advisory locks.
 #[derive(Default)]
@@ -65,6 +75,36 @@ impl Held {
             AdvisoryScope::Session => &mut self.for_session,
             AdvisoryScope::Transaction => &mut self.for_transaction,
         }
+    }
+}
+
+/// A request for a lock whose outcome is not known. Dropped as such, it sees to it that the holder is not left with the lock.
+struct Pending<'a> {
+    holder: &'a Arc<Transaction>,
+    tasks: &'a Tasks,
+    key: AdvisoryKey,
+    is_answered: bool,
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if !self.is_answered {
+            self.tasks.spawn("release an abandoned advisory lock", sweep(Arc::downgrade(self.holder), self.key));
+        }
+    }
+}
+
+/// Releases the holder's locks on a key whose requests were abandoned. Those that the session holds, or takes meanwhile, stay.
+async fn sweep(holder: Weak<Transaction>, key: AdvisoryKey) {
+    for _ in 0..SWEEPS {
+        // A holder that has ended holds nothing.
+        let Some(holder) = holder.upgrade() else { return };
+        // An unlock takes along all locks on its key that do not count any more, so one of no locks at all takes just those.
+        let Ok(none) = holder.lock(&[], LockStrength::Share, WaitPolicy::NoWait).await else { return };
+        // The next round makes up for one that fails.
+        let _ = holder.unlock(key.encode(), none).await;
+        drop(holder);
+        tokio::time::sleep(SWEEP_PAUSE).await;
     }
 }
 
@@ -106,7 +146,10 @@ impl AdvisoryLocks {
         if !self.0.lock().held.contains_key(&lock) {
             let (memory, holder) = (caller.memory.hold(LOCK_BYTES)?, self.holder(caller)?);
             let policy = if is_tried { WaitPolicy::NoWait } else { WaitPolicy::Wait };
-            let at_range = match holder.lock(&[lock.0.encode()], lock.1, policy).await {
+            let mut pending = Pending { holder: &holder, tasks: caller.tasks, key: lock.0, is_answered: false };
+            let answer = holder.lock(&[lock.0.encode()], lock.1, policy).await;
+            pending.is_answered = matches!(answer, Ok(_) | Err(txn::Error::LockTimeout(_)));
+            let at_range = match answer {
                 Err(txn::Error::LockTimeout(_)) if is_tried => return Ok(false),
                 // A new attempt of the transaction would hold what the session holds now.
                 answer => answer.map_err(|error| SqlError::from(error).retrying(RetryScope::None))?,

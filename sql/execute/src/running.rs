@@ -29,6 +29,8 @@ pub struct Resources {
     pub memory: Arc<Pool>,
     /// The sessions of all nodes.
     pub peers: Arc<Peers>,
+    /// Where work runs that outlives its statement.
+    pub(crate) tasks: clock::Tasks,
     pub(crate) engine: Engine,
 }
 
@@ -40,6 +42,7 @@ impl Resources {
     pub fn new(
         database: txn::Database,
         peers: Arc<Peers>,
+        tasks: clock::Tasks,
         query_tasks: clock::Tasks,
         memory_bytes: usize,
     ) -> Result<Self, SqlError> {
@@ -48,6 +51,7 @@ impl Resources {
             apart: Apart::new(query_tasks),
             memory: Pool::new(memory_bytes),
             peers,
+            tasks,
             engine: Engine::new()?,
         })
     }

@@ -112,7 +112,13 @@ impl Shared {
         let retention = Duration::from_millis(settings.notification_retention_ms);
         let shared = Arc::new(Shared {
             notifications: Notifications::new(database.clone(), peers.clone(), poll_interval, retention),
-            resources: Arc::new(Resources::new(database.clone(), peers, query_tasks, settings.query_memory_bytes)?),
+            resources: Arc::new(Resources::new(
+                database.clone(),
+                peers,
+                tasks.clone(),
+                query_tasks,
+                settings.query_memory_bytes,
+            )?),
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
             row_ids,
             database,

@@ -125,7 +125,8 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         }
         Effect::Advisory(what) => {
             let crate::Running { resources, transaction, view, memory, .. } = running;
-            let caller = Caller { database: &resources.database, transaction, session: view, memory };
+            let caller =
+                Caller { database: &resources.database, tasks: &resources.tasks, transaction, session: view, memory };
             return running.advisory_locks.call(&caller, what, args).await;
         }
         Effect::ExportSnapshot => {
