@@ -1,10 +1,10 @@
 //! Statements about the session: transactions, settings, prepared statements, EXPLAIN.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sqlparser::ast::{
     ContextModifier, DescribeAlias, Expr, Ident, Lock, LockTableMode, LockTableTarget, ObjectName, Reset,
     ResetStatement, Set, SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement,
-    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, UtilityOption,
+    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, UtilityOption, Value,
 };
 
 use super::{Grammar, Result};
@@ -71,6 +71,19 @@ impl Grammar<'_, '_> {
             goes_on = self.take(",") || !self.at_end();
         }
         Ok(modes)
+    }
+
+    /// What `pg_export_snapshot` answers: a timestamp, as nanoseconds with the logical part in ten decimals.
+    fn snapshot_identifier(&mut self) -> Result<Expr> {
+        let text = if self.peek() == STRING { self.string() } else { self.unexpected() }?;
+        let is_timestamp = |(wall, logical): (&str, &str)| {
+            wall.parse::<u64>().is_ok() && logical.parse::<u32>().is_ok() && logical.len() == 10 && !text.contains('+')
+        };
+        if !text.split_once('.').is_some_and(is_timestamp) {
+            let message = format!("invalid snapshot identifier: \"{text}\"");
+            return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+        }
+        Ok(Expr::value(Value::SingleQuotedString(text)))
     }
 
     fn transaction_mode(&mut self) -> Result<TransactionMode> {
@@ -199,8 +212,7 @@ impl Grammar<'_, '_> {
                 let session = self.at("session");
                 self.expect(if session { "session characteristics as transaction" } else { "transaction" })?;
                 if !session && self.take("snapshot") {
-                    // What `pg_export_snapshot` answers is a timestamp.
-                    let snapshot = if self.peek() == STRING { self.option_value() } else { self.unexpected() }?;
+                    let snapshot = self.snapshot_identifier()?;
                     *self.dialect.as_of.borrow_mut() = Some(snapshot);
                     return Ok(StatementKind::SetTransactionTime);
                 }
