@@ -10,7 +10,7 @@ use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
 use sql::types::Datum;
 use sql::{Session, SqlSettings};
-use support::{in_runtime, nodes_behind, run, session};
+use support::{in_runtime, nodes_behind, run, session, two_nodes};
 
 /// A range on another node: it goes on with a request whose sender has given up.
 struct Remote(Arc<dyn Sender>, Tasks);
@@ -46,5 +46,33 @@ fn an_advisory_lock_that_is_granted_after_its_wait_was_given_up_is_released() {
         let tried = "SELECT pg_try_advisory_lock(1), pg_try_advisory_lock(2) FROM pg_sleep(0.3)";
         let rows = run(&mut c, tried).await.expect("tried");
         assert_eq!(rows, [[Datum::Bool(false), Datum::Bool(false)]], "what the session knows of stays");
+    });
+}
+
+#[test]
+fn nowait_is_refused_on_any_node_and_again_after_a_savepoint() {
+    in_runtime(async {
+        let [one, other] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&other).await);
+        run(&mut a, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY)").await.expect("made");
+        run(&mut a, "BEGIN; LOCK t NOWAIT").await.expect("nobody has it");
+        assert_eq!(refusal(&mut b, "BEGIN; LOCK t IN ROW SHARE MODE NOWAIT").await, "55P03");
+        run(&mut b, "ROLLBACK").await.expect("ended");
+        run(&mut b, "BEGIN; SAVEPOINT s").await.expect("begun");
+        for text in
+            ["LOCK t NOWAIT", "LOCK t IN ROW SHARE MODE NOWAIT", "LOCK t IN ROW SHARE MODE NOWAIT", "LOCK u NOWAIT"]
+        {
+            assert_eq!(refusal(&mut b, text).await, "55P03", "{text}");
+            run(&mut b, "ROLLBACK TO s").await.expect("it goes on");
+        }
+        run(&mut b, "ROLLBACK").await.expect("ended");
+        run(&mut a, "COMMIT").await.expect("unlocked");
+
+        run(&mut b, "BEGIN; LOCK t IN ROW SHARE MODE NOWAIT").await.expect("nobody has it any more");
+        assert_eq!(refusal(&mut a, "BEGIN; LOCK t NOWAIT").await, "55P03");
+        run(&mut b, "INSERT INTO t VALUES (1); COMMIT").await.expect("its holder is not disturbed");
+        run(&mut a, "ROLLBACK").await.expect("ended");
+        let rows = run(&mut a, "BEGIN; LOCK t, u NOWAIT; SELECT id FROM t").await.expect("nobody has them");
+        assert_eq!(rows, [[Datum::Int4(1)]], "it sees what the last holder wrote");
     });
 }

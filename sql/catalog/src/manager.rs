@@ -117,6 +117,14 @@ impl Pin {
         }
         true
     }
+
+    /// Takes back the note of a table that the transaction has not come to use.
+    pub fn forget(&mut self, table_id: u32) {
+        self.noted.retain(|id| *id != table_id);
+        if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
+            used.tables.retain(|id| *id != table_id);
+        }
+    }
 }
 
 impl Drop for Pin {

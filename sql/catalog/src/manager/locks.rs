@@ -158,6 +158,12 @@ impl CatalogManager {
         waited.await.unwrap_or(Err(patience.over))
     }
 
+    /// Whether somebody who is alive has the table locked, by the newest catalog.
+    pub async fn is_locked(&self, table_id: u32) -> Result<bool, SqlError> {
+        self.break_dead_lock(table_id).await?;
+        Ok(self.current().table(table_id).is_some_and(|table| table.lock.is_some()))
+    }
+
     /// Runs a small transaction until it goes through.
     async fn retrying<T, W>(&self, mut work: impl FnMut(Arc<Transaction>) -> W) -> Result<T, SqlError>
     where

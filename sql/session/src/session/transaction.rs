@@ -162,34 +162,37 @@ impl Session {
     /// # Errors
     /// 40001 to be retried when one has changed since the transaction began; 55P03 when one stays locked.
     pub(crate) async fn use_tables(&mut self, tables: &[u32]) -> Result<(), SqlError> {
-        let Some(handle) = &mut self.open.handle else { return Ok(()) };
-        // Whoever alters a table waits for the transactions that use it already.
-        let mut new = tables.iter().filter(|id| handle.pin.note(**id)).copied().collect::<Vec<_>>();
-        if new.is_empty() {
-            return Ok(());
-        }
-        let current = self.shared.manager.current();
-        if handle.transaction.is_historical() {
-            let busy = Box::pin(still_there(&self.shared.database, &handle.catalog, &current, &new)).await?;
-            return match busy {
-                Some(table) => Err(self.restart_behind(&table).await?),
-                None => Ok(()),
-            };
-        }
-        if Arc::ptr_eq(&current, &handle.catalog) && new.iter().all(|id| is_unlocked(&handle.catalog, *id)) {
-            return Ok(());
-        }
-        new.retain(|id| !self.open.locked.contains(*id));
-        let changed = new.iter().find(|id| {
-            let Some(known) = handle.catalog.table(**id) else { return false };
-            known.lock.is_some() || current.table(**id).is_none_or(|now| now.version != known.version)
-        });
-        let Some(id) = changed else { return Ok(()) };
-        let name = handle.catalog.table(*id).cloned();
-        match name {
+        match self.try_use_tables(tables).await? {
             Some(table) => Err(self.restart_behind(&table).await?),
             None => Ok(()),
         }
+    }
+
+    /// The same without waiting. Answers a table that is locked, or has changed since the transaction began: then none is noted.
+    pub(crate) async fn try_use_tables(&mut self, tables: &[u32]) -> Result<Option<Arc<Table>>, SqlError> {
+        let Some(handle) = &mut self.open.handle else { return Ok(None) };
+        // Whoever alters a table waits for the transactions that use it already.
+        let new = tables.iter().filter(|id| handle.pin.note(**id)).copied().collect::<Vec<_>>();
+        if new.is_empty() {
+            return Ok(None);
+        }
+        let current = self.shared.manager.current();
+        let altered = if handle.transaction.is_historical() {
+            Box::pin(still_there(&self.shared.database, &handle.catalog, &current, &new)).await?
+        } else if Arc::ptr_eq(&current, &handle.catalog) && new.iter().all(|id| is_unlocked(&handle.catalog, *id)) {
+            None
+        } else {
+            let known = new.iter().filter(|id| !self.open.locked.contains(**id));
+            let is_altered = |known: &&Arc<Table>| {
+                known.lock.is_some() || current.table(known.id).is_none_or(|now| now.version != known.version)
+            };
+            known.filter_map(|id| handle.catalog.table(*id)).find(is_altered).cloned()
+        };
+        if altered.is_some() {
+            // The transaction may go on from a savepoint, and must then be stopped again.
+            new.iter().for_each(|id| handle.pin.forget(*id));
+        }
+        Ok(altered)
     }
 
     /// The error that has the transaction begin anew once nobody alters the table any more.
@@ -201,9 +204,7 @@ impl Session {
             }
             Box::pin(self.shared.manager.wait_unlocked(table, self.settings.timeouts().lock)).await?;
         }
-        let message = format!("restart transaction: relation \"{}\" was altered since it began", table.name);
-        let error = SqlError::new(code::SERIALIZATION_FAILURE, message);
-        Ok(error.hint("Roll back, and try the transaction again.").retrying(RetryScope::Transaction))
+        Ok(altered_since_begin(table))
     }
 
     /// Counts what the transaction's writes hold. Where there is no room for them here, the ranges take them.
@@ -403,6 +404,13 @@ fn is_unlocked(catalog: &Catalog, id: u32) -> bool {
     catalog.table(id).is_none_or(|table| table.lock.is_none())
 }
 
+/// The error that has a transaction begin anew, with the table as it is now.
+pub(super) fn altered_since_begin(table: &Table) -> SqlError {
+    let message = format!("restart transaction: relation \"{}\" was altered since it began", table.name);
+    let error = SqlError::new(code::SERIALIZATION_FAILURE, message);
+    error.hint("Roll back, and try the transaction again.").retrying(RetryScope::Transaction)
+}
+
 impl Session {
     /// The open transaction proper. REQUIRES: it has begun.
     pub(crate) fn open_handle(&mut self) -> &mut Handle {
@@ -411,7 +419,15 @@ impl Session {
 
     /// Locks an existing table against everybody else, so that this transaction can alter it.
     pub(crate) async fn lock_for_ddl(&mut self, table: &Table) -> Result<(), SqlError> {
-        let patience = self.settings.timeouts().lock;
+        self.lock_for_ddl_within(table, self.settings.timeouts().lock).await
+    }
+
+    /// The same, waiting so long for those who use the table or have it locked.
+    pub(super) async fn lock_for_ddl_within(
+        &mut self,
+        table: &Table,
+        patience: Option<Duration>,
+    ) -> Result<(), SqlError> {
         let statements = self.open.statements;
         let handle = self.open.handle.as_mut().expect("the statement in hand has begun the transaction");
         if handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(&table.id)) {
@@ -428,9 +444,12 @@ impl Session {
         if self.open.locked.contains(table.id) {
             return self.take_in_locked(table.id).await;
         }
-        handle.pin.note(table.id);
+        let is_new = handle.pin.note(table.id);
         let lock = TableLocks::ask(&self.shared, table.id);
         if let Err(error) = lock.take(table, &handle.pin, patience).await {
+            if is_new {
+                handle.pin.forget(table.id);
+            }
             // The lock may stand all the same: the answer to writing it was lost, or what should have removed it failed.
             lock.release().await;
             return Err(error);
