@@ -40,6 +40,7 @@ fn an_advisory_lock_that_is_granted_after_its_wait_was_given_up_is_released() {
         assert_eq!(refusal(&mut b, "SELECT pg_advisory_lock(1)").await, "57014");
         run(&mut b, "RESET statement_timeout").await.expect("reset");
         run(&mut a, "SELECT pg_advisory_unlock(1)").await.expect("unlocked");
+        run(&mut c, "SET statement_timeout = '30s'").await.expect("set");
         run(&mut c, "SELECT pg_advisory_xact_lock(1)").await.expect("nobody keeps it");
 
         run(&mut b, "SELECT pg_advisory_lock(1)").await.expect("locked after all");
