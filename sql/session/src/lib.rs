@@ -13,6 +13,7 @@
 //!
 //! Knows nothing of the wire's messages, nor of ranges.
 
+mod admission;
 pub mod cluster;
 mod notifications;
 mod session;

@@ -18,6 +18,7 @@ mod settings;
 mod signals;
 mod table_locks;
 mod transaction;
+mod turns;
 mod utility;
 mod weight;
 
@@ -120,6 +121,8 @@ pub struct Session {
     has_temporary: bool,
     /// Whether it has ever made a table that says what to do ON COMMIT.
     has_commit_actions: bool,
+    /// How many of its next blocks are expected to write, because an earlier one has.
+    expected_writers: u8,
     /// While it listens on any channel.
     listener: Option<Listener>,
     notices: Vec<Notice>,
@@ -170,6 +173,7 @@ impl Session {
             advisory_locks: Arc::default(),
             has_temporary: false,
             has_commit_actions: false,
+            expected_writers: 0,
             listener: None,
             notices: Vec::new(),
             report: None,

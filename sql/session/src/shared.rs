@@ -14,6 +14,7 @@ use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{NodeSequences, Resources};
 
+use crate::admission::Admission;
 use crate::cluster::ClusterView;
 use crate::notifications::Notifications;
 
@@ -88,6 +89,7 @@ pub struct Shared {
     pub(crate) row_ids: Arc<RowIds>,
     pub(crate) sequences: Arc<NodeSequences>,
     pub(crate) notifications: Arc<Notifications>,
+    pub(crate) admission: Arc<Admission>,
     /// How often it is looked for what nobody needs any more.
     pub(crate) sweep_interval: Duration,
     /// Where the secrets for cancelling come from.
@@ -120,6 +122,7 @@ impl Shared {
                 settings.query_memory_bytes,
             )?),
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
+            admission: Arc::default(),
             row_ids,
             database,
             cluster,

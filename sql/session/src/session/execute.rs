@@ -61,6 +61,7 @@ impl Session {
                 Ok(outcome)
             }
             Err(error) => {
+                self.count_conflict(&error);
                 let error = self.in_words(error).await;
                 self.fail().await;
                 Err(error)
@@ -177,7 +178,7 @@ impl Session {
                 }
                 if failed {
                     self.roll_back().await;
-                } else if let Err(error) = self.commit().await {
+                } else if let Err(error) = self.commit_in_turn().await {
                     return Some(Err(error));
                 }
                 self.open = next;
@@ -220,6 +221,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let mut attempt = 0;
         let (mut deadline, advisory_mark) = (self.deadline(options), self.advisory_locks.mark());
+        self.wait_for_turn(prepared, &options.cancel, &mut deadline).await?;
         loop {
             attempt += 1;
             if options.cancel.is_cancelled() {

@@ -25,6 +25,7 @@ use crate::shared::Shared;
 
 /// Every setting: name as SHOW prints it, and what it starts from.
 const KNOWN: &[(&str, &str)] = &[
+    ("admission_control", "on"),
     ("application_name", ""),
     ("bytea_output", "hex"),
     ("check_function_bodies", "on"),
@@ -217,6 +218,11 @@ impl Settings {
         self.base.settings.get("consistency").is_some_and(|value| value == "linearizable")
     }
 
+    /// Whether blocks take turns where they would often fail each other.
+    pub fn has_admission_control(&self) -> bool {
+        self.base.settings.get("admission_control").is_some_and(|value| value == "on")
+    }
+
     /// Whether transactions only read that do not say otherwise.
     pub fn read_only_by_default(&self) -> bool {
         self.base.settings.get("default_transaction_read_only").is_some_and(|value| value == "on")
@@ -396,7 +402,7 @@ impl Settings {
                 let message = "SET TRANSACTION ISOLATION LEVEL must be called before any query";
                 return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
             }
-            "default_transaction_read_only" => {
+            "admission_control" | "default_transaction_read_only" => {
                 value = if boolean(&name, &value)? { "on" } else { "off" }.to_owned();
             }
             "standard_conforming_strings" if !is_on(&value) => return Err(invalid(&value)),

@@ -27,6 +27,7 @@ use super::cursor::Cursors;
 use super::savepoint::Savepoint;
 use super::settings::IsolationLevel;
 use super::table_locks::TableLocks;
+use crate::admission::Ticket;
 
 /// Where a session's transaction stands.
 #[derive(Default)]
@@ -55,6 +56,8 @@ pub(crate) struct Open {
     pub ends_by: Option<tokio::time::Instant>,
     /// The cursors that it has declared.
     pub cursors: Cursors,
+    /// What admission control knows it by; with its turn, if it has one.
+    pub ticket: Option<Ticket>,
     /// The transaction proper.
     pub handle: Option<Handle>,
 }
