@@ -12,7 +12,7 @@
 //!
 //! Taking turns commits one block at a time. That loses nothing where most of what runs side by side is thrown away, and nearly all
 //! where a hundred clients fail one time in four. So it is tried only where few succeed side by side, and kept only while its
-//! throughput bears comparison; each time that it does not, the rest before the next trial doubles.
+//! throughput bears comparison; each time that it does not, the rest before the next trial is four times as long.
 
 use std::time::Duration;
 
@@ -27,12 +27,12 @@ const WINDOW: u32 = 64;
 const TERM: u32 = 512;
 const TRIAL: u32 = 32;
 /// Bounds of the rest after a queue that was too slow, in blocks.
-const REST_MIN: u32 = 32;
+const REST_MIN: u32 = 64;
 const REST_MAX: u32 = 8_192;
 /// No queue is tried where on average more blocks than this are running that are going to commit.
-const USEFUL_CONCURRENCY_MAX: f64 = 3.0;
+const USEFUL_CONCURRENCY_MAX: f64 = 2.25;
 /// The share of the throughput without a queue that one must reach.
-const THROUGHPUT_SHARE_MIN: f64 = 2.0 / 3.0;
+const THROUGHPUT_SHARE_MIN: f64 = 0.75;
 /// A turn lasts so many times what a block takes on average, within bounds. Blocks that take longer than the upper one do not queue.
 const TURN_FACTOR: f64 = 4.0;
 const TURN_MIN: Duration = Duration::from_millis(20);
@@ -119,7 +119,7 @@ impl Contention {
                 queued.add(ended, busy);
                 if queued.blocks >= f64::from(TRIAL) && queued.is_far_slower_than(&self.unqueued) {
                     self.mode = Mode::Resting { blocks_left: self.rest };
-                    self.rest = (2 * self.rest).min(REST_MAX);
+                    self.rest = (4 * self.rest).min(REST_MAX);
                     self.unqueued.halve();
                 } else if queued.blocks >= f64::from(TERM) {
                     self.rest = REST_MIN;

@@ -75,8 +75,8 @@ fn many_who_succeed_side_by_side_are_never_queued() {
 
 #[test]
 fn a_queue_that_costs_throughput_is_tried_ever_more_rarely() {
-    let figures = Load::new().run(50_000, 4, 35);
-    let without_queue = 4.0 * 0.65 / RUN.as_secs_f64();
+    let figures = Load::new().run(50_000, 3, 35);
+    let without_queue = 3.0 * 0.65 / RUN.as_secs_f64();
     assert!(figures.queued > 0 && figures.commits_a_second > 0.97 * without_queue, "{figures:?}");
 }
 
