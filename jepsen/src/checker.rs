@@ -5,13 +5,15 @@
 //! ```
 //!
 //! A verdict is *invalid* only if an anomaly proves it, *unknown* if a checker could not tell: it ran out of its budget, nothing was
-//! acknowledged, a final read failed. Unknown is reported as such and never taken for valid.
+//! acknowledged, a final read failed. Unknown is reported as such and never taken for valid. Below SERIALIZABLE, anomalies that the
+//! level permits are listed, and prove nothing ([`Verdict::at_level`]).
 
 pub mod dependency;
+mod levels;
 pub mod linearizable;
 pub mod second_opinion;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -85,10 +87,12 @@ pub struct Reason {
 pub struct Verdict {
     /// How the operations ended.
     pub counts: Counts,
-    /// What must not have happened; of each name, the first few.
+    /// What strict serializability rules out; of each name, the first few.
     pub anomalies: Vec<Anomaly>,
-    /// How often each thing that must not have happened did.
+    /// How often each such thing happened.
     pub found: BTreeMap<String, u64>,
+    /// The names among those that the clients' isolation level permits.
+    pub permitted: BTreeSet<String>,
     /// Why the checker cannot tell, if it cannot.
     pub unknown: Vec<String>,
 }
@@ -98,7 +102,7 @@ impl Verdict {
     pub fn on(history: &History) -> Self {
         let counts = history.counts();
         let unknown = if counts.ok == 0 { vec!["nothing was ever acknowledged".to_owned()] } else { Vec::new() };
-        Verdict { counts, anomalies: Vec::new(), found: BTreeMap::new(), unknown }
+        Verdict { counts, anomalies: Vec::new(), found: BTreeMap::new(), permitted: BTreeSet::new(), unknown }
     }
 
     /// Adds an anomaly.
@@ -122,11 +126,35 @@ impl Verdict {
 
     /// Valid, invalid or unknown.
     pub fn validity(&self) -> Validity {
-        match (self.anomalies.as_slice(), self.unknown.as_slice()) {
-            ([], []) => Validity::Valid,
-            ([], _) => Validity::Unknown,
-            _ => Validity::Invalid,
+        match (self.forbidden().next(), self.unknown.as_slice()) {
+            (None, []) => Validity::Valid,
+            (None, _) => Validity::Unknown,
+            (Some(_), _) => Validity::Invalid,
         }
+    }
+
+    /// The anomalies that the level does not permit.
+    fn forbidden(&self) -> impl Iterator<Item = &Anomaly> {
+        self.anomalies.iter().filter(|anomaly| !self.permitted.contains(&anomaly.name))
+    }
+
+    /// `valid`, `UNKNOWN`, or `INVALID` with how often what is forbidden happened.
+    pub fn in_brief(&self) -> String {
+        match self.validity() {
+            Validity::Valid => "valid".to_owned(),
+            Validity::Unknown => "UNKNOWN".to_owned(),
+            Validity::Invalid => format!("INVALID ({})", self.counted(|name| !self.permitted.contains(name))),
+        }
+    }
+
+    /// How often what the level permits happened; empty if never.
+    pub fn permitted_in_brief(&self) -> String {
+        self.counted(|name| self.permitted.contains(name))
+    }
+
+    fn counted(&self, is_meant: impl Fn(&str) -> bool) -> String {
+        let meant = self.found.iter().filter(|(name, _)| is_meant(name));
+        meant.map(|(name, count)| format!("{count} {name}")).collect::<Vec<_>>().join(", ")
     }
 
     /// Whether the history is valid, and known to be.
@@ -143,9 +171,10 @@ impl Verdict {
 impl Serialize for Verdict {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         use serde::ser::SerializeStruct;
-        let mut fields = serializer.serialize_struct("Verdict", 5)?;
+        let mut fields = serializer.serialize_struct("Verdict", 6)?;
         fields.serialize_field("valid", &self.validity())?;
         fields.serialize_field("found", &self.found)?;
+        fields.serialize_field("permitted", &self.permitted)?;
         fields.serialize_field("counts", &self.counts)?;
         fields.serialize_field("anomalies", &self.anomalies)?;
         fields.serialize_field("unknown", &self.unknown)?;
@@ -163,20 +192,16 @@ impl std::fmt::Display for Verdict {
         let Counts { ok, failed, unknown, faults, longest_gap } = self.counts;
         write!(f, "{ok} ok, {failed} failed, {unknown} unknown, {faults} faults; ")?;
         write!(f, "longest gap without an acknowledged write {} ms; ", longest_gap.as_millis())?;
-        match self.validity() {
-            Validity::Valid => write!(f, "valid")?,
-            Validity::Unknown => write!(f, "UNKNOWN")?,
-            Validity::Invalid => {
-                let found: Vec<String> = self.found.iter().map(|(name, count)| format!("{count} {name}")).collect();
-                write!(f, "INVALID ({})", found.join(", "))?;
-            }
+        write!(f, "{}", self.in_brief())?;
+        if !self.permitted.is_empty() {
+            write!(f, " (permitted: {})", self.permitted_in_brief())?;
         }
         for why in &self.unknown {
             write!(f, "\n  cannot tell: {why}")?;
         }
         let mut told = BTreeMap::new();
         let mut order: Vec<(u64, &Anomaly)> = Vec::new();
-        for anomaly in &self.anomalies {
+        for anomaly in self.forbidden() {
             let turn: &mut u64 = told.entry(&anomaly.name).or_default();
             *turn += 1;
             order.push((*turn, anomaly));

@@ -60,23 +60,20 @@ pub struct ControlArguments {
 
 const LEVELS: [Isolation; 3] = [Isolation::ReadCommitted, Isolation::RepeatableRead, Isolation::Serializable];
 
-/// What must be found at a level, one of these names at least; and the beginnings of the names that may be.
-fn expected(workload: &str, isolation: Isolation) -> (&'static [&'static str], &'static [&'static str]) {
-    const ANY: &[&str] = &[""];
+/// What must be found at a level: a name that begins with one of these, at least.
+fn expected(workload: &str, isolation: Isolation) -> &'static [&'static str] {
     match (workload, isolation) {
-        (_, Isolation::Serializable) => (&[], &[]),
-        ("append" | "register-txn", Isolation::ReadCommitted) => (&["G-single", "lost-update"], ANY),
-        ("append" | "register-txn", Isolation::RepeatableRead) => (&["G2-item"], &["G2-item"]),
-        ("bank", Isolation::ReadCommitted) => (&["wrong total"], ANY),
-        ("register", Isolation::ReadCommitted) => (&["not linearizable"], ANY),
-        ("comments", Isolation::ReadCommitted) => (&["causal reverse"], ANY),
-        ("long-fork", Isolation::ReadCommitted) => (&["long fork"], ANY),
-        ("scan", Isolation::ReadCommitted) => (&["torn group", "missing row"], ANY),
-        ("monotonic", Isolation::ReadCommitted) => (&["number given twice"], ANY),
-        ("write-skew", _) => (&["G2"], &["G2"]),
-        // Two that see the same highest number give the same one, of which there may be one in each table.
-        ("monotonic", Isolation::RepeatableRead) => (&[], &["number"]),
-        _ => (&[], &[]),
+        (_, Isolation::Serializable) => &[],
+        ("append" | "register-txn", Isolation::ReadCommitted) => &["G-single", "lost-update"],
+        ("append" | "register-txn", Isolation::RepeatableRead) => &["G2-item"],
+        ("bank", Isolation::ReadCommitted) => &["wrong total"],
+        ("register", Isolation::ReadCommitted) => &["not linearizable"],
+        ("comments", Isolation::ReadCommitted) => &["causal reverse"],
+        ("long-fork", Isolation::ReadCommitted) => &["long fork"],
+        ("scan", Isolation::ReadCommitted) => &["torn group"],
+        ("monotonic", Isolation::ReadCommitted) => &["number given twice"],
+        ("write-skew", _) => &["G2"],
+        _ => &[],
     }
 }
 
@@ -110,6 +107,7 @@ pub async fn run(arguments: &ControlArguments) -> Result<()> {
                 Ok(())
             };
             let (history, verdict) = workload::drive(&*workload, &database, load, &recorder, calm).await?;
+            let verdict = verdict.at_level(workload.name(), isolation);
             let title = format!("{} on PostgreSQL, {}", workload.name(), isolation.sql());
             if let Some(output) = &arguments.output {
                 let folder = output.join(title.replace([' ', ','], "-"));
@@ -133,22 +131,9 @@ pub async fn run(arguments: &ControlArguments) -> Result<()> {
     Ok(())
 }
 
-/// Fails unless all that was found is something that the level permits.
-pub(crate) fn check_permitted(verdict: &Verdict, workload: &str, isolation: Isolation) -> Result<()> {
-    /// Write cycles, and reads of what is not committed.
-    const NEVER: [&str; 2] = ["G0", "G1"];
-    ensure!(verdict.unknown.is_empty(), "the checker cannot tell");
-    let is_among = |name: &str, beginnings: &[&str]| beginnings.iter().any(|beginning| name.starts_with(beginning));
-    let may = expected(workload, isolation).1;
-    match verdict.names().into_iter().find(|name| is_among(name, &NEVER) || !is_among(name, may)) {
-        Some(name) => bail!("{name} must not be there"),
-        None => Ok(()),
-    }
-}
-
 fn judge(verdict: &Verdict, workload: &str, isolation: Isolation) -> Result<()> {
-    check_permitted(verdict, workload, isolation)?;
-    let (must, names) = (expected(workload, isolation).0, verdict.names());
+    ensure!(verdict.is_valid(), "it must be valid at its level");
+    let (must, names) = (expected(workload, isolation), verdict.names());
     let found = |wanted: &&str| names.iter().any(|name| name.starts_with(wanted));
     ensure!(must.is_empty() || must.iter().any(found), "one of {must:?} must be found, or the workload is blind");
     Ok(())

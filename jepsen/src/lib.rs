@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   cluster ──▶ nemesis breaks it ──▶ workload records a history ──▶ checker gives the verdict ──▶ report
+//!   matrix  ──▶ that for every workload, isolation level and nemesis ──▶ a table of verdicts
 //!   control ──▶ the same workloads on PostgreSQL, whose promises are known
 //!   bench   ──▶ closed-loop load ──▶ figures, beside PostgreSQL's where one is found
 //! ```
@@ -17,6 +18,7 @@ pub mod client;
 pub mod cluster;
 pub mod control;
 pub mod history;
+pub mod matrix;
 pub mod nemesis;
 pub mod pgbench;
 pub mod report;

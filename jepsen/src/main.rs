@@ -8,12 +8,13 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
 use jepsen::allocator::AllocatorArguments;
 use jepsen::bench;
+use jepsen::client::Isolation;
 use jepsen::cluster::{Cluster, ClusterConfig};
 use jepsen::history::History;
 use jepsen::sim::command::SimArguments;
 use jepsen::sim::mutants::MutantArguments;
 use jepsen::workload;
-use jepsen::{control, pgbench, report, run, suite};
+use jepsen::{control, matrix, pgbench, report, run, suite};
 use pgwire_server::cli::parse_duration;
 
 /// Clusters of real processes on this machine: to use, to break, to measure.
@@ -29,6 +30,8 @@ enum Command {
     Cluster(ClusterArguments),
     /// Run a workload on a fresh cluster while a nemesis breaks it, and check what came of it.
     Run(run::RunArguments),
+    /// Run workloads at each isolation level under each nemesis, and print a table of the verdicts.
+    Matrix(matrix::MatrixArguments),
     /// Run seeds in simulation, in virtual time, and check what came of each.
     Sim(SimArguments),
     /// Bring known bugs back, one at a time, and see whether the simulated suite catches them.
@@ -76,6 +79,9 @@ struct CheckArguments {
     /// Whose history it is.
     #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(workload::names()))]
     workload: String,
+    /// The level that its clients asked for.
+    #[arg(long, value_enum, default_value = "serializable")]
+    isolation: Isolation,
     /// The history, in lines of JSON.
     history: PathBuf,
     /// Write verdict and report into this directory.
@@ -117,6 +123,7 @@ async fn obey(command: Command) -> Result<()> {
     match command {
         Command::Cluster(arguments) => run_cluster(arguments).await,
         Command::Run(arguments) => run::run(&arguments).await,
+        Command::Matrix(arguments) => matrix::run(&arguments).await,
         Command::Sim(_) => bail!("simulation runs by itself"),
         Command::Mutants(arguments) => jepsen::sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => suite::run(&arguments).await,
@@ -144,7 +151,7 @@ fn check(arguments: &CheckArguments) -> Result<()> {
     let file = std::fs::File::open(&arguments.history)?;
     let history = History::read_json(std::io::BufReader::new(file))?;
     let workload = workload::named(&arguments.workload).context("no such workload")?;
-    let verdict = workload.check(&history);
+    let verdict = workload.check(&history).at_level(workload.name(), arguments.isolation);
     if let Some(output) = &arguments.output {
         report::write(output, workload.name(), &history, &verdict)?;
     }

@@ -18,7 +18,6 @@ use pgwire_server::cli::parse_duration;
 use crate::checker::Verdict;
 use crate::client::{AtIsolation, Database, Isolation, ProcessDatabase, UrlDatabase};
 use crate::cluster::{Cluster, ClusterConfig, Confinement, Namespaces, Volume};
-use crate::control::check_permitted;
 use crate::history::{History, Recorder};
 use crate::nemesis::{self, Fault, Plan};
 use crate::report;
@@ -83,7 +82,7 @@ pub struct RunArguments {
     pub directory: Option<PathBuf>,
 }
 
-fn parse_time(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_time(text: &str) -> Result<Duration, String> {
     text.parse().map(Duration::from_secs).or_else(|_| parse_duration(text))
 }
 
@@ -94,6 +93,14 @@ fn parse_time(text: &str) -> Result<Duration, String> {
 pub async fn run(arguments: &RunArguments) -> Result<()> {
     let seed = arguments.seed.unwrap_or_else(|| clock::Random::from_entropy().seed());
     println!("seed {seed}");
+    let verdict = verdict(arguments, seed).await?;
+    println!("{}: {verdict}", arguments.title());
+    ensure!(verdict.is_valid(), "not valid; again with: {}", arguments.command(seed));
+    Ok(())
+}
+
+/// Runs it, leaves the folder if one is wanted, and gives the verdict at the level that was asked for.
+pub(crate) async fn verdict(arguments: &RunArguments, seed: u64) -> Result<Verdict> {
     let workload = workload::named(&arguments.workload).context("no such workload")?;
     let load = Load { clients: arguments.clients, duration: arguments.time, seed, pause: arguments.pause };
     let (history, verdict) = match &arguments.url {
@@ -101,20 +108,32 @@ pub async fn run(arguments: &RunArguments) -> Result<()> {
         None => on_cluster(&*workload, arguments, load).await?,
     };
     if let Some(output) = &arguments.output {
-        let title = format!("{} under {}", workload.name(), arguments.nemesis.name());
-        report::write(output, &title, &history, &verdict)?;
+        report::write(output, &arguments.title(), &history, &verdict)?;
     }
-    println!("{} under {}: {verdict}", arguments.workload, arguments.nemesis.name());
-    check_permitted(&verdict, &arguments.workload, arguments.isolation).with_context(|| {
+    Ok(verdict)
+}
+
+impl RunArguments {
+    /// What is run, in words.
+    pub(crate) fn title(&self) -> String {
+        let title = format!("{} under {}", self.workload, self.nemesis.name());
+        if self.isolation == Isolation::Serializable { title } else { format!("{title} at {}", self.isolation.sql()) }
+    }
+
+    /// The command that runs it again.
+    pub(crate) fn command(&self, seed: u64) -> String {
         format!(
-            "not valid; again with: jepsen run --workload {} --nemesis {} --isolation {} --nodes {} --seed {seed}{}",
-            arguments.workload,
-            arguments.nemesis.name(),
-            arguments.isolation.sql().replace(' ', "-"),
-            arguments.nodes,
-            if arguments.containers { " --containers" } else { "" }
+            "jepsen run --workload {} --nemesis {} --isolation {} --nodes {} --clients {} --time {}ms --hold {}ms --seed {seed}{}",
+            self.workload,
+            self.nemesis.name(),
+            self.isolation.name(),
+            self.nodes,
+            self.clients,
+            self.time.as_millis(),
+            self.hold.as_millis(),
+            if self.containers { " --containers" } else { "" }
         )
-    })
+    }
 }
 
 async fn on_url(workload: &dyn Workload, url: &str, load: Load) -> Result<(History, Verdict)> {
@@ -148,7 +167,8 @@ async fn on_cluster(workload: &dyn Workload, arguments: &RunArguments, load: Loa
     let recorder = Recorder::new();
     let broken = nemesis::run(&mut cluster, plan, &recorder);
     let result = workload::drive(workload, &database, load, &recorder, broken).await;
-    if !result.as_ref().is_ok_and(|(_, verdict)| check_permitted(verdict, workload.name(), isolation).is_ok()) {
+    let result = result.map(|(history, verdict)| (history, verdict.at_level(workload.name(), isolation)));
+    if !result.as_ref().is_ok_and(|(_, verdict)| verdict.is_valid()) {
         cluster.print_logs();
         drop(cluster);
         println!("data and logs are kept in {}", directory.display());

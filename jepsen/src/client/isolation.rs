@@ -16,6 +16,11 @@ pub enum Isolation {
 }
 
 impl Isolation {
+    /// Its name on the command line.
+    pub fn name(self) -> String {
+        self.sql().replace(' ', "-")
+    }
+
     /// As SQL has it.
     pub fn sql(self) -> &'static str {
         match self {

@@ -69,10 +69,14 @@ fn head(title: &str, timeline: &Timeline, verdict: &Verdict, out: &mut String) {
 /// The verdict in a sentence.
 fn lead(verdict: &Verdict) -> String {
     match verdict.validity() {
+        Validity::Valid if !verdict.permitted.is_empty() => {
+            format!("Nothing was found but what the isolation level permits: {}.", verdict.permitted_in_brief())
+        }
         Validity::Valid => "Nothing that this workload promises was broken.".to_owned(),
         Validity::Unknown => "Nothing was found broken, but the checker cannot tell.".to_owned(),
         Validity::Invalid => {
-            let found: Vec<String> = verdict.found.iter().map(|(name, count)| format!("{count} × {name}")).collect();
+            let forbidden = verdict.found.iter().filter(|(name, _)| !verdict.permitted.contains(*name));
+            let found: Vec<String> = forbidden.map(|(name, count)| format!("{count} × {name}")).collect();
             format!("What must not happen did: {}.", found.join(", "))
         }
     }
@@ -112,7 +116,8 @@ fn anomalies(verdict: &Verdict, out: &mut String) {
     out.push_str("<h2>Anomalies</h2>");
     for (name, count) in &verdict.found {
         let kept: Vec<&Anomaly> = verdict.anomalies.iter().filter(|anomaly| anomaly.name == *name).collect();
-        let _ = write!(out, "<article><h3>{} <small>({count})</small></h3>", escape(name));
+        let permitted = if verdict.permitted.contains(name) { ", permitted at this level" } else { "" };
+        let _ = write!(out, "<article><h3>{} <small>({count}{permitted})</small></h3>", escape(name));
         if let Some(meaning) = meaning(name) {
             let _ = write!(out, "<p>{meaning}</p>");
         }
