@@ -63,7 +63,7 @@ pub(crate) struct Ticket {
 
 /// How a block that writes has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Ending {
     Committed,
     /// With 40001 or 40P01.
     Conflicted,
@@ -89,11 +89,11 @@ impl Ticket {
     }
 
     /// Counts the block, and gives up its turn.
-    pub fn end(self, fate: Fate) {
+    pub fn end(self, ending: Ending) {
         let now = Instant::now();
         let tables = &mut self.admission.0.lock().by_table;
         if tables.get(&self.table).is_none_or(|queue| queue.contention.is_stale(now)) {
-            if fate == Fate::Committed {
+            if ending == Ending::Committed {
                 return;
             }
             tables.retain(|_, queue| !queue.contention.is_stale(now));
@@ -101,7 +101,7 @@ impl Ticket {
         let new = || Queue { contention: Contention::since(self.arrived), turn: None, waiting: VecDeque::new() };
         let queue = tables.entry(self.table).or_insert_with(new);
         let was_queueing = queue.contention.is_queueing();
-        queue.contention.count(Ended { fate, arrived: self.arrived, admitted: self.admitted, at: now });
+        queue.contention.count(Ended { ending, arrived: self.arrived, admitted: self.admitted, at: now });
         let is_queueing = queue.contention.is_queueing();
         if is_queueing != was_queueing {
             tracing::debug!(table = self.table, is_queueing, "admission control changes its mind");

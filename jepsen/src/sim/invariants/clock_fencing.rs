@@ -35,6 +35,7 @@ impl Invariant for ClockFencing {
             // What others hold is what it is, whatever the time.
             Audited::Differs { .. } => return Ok(()),
             Audited::Read(Read { node, .. })
+            | Audited::FollowerRead(Read { node, .. })
             | Audited::Served { node, .. }
             | Audited::Began { node, .. }
             | Audited::Acknowledged { node, .. } => node,

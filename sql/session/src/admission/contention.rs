@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Fate;
+use super::Ending;
 
 /// So many conflicts within a window of so many blocks are contention. A few sessions interleaved by hand do not get there.
 const CONFLICTS: u32 = 16;
@@ -43,7 +43,7 @@ const STALE_AFTER: Duration = Duration::from_secs(5);
 /// A block that has ended. `arrived <= admitted <= at`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ended {
-    pub fate: Fate,
+    pub ending: Ending,
     pub arrived: Instant,
     pub admitted: Instant,
     pub at: Instant,
@@ -108,7 +108,7 @@ impl Contention {
             Mode::Watching { blocks, conflicts } => {
                 self.unqueued.add(ended, busy);
                 *blocks += 1;
-                *conflicts += u32::from(ended.fate == Fate::Conflicted);
+                *conflicts += u32::from(ended.ending == Ending::Conflicted);
                 if *conflicts == CONFLICTS && self.unqueued.could_take_turns() {
                     self.mode = Mode::Queueing(Tally::default());
                 } else if *conflicts == CONFLICTS || *blocks == WINDOW {
@@ -148,7 +148,7 @@ impl Tally {
         self.blocks += 1.0;
         self.busy_seconds += busy.as_secs_f64();
         self.run_seconds += run_seconds;
-        if ended.fate == Fate::Committed {
+        if ended.ending == Ending::Committed {
             self.commits += 1.0;
             self.useful_seconds += run_seconds;
         }

@@ -39,7 +39,7 @@ fn waiting(admission: &Arc<Admission>, limit: Duration) -> Waiter {
 /// A table with a queue, and the block whose turn it is.
 fn contended() -> (Arc<Admission>, Ticket) {
     let admission = Arc::default();
-    (0..16).for_each(|_| Ticket::new(&admission, TABLE).end(Fate::Conflicted));
+    (0..16).for_each(|_| Ticket::new(&admission, TABLE).end(Ending::Conflicted));
     let first = arrive(&admission, TABLE, WAIT_MAX).admitted().expect("nobody is before it");
     (admission, first)
 }
@@ -48,7 +48,7 @@ fn contended() -> (Arc<Admission>, Ticket) {
 async fn of_a_table_without_conflicts_nothing_is_kept() {
     let (admission, _first) = contended();
     let tickets = [(); 3].map(|()| arrive(&admission, TABLE + 1, WAIT_MAX).admitted().expect("it does not wait"));
-    tickets.into_iter().for_each(|ticket| ticket.end(Fate::Committed));
+    tickets.into_iter().for_each(|ticket| ticket.end(Ending::Committed));
     assert!(!admission.0.lock().by_table.contains_key(&(TABLE + 1)));
 }
 
@@ -57,7 +57,7 @@ async fn turns_go_in_the_order_of_arrival_past_those_who_left() {
     let (admission, first) = contended();
     let [mut second, cancelled, mut third] = [(); 3].map(|()| waiting(&admission, WAIT_MAX));
     drop(cancelled);
-    first.end(Fate::Committed);
+    first.end(Ending::Committed);
     assert!(third.admitted().is_none());
     let rolled_back = second.admitted().expect("its turn has come");
     assert!(third.admitted().is_none());
@@ -102,7 +102,7 @@ async fn who_has_waited_long_enough_goes_on_without_a_turn() {
 async fn all_go_on_when_the_queue_is_let_go() {
     let (admission, _first) = contended();
     let mut waiters = [(); 3].map(|()| waiting(&admission, WAIT_MAX));
-    (0..512).for_each(|_| Ticket::new(&admission, TABLE).end(Fate::Committed));
+    (0..512).for_each(|_| Ticket::new(&admission, TABLE).end(Ending::Committed));
     let admitted = waiters.each_mut().map(Waiter::admitted);
     assert!(admitted.iter().all(Option::is_some));
 }
@@ -113,6 +113,6 @@ async fn contention_of_long_ago_is_forgotten() {
     advance(Duration::from_secs(60)).await;
     let admitted = [(); 2].map(|()| arrive(&admission, TABLE, WAIT_MAX).admitted());
     assert!(admitted.iter().all(Option::is_some));
-    Ticket::new(&admission, TABLE + 1).end(Fate::Conflicted);
+    Ticket::new(&admission, TABLE + 1).end(Ending::Conflicted);
     assert!(!admission.0.lock().by_table.contains_key(&TABLE));
 }

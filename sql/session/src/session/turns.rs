@@ -8,7 +8,7 @@ use sql_context::{CancelToken, Deadline};
 use sql_error::{SqlError, code};
 
 use super::{Prepared, Session};
-use crate::admission::{Fate, Ticket, WAIT_MAX};
+use crate::admission::{Ending, Ticket, WAIT_MAX};
 
 /// After a block that wrote, so many are expected to.
 const EXPECTED_WRITERS: u8 = 4;
@@ -54,8 +54,8 @@ impl Session {
         let ticket = self.open.ticket.take();
         let result = self.commit().await;
         match (ticket, &result) {
-            (Some(ticket), Ok(Some(committed))) if committed.wrote => self.count(ticket, Fate::Committed),
-            (Some(ticket), Err(error)) if is_conflict(error) => self.count(ticket, Fate::Conflicted),
+            (Some(ticket), Ok(Some(committed))) if committed.wrote => self.count(ticket, Ending::Committed),
+            (Some(ticket), Err(error)) if is_conflict(error) => self.count(ticket, Ending::Conflicted),
             (Some(_), Ok(_)) => self.expected_writers = self.expected_writers.saturating_sub(1),
             _ => {}
         }
@@ -65,13 +65,13 @@ impl Session {
     /// A statement has failed: counts its block if that was for a conflict.
     pub(super) fn count_conflict(&mut self, error: &SqlError) {
         if let Some(ticket) = self.open.ticket.take_if(|_| is_conflict(error)) {
-            self.count(ticket, Fate::Conflicted);
+            self.count(ticket, Ending::Conflicted);
         }
     }
 
-    fn count(&mut self, ticket: Ticket, fate: Fate) {
+    fn count(&mut self, ticket: Ticket, ending: Ending) {
         self.expected_writers = EXPECTED_WRITERS;
-        ticket.end(fate);
+        ticket.end(ending);
     }
 }
 

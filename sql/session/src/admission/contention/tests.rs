@@ -29,12 +29,12 @@ impl Load {
             let is_queued = self.contention.is_queueing();
             self.now += if is_queued { RUN } else { RUN / clients };
             self.owed_percent += if is_queued { 0 } else { failing_percent };
-            let fate = if self.owed_percent >= 100 { Fate::Conflicted } else { Fate::Committed };
+            let ending = if self.owed_percent >= 100 { Ending::Conflicted } else { Ending::Committed };
             self.owed_percent %= 100;
             let arrived = self.now - if is_queued { RUN * clients } else { RUN };
-            self.contention.count(Ended { fate, arrived, admitted: self.now - RUN, at: self.now });
+            self.contention.count(Ended { ending, arrived, admitted: self.now - RUN, at: self.now });
             figures.queued += u32::from(is_queued);
-            figures.conflicts += u32::from(fate == Fate::Conflicted);
+            figures.conflicts += u32::from(ending == Ending::Conflicted);
         }
         figures.commits_a_second = f64::from(blocks - figures.conflicts) / (self.now - start).as_secs_f64();
         figures
@@ -87,7 +87,7 @@ fn blocks_that_take_long_are_never_queued() {
     for _ in 0..100 {
         let arrived = now;
         now += 2 * TURN_MAX;
-        contention.count(Ended { fate: Fate::Conflicted, arrived, admitted: arrived, at: now });
+        contention.count(Ended { ending: Ending::Conflicted, arrived, admitted: arrived, at: now });
         assert!(!contention.is_queueing());
     }
 }
