@@ -53,6 +53,11 @@ impl Links {
         Links { random: random.clone(), usual: BTreeMap::new(), faults: BTreeMap::new(), near, far }
     }
 
+    /// Has every message between so many nodes take exactly so long, when nothing is wrong.
+    pub fn fix_delay(&mut self, nodes: usize, delay: Duration) {
+        self.usual = (0..nodes).flat_map(|to| (0..to).map(move |from| ((from, to), (delay, delay)))).collect();
+    }
+
     /// Something is wrong from now on.
     pub fn begin(&mut self, cause: usize, faults: Vec<LinkFault>) {
         self.faults.insert(cause, faults);

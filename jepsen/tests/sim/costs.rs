@@ -76,9 +76,7 @@ fn in_three_regions(clock_error: Duration, test: impl AsyncFnOnce(&SimCluster, &
         for range in first.admin().ranges(tables).await.expect("the directory answers") {
             first.admin().transfer_lease(range.descriptor.start, first.node_id()).await.expect("it has a replica");
         }
-        let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to))).filter(|(from, to)| from != to);
-        let slow = pairs.map(|(from, to)| LinkFault::Slow { from, to, by: (ROUND_TRIP / 2, ROUND_TRIP / 2) }).collect();
-        cluster.change_links(|links| links.begin(0, slow));
+        cluster.change_links(|links| links.fix_delay(3, ROUND_TRIP / 2));
         let (mut near, mut far) = (database.connect(0).await.expect("up"), database.connect(1).await.expect("up"));
         for client in [&mut near, &mut far] {
             // So that it knows where the ranges are.
