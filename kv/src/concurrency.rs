@@ -7,12 +7,13 @@
 //!                └ held until the command applied here, or cannot apply any more
 //! ```
 //!
-//! A replica has one [`ConcurrencyManager`], which owns four data structures that know nothing of each other:
+//! A replica has one [`ConcurrencyManager`], which owns five data structures that know nothing of each other:
 //!
 //! - [`latches`] isolate overlapping requests while they run;
 //! - the [`lock_table`] orders those that wait for transactions;
 //! - the [`timestamp_cache`] keeps writes above the reads served;
-//! - the [`wait_for_graph`] remembers who waits for whom.
+//! - the [`wait_for_graph`] remembers who waits for whom;
+//! - [`pushed`] remembers which writers a non-blocking read may pass over.
 //!
 //! A blocked request waits in a [`LockWaiter`], which pushes the holder and looks for deadlocks.
 //!
@@ -25,6 +26,7 @@ pub mod latches;
 pub mod lock_table;
 mod lock_waiter;
 mod manager;
+mod pushed;
 pub mod timestamp_cache;
 pub mod wait_for_graph;
 

@@ -64,6 +64,8 @@ pub(crate) struct Input<'a> {
     pub chosen: Timestamp,
     /// The uncertainty limit of such a batch.
     pub uncertainty_limit: Timestamp,
+    /// See [`ReadAt::pushed`].
+    pub pushed: &'a [TxnId],
 }
 
 /// Why a batch was not evaluated.
@@ -335,6 +337,7 @@ impl<'a> Evaluation<'a> {
             read_timestamp: self.stand.read,
             uncertainty_limit: uncertainty_limit.max(self.stand.read),
             txn: self.txn,
+            pushed: self.input.pushed,
         }
     }
 

@@ -43,7 +43,7 @@ mod write;
 use bytes::Bytes;
 use clock::Timestamp;
 
-use crate::api::TxnMeta;
+use crate::api::{TxnId, TxnMeta};
 
 pub use clear::clear_span;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
@@ -78,16 +78,23 @@ pub struct ReadAt<'a> {
     pub uncertainty_limit: Timestamp,
     /// The reader's own transaction, whose intents it sees by sequence instead of being blocked by them.
     pub txn: Option<&'a TxnMeta>,
+    /// Transactions that are known to commit above the read and its uncertainty, if at all, wherever their intents stand.
+    pub pushed: &'a [TxnId],
 }
 
 impl<'a> ReadAt<'a> {
     /// A read outside any transaction, with nothing uncertain.
     pub fn timestamp(read_timestamp: Timestamp) -> Self {
-        ReadAt { read_timestamp, uncertainty_limit: read_timestamp, txn: None }
+        ReadAt { read_timestamp, uncertainty_limit: read_timestamp, txn: None, pushed: &[] }
     }
 
     /// A read of a transaction, at its read timestamp and with its uncertainty limit.
     pub fn txn(txn: &'a TxnMeta) -> Self {
-        ReadAt { read_timestamp: txn.read_timestamp, uncertainty_limit: txn.uncertainty_limit, txn: Some(txn) }
+        ReadAt {
+            read_timestamp: txn.read_timestamp,
+            uncertainty_limit: txn.uncertainty_limit,
+            txn: Some(txn),
+            pushed: &[],
+        }
     }
 }

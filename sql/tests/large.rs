@@ -62,3 +62,23 @@ fn what_is_too_large_for_a_row_is_refused_as_that() {
         assert_eq!(rows, [[Datum::Int4(30_000_000)]]);
     });
 }
+
+#[test]
+fn readers_neither_wait_for_a_large_writer_nor_keep_it_from_committing() {
+    in_runtime(async {
+        let node = node().await;
+        let (mut writer, mut reader) = (session(&node).await, session(&node).await);
+        run(&mut writer, "CREATE TABLE t (id int PRIMARY KEY, s text)").await.expect("created");
+        run(&mut writer, "INSERT INTO t SELECT i, '' FROM generate_series(1, 2000) AS g(i)").await.expect("filled");
+        // More than is buffered: others meet its intents.
+        run(&mut writer, "BEGIN; UPDATE t SET s = repeat('x', 5000)").await.expect("updated");
+        run(&mut reader, "SET statement_timeout = '1s'").await.expect("set");
+        let query = "SELECT count(*) FROM t WHERE s = ''";
+        for begin in ["", "BEGIN READ ONLY;", "BEGIN ISOLATION LEVEL READ COMMITTED;"] {
+            assert_eq!(run(&mut reader, &format!("{begin} {query}")).await.expect(begin), [[Datum::Int8(2000)]]);
+            run(&mut reader, "ROLLBACK").await.expect("ended");
+        }
+        run(&mut writer, "COMMIT").await.expect("committed");
+        assert_eq!(run(&mut reader, query).await.expect("read"), [[Datum::Int8(0)]]);
+    });
+}

@@ -105,7 +105,7 @@ async fn beat_once(transaction: &Arc<dyn KeptAlive>, sender: &Arc<dyn Sender>, h
     let Some(meta) = transaction.begin_heartbeat() else { return };
     let Ok(now) = hlc.now() else { return };
     let header = BatchHeader { txn: Some(meta), ..BatchHeader::default() };
-    let requests = vec![RequestKind::HeartbeatTxn(HeartbeatTxn { now, withdraw: false }).into()];
+    let requests = vec![RequestKind::HeartbeatTxn(HeartbeatTxn { now, ..HeartbeatTxn::default() }).into()];
     match sender.send(BatchRequest { header, requests }).await {
         Ok(response) => {
             if let Some(ResponseKind::Record(record)) = response.responses.into_iter().next().and_then(|r| r.kind) {

@@ -97,6 +97,8 @@ struct State {
     lock_timeout: Option<Duration>,
     /// See [`TxnOptions::min_timestamp`].
     min_timestamp: Option<Timestamp>,
+    /// See [`Transaction::set_non_blocking`].
+    non_blocking: bool,
     phase: Phase,
     /// Why nothing but a rollback is left.
     failure: Option<Error>,
@@ -187,6 +189,7 @@ impl Transaction {
             meta,
             lock_timeout: options.lock_timeout,
             min_timestamp: options.min_timestamp,
+            non_blocking: false,
             phase: Phase::Active,
             failure: None,
             must_rewind: None,
@@ -296,6 +299,12 @@ impl Transaction {
         self.state.lock().lock_timeout = limit;
     }
 
+    /// Has its reads without locks push the writers in their way rather than wait for them, as those of the past always do. For a
+    /// transaction that will not write: one that does may then fail for what they commit.
+    pub fn set_non_blocking(&self, non_blocking: bool) {
+        self.state.lock().non_blocking = non_blocking;
+    }
+
     /// Takes in that a version was observed on this transaction's behalf outside it (a cached catalog entry): commit wait
     /// covers it.
     pub fn observe(&self, version_timestamp: Timestamp) {
@@ -367,6 +376,7 @@ impl Transaction {
             let header = BatchHeader {
                 read_timestamp: state.meta.read_timestamp,
                 historical: true,
+                non_blocking: true,
                 min_timestamp: state.min_timestamp,
                 ..self.gateway.header(None)
             };
@@ -380,7 +390,8 @@ impl Transaction {
             }
             self.keep_alive(&mut state);
         }
-        Ok((self.header(&state), state.moves))
+        let non_blocking = state.non_blocking && lock == LockStrength::None;
+        Ok((BatchHeader { non_blocking, ..self.header(&state) }, state.moves))
     }
 
     /// The header of a batch that may wait for locks.

@@ -59,6 +59,9 @@ pub struct BatchHeader {
     /// `KvError` `NotClosed` instead of sending it to the leaseholder.
     #[prost(message, optional, tag = "13")]
     pub min_timestamp: Option<Timestamp>,
+    /// Reads without locks that push any writer in their way above themselves, whatever its priority, unless it is committing.
+    #[prost(bool, tag = "14")]
+    pub non_blocking: bool,
 }
 
 /// One request.
@@ -285,6 +288,9 @@ pub struct HeartbeatTxn {
     /// Gives up a parallel commit: a record that has not ended is PENDING afterwards, and never becomes STAGING again.
     #[prost(bool, tag = "2")]
     pub withdraw: bool,
+    /// Its commit was pushed once: non-blocking reads are to wait for it from now on, or it might refresh for ever.
+    #[prost(bool, tag = "3")]
+    pub committing: bool,
 }
 
 /// See [`RequestKind::PushTxn`]. Addressed to the anchor of the pushee.
@@ -306,6 +312,9 @@ pub struct PushTxn {
     /// its silence is counted from here, so that a missing record of a young lock is not taken for an abort.
     #[prost(message, required, tag = "5")]
     pub last_active: Timestamp,
+    /// For a [non-blocking](BatchHeader::non_blocking) read.
+    #[prost(bool, tag = "6")]
+    pub non_blocking: bool,
 }
 
 /// See [`RequestKind::QueryTxn`]. Addressed to the anchor.

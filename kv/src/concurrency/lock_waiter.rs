@@ -3,7 +3,7 @@
 //! ```text
 //!   blocked ─▶ bell, or push delay ─▶ head of the queue, and readers: push the holder at its anchor
 //!                                       ├ committed, aborted ─▶ resolve its intents here, go on
-//!                                       ├ moved above the read ─▶ move its intent, go on
+//!                                       ├ moved above the read ─▶ move its intent, or pass over it, go on
 //!                                       └ alive ─▶ wait on, twice as long up to a quarter of a second
 //!                                     transactions that hold something: note whom they wait for, walk the edges
 //!                                       └ a cycle, twice the same, and we are its victim ─▶ Deadlock
@@ -147,6 +147,7 @@ impl LockWaiter<'_> {
             push_to,
             force: false,
             last_active: holder.last_active,
+            non_blocking: batch.header.non_blocking,
         };
         let anchor_request = RequestKind::PushTxn(push);
         let Some(record) = ask_record(&**self.sender, self.range_id, anchor_request).await else {
@@ -160,6 +161,10 @@ impl LockWaiter<'_> {
         let moved = status == TxnStatus::Pending && !push_to.is_min() && record.txn.write_timestamp > push_to;
         if !ended && !moved {
             return Pushed::StillThere;
+        }
+        if moved && batch.header.non_blocking {
+            self.queued.pushed.note(holder.txn.id, record.txn.write_timestamp);
+            return Pushed::Cleared;
         }
         if !holder.holding.is_replicated() {
             self.queued.locks.update(&blocked.key, holder.txn.id, ended, record.txn.write_timestamp);

@@ -16,7 +16,8 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::latches::{LatchGuard, LatchSpan, Latches};
-use super::lock_table::{Blocked, Holding, LockRequest, LockSpan, LockTable};
+use super::lock_table::{Blocked, Holding, LockAccess, LockRequest, LockSpan, LockTable};
+use super::pushed::PushedWriters;
 use super::timestamp_cache::{ReadMark, TimestampCache};
 use super::wait_for_graph::WaitForGraph;
 use crate::api::{LockInfo, TxnId, TxnMeta};
@@ -28,6 +29,7 @@ pub struct ConcurrencyManager {
     locks: LockTable,
     timestamp_cache: TimestampCache,
     wait_for_graph: WaitForGraph,
+    pushed: PushedWriters,
 }
 
 /// A request with its places in the lock table's queues, which it leaves however it ends.
@@ -35,6 +37,10 @@ pub struct ConcurrencyManager {
 pub struct QueuedRequest<'a> {
     pub(super) locks: &'a LockTable,
     pub(super) request: LockRequest,
+    pub(super) pushed: &'a PushedWriters,
+    /// Of a non-blocking read: the keys whose intents its last evaluation met, and the writers that it passes over.
+    met: Vec<Bytes>,
+    passed: Vec<TxnId>,
 }
 
 /// What the lock table is told once a command applied.
@@ -69,6 +75,7 @@ impl ConcurrencyManager {
             locks: LockTable::default(),
             timestamp_cache: TimestampCache::new(low_water),
             wait_for_graph: WaitForGraph::default(),
+            pushed: PushedWriters::default(),
         }
     }
 
@@ -83,7 +90,13 @@ impl ConcurrencyManager {
 
     /// Gives a request its turn in the order of arrival, which decides every queue that it will stand in.
     pub fn arrive(&self, txn: Option<TxnMeta>) -> QueuedRequest<'_> {
-        QueuedRequest { locks: &self.locks, request: self.locks.arrive(txn, Vec::new()) }
+        QueuedRequest {
+            locks: &self.locks,
+            request: self.locks.arrive(txn, Vec::new()),
+            pushed: &self.pushed,
+            met: Vec::new(),
+            passed: Vec::new(),
+        }
     }
 
     /// Enters an intent or a replicated lock that evaluation met, so that the request queues for it in its next round.
@@ -168,6 +181,29 @@ impl QueuedRequest<'_> {
     pub fn check(&mut self, spans: Vec<LockSpan>) -> Option<Blocked> {
         self.request.spans = spans;
         self.locks.check(&mut self.request)
+    }
+
+    /// The same of a non-blocking read, which looks only where it has met an intent: the table has those of pushed writers, too.
+    pub fn check_met(&mut self, access: LockAccess) -> Option<Blocked> {
+        let spans = self.met.drain(..).map(|start| LockSpan { start, end: None, access }).collect();
+        self.check(spans)
+    }
+
+    /// A non-blocking read has met an intent. Answers whether it is to wait for it; if not, it passes over all of that writer's.
+    pub fn meet(&mut self, key: &Bytes, writer: &TxnMeta, read: Timestamp, uncertainty_limit: Timestamp) -> bool {
+        if !self.pushed.is_above(writer, read, uncertainty_limit) {
+            self.met.push(key.clone());
+            return true;
+        }
+        if !self.passed.contains(&writer.id) {
+            self.passed.push(writer.id);
+        }
+        false
+    }
+
+    /// The writers that it passes over.
+    pub fn passed(&self) -> &[TxnId] {
+        &self.passed
     }
 }
 

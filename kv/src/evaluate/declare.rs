@@ -95,7 +95,15 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
     if batch.header.historical && (batch.header.txn.is_some() || batch.header.read_timestamp.is_min()) {
         return refuse("a historical read names its timestamp and no transaction");
     }
-    let reads = |request: &Request| matches!(request.kind, Some(RequestKind::Get(_) | RequestKind::Scan(_)));
+    let reads = |request: &Request| match &request.kind {
+        Some(RequestKind::Get(Get { lock, .. }) | RequestKind::Scan(Scan { lock, .. })) => {
+            *lock == LockStrength::None as i32
+        }
+        _ => false,
+    };
+    if batch.header.non_blocking && !batch.requests.iter().all(reads) {
+        return refuse("only reads without locks are non-blocking");
+    }
     if batch.header.follower_read && !(batch.header.historical && batch.requests.iter().all(reads)) {
         return refuse("a follower serves nothing but historical reads");
     }

@@ -86,6 +86,9 @@ pub(crate) struct StoredRecord {
     /// It does not become STAGING any more.
     #[prost(bool, tag = "11")]
     pub withdrawn: bool,
+    /// Non-blocking reads wait for it.
+    #[prost(bool, tag = "12")]
+    pub committing: bool,
 }
 
 impl StoredRecord {
@@ -171,6 +174,7 @@ impl Evaluation<'_> {
                 ..StoredRecord::default()
             },
         };
+        record.committing |= heartbeat.committing;
         if heartbeat.withdraw {
             (record.status, record.withdrawn) = (TxnStatus::Pending as i32, true);
         }
@@ -213,9 +217,10 @@ impl Evaluation<'_> {
         if push.force || silent || (outranked && wants_end && is_serializable) {
             return Ok(self.abort_pushee(pushee, found));
         }
+        let yields = push.non_blocking && !found.as_ref().is_some_and(|record| record.committing);
         // Not to ahead of the clock, where the end of a reader's uncertainty may lie: the next lease would begin below, and nobody may
         // commit there yet. The pusher comes again.
-        if !wants_end && (outranked || !is_serializable) && push.push_to <= self.stand.write {
+        if !wants_end && (outranked || yields || !is_serializable) && push.push_to <= self.stand.write {
             return Ok(self.move_pushee(pushee, found, push.push_to));
         }
         let exists = found.is_some();

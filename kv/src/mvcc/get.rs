@@ -89,6 +89,9 @@ pub(super) fn judge(encoded: &[u8], at: &ReadAt<'_>) -> Result<Verdict, EngineEr
             None => Verdict::Pass,
         });
     }
+    if at.pushed.contains(&intent.txn.id) {
+        return Ok(Verdict::Pass);
+    }
     let timestamp = intent.write_timestamp();
     if timestamp <= at.read_timestamp && !mutation::is(Mutant::IntentPassedOver) {
         return Ok(Verdict::Blocked(intent.txn));

@@ -28,7 +28,7 @@ impl Replica {
         // Before the data is looked at, which then has every write up to it.
         let mut servable = self.closed_timestamp();
         if at <= servable {
-            match self.evaluate_fairly(batch, Times::historical(at)).await {
+            match self.evaluate_fairly(batch, Times::historical(at), &[]).await {
                 Ok(mut evaluated) => {
                     self.audit_reads("follower_read", batch, &evaluated);
                     self.events.count(|counts| counts.follower_reads += 1);

@@ -20,7 +20,7 @@ use super::propose::ProposalOutcome;
 use super::{Replica, merge};
 use crate::api::*;
 use crate::concurrency::latches::LatchGuard;
-use crate::concurrency::lock_table::{Blocked, Holding};
+use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
 use crate::concurrency::{LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
@@ -217,14 +217,19 @@ impl Replica {
         let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };
         attempt.held = Some(held);
         let queued = attempt.queued.get_or_insert_with(|| self.concurrency.arrive(batch.header.txn.clone()));
-        if let Some(blocked) = queued.check(locks) {
+        let (read, uncertainty_limit) = (times.read, times.uncertainty_limit);
+        let blocked = match batch.header.non_blocking {
+            true => queued.check_met(LockAccess::Read { read, uncertainty_limit }),
+            false => queued.check(locks),
+        };
+        if let Some(blocked) = blocked {
             self.check_outcome(batch)?;
             drop(guard);
             *phase.lock() = Phase::Locked(blocked.conflict());
             Box::pin(self.wait_for_lock(queued, blocked, batch)).await?;
             return Ok(Round::Again);
         }
-        match self.evaluate_fairly(batch, times).await {
+        match self.evaluate_fairly(batch, times, queued.passed()).await {
             Ok(evaluated) if evaluated.reads.iter().any(|read| read.mark.timestamp > times.read) => {
                 // The reads moved up, past where their latches reach: a write on its way there would have been missed.
                 let moved = evaluated.response.read_timestamp;
@@ -233,6 +238,10 @@ impl Replica {
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
+            Err(Refusal::Intents(mut intents)) if batch.header.non_blocking => {
+                intents.retain(|intent| queued.meet(&intent.key, &intent.txn, read, uncertainty_limit));
+                self.take_in(Refusal::Intents(intents)).map(|()| Round::Again)
+            }
             Err(refusal) => self.take_in(refusal).map(|()| Round::Again),
         }
     }
@@ -295,15 +304,20 @@ impl Replica {
     }
 
     /// Evaluates a batch, a long one where it delays no other task.
-    pub(super) async fn evaluate_fairly(&self, batch: &BatchRequest, times: Times) -> Result<Evaluated, Refusal> {
+    pub(super) async fn evaluate_fairly(
+        &self,
+        batch: &BatchRequest,
+        times: Times,
+        pushed: &[TxnId],
+    ) -> Result<Evaluated, Refusal> {
         if batch.requests.len() <= EVALUATED_INLINE {
-            return self.evaluate(batch, times);
+            return self.evaluate(batch, times, pushed);
         }
-        let (replica, batch) = (self.handle(), batch.clone());
-        self.tasks.blocking(move || replica.evaluate(&batch, times)).await
+        let (replica, batch, pushed) = (self.handle(), batch.clone(), pushed.to_vec());
+        self.tasks.blocking(move || replica.evaluate(&batch, times, &pushed)).await
     }
 
-    fn evaluate(&self, batch: &BatchRequest, times: Times) -> Result<Evaluated, Refusal> {
+    fn evaluate(&self, batch: &BatchRequest, times: Times, pushed: &[TxnId]) -> Result<Evaluated, Refusal> {
         let (view, reader) = self.read_view().map_err(Refusal::Error)?;
         if !evaluate::is_within(batch, &view.descriptor) {
             return Err(Refusal::Error(self.mismatch()));
@@ -321,6 +335,7 @@ impl Replica {
             now,
             chosen: times.read,
             uncertainty_limit: times.uncertainty_limit,
+            pushed,
         });
         self.load.count_time(begun.elapsed());
         evaluated

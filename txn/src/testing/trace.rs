@@ -77,6 +77,7 @@ fn request(request: &Request) -> String {
             format!("{what}{phase}{forward}{intents}")
         }
         RequestKind::HeartbeatTxn(heartbeat) if heartbeat.withdraw => "withdraw".into(),
+        RequestKind::HeartbeatTxn(heartbeat) if heartbeat.committing => "committing".into(),
         RequestKind::Refresh(refresh) => format!("refresh {} from {}", span(&refresh.span), time(refresh.from)),
         RequestKind::ResolveIntents(resolve) => format!("resolve {} {:?}", span(&resolve.span), resolve.status()),
         RequestKind::ReleaseLocks(release) => format!("release {}", span(&release.span)),

@@ -19,7 +19,8 @@ use std::time::Duration;
 use clock::mutation::{self, Mutant};
 use clock::{HlcError, Timestamp};
 use kv::api::{
-    BatchHeader, BatchResponse, Cost, EndTxn, KvError, Request, RequestKind, ResponseKind, RetryReason, TxnStatus,
+    BatchHeader, BatchResponse, Cost, EndTxn, HeartbeatTxn, KvError, Request, RequestKind, ResponseKind, RetryReason,
+    TxnStatus,
 };
 
 use super::refresh::Attempts;
@@ -263,7 +264,17 @@ impl Transaction {
             if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
                 return Ok(committed);
             }
+            self.hold_readers_off().await;
         }
+    }
+
+    /// Has non-blocking reads wait for the commit: each of them would push it again, and it would never catch up.
+    async fn hold_readers_off(&self) {
+        let Ok(now) = self.gateway.hlc.now() else { return };
+        let header = self.gateway.header(Some(self.state.lock().meta.clone()));
+        let committing = RequestKind::HeartbeatTxn(HeartbeatTxn { now, withdraw: false, committing: true });
+        // Whatever is wrong, the next attempt to commit meets too.
+        let _ = self.send(header, vec![committing.into()]).await;
     }
 
     /// Reads the answer to a request that may have committed. `None`: it has not, and may be sent anew.

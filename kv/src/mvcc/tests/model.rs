@@ -304,12 +304,19 @@ impl World {
                 let txn = txn.map(|txn| self.txns[txn].clone());
                 let txn = txn.map(|txn| TxnMeta { sequence: txn.sequence.saturating_sub(back), ..txn });
                 let read_timestamp = self.threshold.max(timestamp(at));
-                self.get(KEYS[key], &ReadAt { read_timestamp, uncertainty_limit: timestamp(limit), txn: txn.as_ref() });
+                self.get(
+                    KEYS[key],
+                    &ReadAt { read_timestamp, uncertainty_limit: timestamp(limit), txn: txn.as_ref(), pushed: &[] },
+                );
             }
             Op::Scan { start, end, reverse, at, limit, rows, txn } => {
                 let read_timestamp = self.threshold.max(timestamp(at));
-                let at =
-                    ReadAt { read_timestamp, uncertainty_limit: timestamp(limit), txn: txn.map(|txn| &self.txns[txn]) };
+                let at = ReadAt {
+                    read_timestamp,
+                    uncertainty_limit: timestamp(limit),
+                    txn: txn.map(|txn| &self.txns[txn]),
+                    pushed: &[],
+                };
                 if KEYS[start] < KEYS[end] {
                     self.scan(KEYS[start], KEYS[end], reverse, &at, rows);
                 }

@@ -233,8 +233,12 @@ fn records_go_where_nothing_else_does() {
         // This one's dies before it commits, after a heartbeat.
         let silent = transaction(&cluster, 5_001, "c");
         let now = cluster.now(1);
-        act_for(&cluster, &silent, vec![put("c"), RequestKind::HeartbeatTxn(HeartbeatTxn { now, withdraw: false })])
-            .await;
+        act_for(
+            &cluster,
+            &silent,
+            vec![put("c"), RequestKind::HeartbeatTxn(HeartbeatTxn { now, ..HeartbeatTxn::default() })],
+        )
+        .await;
         assert!(records(&cluster, 1) > 1_000, "{} records", records(&cluster, 1));
         tokio::time::sleep(Duration::from_secs(20)).await;
         for node in 1..=3 {

@@ -109,10 +109,11 @@ impl Runner {
                 let pushee = self.txns.get(&words[0]).ok_or("push whom?")?.clone();
                 kinds.push(RequestKind::PushTxn(PushTxn { pushee, ..PushTxn::default() }));
             }
-            name @ ("heartbeat" | "withdraw") => {
+            name @ ("heartbeat" | "withdraw" | "committing") => {
                 kinds.push(RequestKind::HeartbeatTxn(HeartbeatTxn {
                     now: self.hlc.now()?,
                     withdraw: name == "withdraw",
+                    committing: name == "committing",
                 }));
             }
             "acquire" => kinds.extend(words.iter().map(|k| {
@@ -169,6 +170,7 @@ impl Runner {
         };
         let header = BatchHeader {
             txn: meta,
+            non_blocking: args.take_key("non_blocking").is_some(),
             no_wait: args.take_key("no_wait").is_some(),
             timeout_ms: args.take_key("timeout_ms").map_or(Ok(0), str::parse)?,
             ..BatchHeader::default()

@@ -309,9 +309,15 @@ impl Session {
         let reread = prepared.reread(params, || self.view())?;
         let params = reread.as_ref().unwrap_or(params);
         let lock_timeout = self.settings.timeouts().lock;
+        // A serializable transaction that may yet write does better to wait, and to read what the other commits.
+        let may_push = self.is_read_only()
+            || (!self.open.explicit && options.end_of_implicit && self.open.statements == 0)
+            || self.isolation().runs_as != txn::Isolation::Serializable;
+        let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_)) && planned.query_writes.is_none();
         let handle = self.handle().await?;
         let transaction = handle.transaction.clone();
         transaction.set_lock_timeout(lock_timeout);
+        transaction.set_non_blocking(may_push && is_query);
         let writer = handle.ddl.as_ref().map(|ddl| ddl.writer.clone());
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let run = contained_async(planned.levels, self.run(&planned, &prepared.statement, params));

@@ -113,7 +113,7 @@ impl Transaction {
         let mut pause = FIRST_PAUSE;
         loop {
             let now = self.gateway.hlc.now().unwrap_or_default();
-            let withdraw = RequestKind::HeartbeatTxn(HeartbeatTxn { now, withdraw: true });
+            let withdraw = RequestKind::HeartbeatTxn(HeartbeatTxn { now, withdraw: true, committing: true });
             let answer = self.send(sent.header.clone(), vec![withdraw.into()]).await;
             match answer.map(|answer| answer.responses.into_iter().next().and_then(|answer| answer.kind)) {
                 Ok(Some(ResponseKind::Record(record))) => return Some(record),
