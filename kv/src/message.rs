@@ -19,6 +19,7 @@ use crate::consistency::Piece;
 use crate::descriptor::RangeDescriptor;
 use crate::liveness::NodeDescriptor;
 use crate::locality::Locality;
+use crate::replica::ClosedTimestamp;
 use crate::settings::SettingRow;
 
 /// A request from node to node.
@@ -284,20 +285,6 @@ pub struct ClosedTimestamps {
     /// Of those ranges that the node has a replica of.
     #[prost(message, repeated, tag = "1")]
     pub ranges: Vec<ClosedTimestamp>,
-}
-
-/// A promise: every write of a range at or below a timestamp lies at or before an index of its log.
-#[derive(Clone, Copy, PartialEq, Message)]
-pub struct ClosedTimestamp {
-    /// Which range.
-    #[prost(uint64, tag = "1")]
-    pub range_id: u64,
-    /// Whoever has applied this entry may go by it.
-    #[prost(uint64, tag = "2")]
-    pub index: u64,
-    /// What is closed, inclusive.
-    #[prost(message, required, tag = "3")]
-    pub timestamp: Timestamp,
 }
 
 /// See [`NodeRequestKind::Measure`].

@@ -54,6 +54,7 @@ use raft_groups::LogPosition;
 
 pub use audit::{RecordStatus, checksum as audit_checksum, record_status};
 pub use check::CheckAnswer;
+pub use closed_timestamp::ClosedTimestamp;
 pub use events::{NoEvents, ReplicaEvents, RequestCounts};
 pub use load::Served;
 pub use local::{first_range_state, local_range};

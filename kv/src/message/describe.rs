@@ -2,8 +2,9 @@
 
 use prost::Message;
 
-use super::{ClosedTimestamp, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
+use super::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::api::{BatchRequest, BatchResponse, RequestKind, ResponseKind, Span, TxnStatus};
+use crate::replica::ClosedTimestamp;
 
 /// Requests of a batch that are named.
 const NAMED: usize = 4;

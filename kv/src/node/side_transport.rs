@@ -55,7 +55,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
         for held in shared.store.read_as_followers().await {
             match shared.closing_node(&held) {
                 Some(node) => asks.entry(node).or_default().range_ids.push(held.replica.range_id()),
-                None => held.log.wake(),
+                // It may have the lease itself, though it is cut off; or it wakes its group, which elects somebody.
+                None => held.replica.begin_closing(),
             }
         }
         for (node, ask) in asks {

@@ -30,10 +30,23 @@ use clock::mutation::{self, Mutant};
 
 use super::Replica;
 use crate::api::KvError;
-use crate::message::ClosedTimestamp;
 
 /// How long closing waits for a lease that covers the present, before it makes do with what there is.
 const LEASE_PATIENCE: Duration = Duration::from_millis(100);
+
+/// A promise: every write of a range at or below a timestamp lies at or before an index of its log.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct ClosedTimestamp {
+    /// Which range.
+    #[prost(uint64, tag = "1")]
+    pub range_id: u64,
+    /// Whoever has applied this entry may go by it.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// What is closed, inclusive.
+    #[prost(message, required, tag = "3")]
+    pub timestamp: Timestamp,
+}
 
 /// What a replica knows to be closed.
 #[derive(Debug, Default)]
