@@ -33,6 +33,12 @@ pub use lock_state::{Blocked, Holding, LockAccess, LockHolder};
 use crate::api::{LockInfo, LockStrength, TxnId, TxnMeta};
 use lock_state::{LockState, Turn, Waiter};
 
+/// A transaction that holds more keys gives up the unreplicated lock of each that it writes: the intent stands for it.
+const KEPT_BESIDE_INTENTS: usize = 1 << 10;
+
+/// One that holds so many is not noted for more unreplicated locks, as if they were lost at once: its writes find out what came between.
+const HELD_MAX: usize = 1 << 17;
+
 /// A span a request wants: `[start, end)`, or the one key `start` when `end` is `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockSpan {
@@ -119,7 +125,18 @@ impl LockTable {
         let mut inner = self.inner.lock();
         let rivals = inner.rivals(key, txn.id, holding);
         assert!(rivals.is_empty(), "lock_exclusive: {} holds the key that {} locks", rivals[0], txn.id);
-        inner.hold(key, txn, holding, now);
+        if holding.is_replicated() || inner.count_held(txn.id) < HELD_MAX || inner.locks.contains_key(key) {
+            inner.hold(key, txn, holding, now);
+        }
+    }
+
+    /// The transaction has an intent on the key now. The table of a large one stays as small as its write buffer so.
+    pub fn note_intent(&self, key: &[u8], txn: TxnId) {
+        let mut inner = self.inner.lock();
+        let is_unwanted = inner.locks.get(key).is_some_and(|state| state.queue.is_empty());
+        if is_unwanted && inner.count_held(txn) > KEPT_BESIDE_INTENTS {
+            inner.change(key, txn, |holder| holder.holding.unreplicated = LockStrength::None);
+        }
     }
 
     /// Gives up the places of a request that is done.
@@ -221,6 +238,10 @@ impl Inner {
         inside.find(|(_, state)| is_blocked(state)).map(|(key, _)| key.clone())
     }
 
+    fn count_held(&self, txn: TxnId) -> usize {
+        self.held.get(&txn).map_or(0, BTreeSet::len)
+    }
+
     fn held_within(&self, start: &[u8], end: &[u8], txn: TxnId) -> Vec<Bytes> {
         let keys = self.held.get(&txn).into_iter();
         let from_start = keys.flat_map(|keys| keys.range::<[u8], _>((Bound::Included(start), Bound::Unbounded)));
@@ -246,7 +267,11 @@ impl Inner {
                 holding.replicated = holding.replicated.max(more.replicated);
                 holding.unreplicated = holding.unreplicated.max(more.unreplicated);
             }
-            None => state.holders.push(LockHolder { txn: txn.clone(), holding: more, last_active: now }),
+            None => {
+                // Most keys never have a second one.
+                state.holders.reserve_exact(usize::from(state.holders.is_empty()));
+                state.holders.push(LockHolder { txn: txn.clone(), holding: more, last_active: now });
+            }
         }
         self.held.entry(txn.id).or_default().insert(key.clone());
     }

@@ -54,6 +54,8 @@ pub enum LockUpdate {
     Span { start: Bytes, end: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
     /// It has gone back over some of what it had on the key in the engine, and goes on.
     Left { key: Bytes, txn: TxnId, left: Holding },
+    /// It has written an intent, and goes on.
+    Intent { key: Bytes, txn: TxnId },
     /// Its unreplicated locks in the span are released.
     Release { start: Bytes, end: Bytes, txn: TxnId },
 }
@@ -134,6 +136,7 @@ impl ConcurrencyManager {
                     self.locks.update_span(start, end, *txn, *ended, *timestamp);
                 }
                 LockUpdate::Left { key, txn, left } => self.locks.release_replicated(key, *txn, *left),
+                LockUpdate::Intent { key, txn } => self.locks.note_intent(key, *txn),
                 LockUpdate::Release { start, end, txn } => self.locks.release_unreplicated(start, end, *txn),
             }
         }

@@ -5,7 +5,7 @@ use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 use prost::Message;
 
-use super::{Evaluation, LaterCause, Refusal, Stand};
+use super::{Evaluation, LaterCause, LockUpdate, Refusal, Stand, end_txn};
 use crate::api::*;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
@@ -83,6 +83,9 @@ impl Evaluation<'_> {
                     self.check_placement(key, write_timestamp);
                 }
                 self.stand.write = self.stand.write.max(write_timestamp);
+                if end_txn::of(self.input.batch).is_none() {
+                    self.out.lock_updates.push(LockUpdate::Intent { key: key.clone(), txn: txn.id });
+                }
                 self.written.push(key.clone());
                 Ok(())
             }

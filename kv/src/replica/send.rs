@@ -31,10 +31,19 @@ use crate::keys;
 pub(super) enum Phase {
     /// It waits for the lease, or for latches of commands whose outcome is open.
     Begun,
-    /// It waits for a lock.
+    /// It waits for a lock, or has done so.
     Locked(error_detail::Conflict),
     /// Its command is on its way.
     Proposed,
+}
+
+impl Phase {
+    /// One that has met a lock may meet a million, a few each round. If its time is up on the way, that is no fault of the range.
+    fn begin_round(&mut self, batch: &BatchRequest) {
+        if batch.header.no_wait || !matches!(self, Phase::Locked(_)) {
+            *self = Phase::Begun;
+        }
+    }
 }
 
 /// Where a batch stands in time at this replica.
@@ -188,7 +197,7 @@ impl Replica {
     ) -> Result<Round, KvError> {
         let mut times = self.times(batch)?;
         times.read = times.read.max(attempt.floor);
-        *phase.lock() = Phase::Begun;
+        phase.lock().begin_round(batch);
         if attempt.trusted_lease().is_none() {
             let at = times.read.max(times.write);
             attempt.cost.lease_waits += u32::from(self.lease.lock().serve(at).is_none());
