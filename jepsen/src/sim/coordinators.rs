@@ -59,8 +59,11 @@ impl Coordinators {
 #[async_trait]
 impl Sender for Coordinators {
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
-        let is_heartbeat =
-            |request: &Request| matches!(&request.kind, Some(RequestKind::HeartbeatTxn(beat)) if !beat.withdraw);
+        // Only the periodic ones: a commit waits for the others, by the router's timeout.
+        let is_heartbeat = |request: &Request| match &request.kind {
+            Some(RequestKind::HeartbeatTxn(beat)) => !beat.withdraw && !beat.committing,
+            _ => false,
+        };
         if self.is_starved.load(Ordering::Relaxed) && batch.requests.iter().all(is_heartbeat) {
             // The coordinator gives it up after a while.
             return std::future::pending().await;
