@@ -57,6 +57,9 @@ const SLOWNESS_MAX: u32 = 16;
 /// Checks that somebody asked for at a time, on one node.
 const ASKED_FOR_MAX: usize = 2;
 
+/// How long a range that had no leader is left to elect one.
+const ELECTION_PAUSE: Duration = Duration::from_millis(500);
+
 /// What a node remembers of its checks.
 pub(super) struct Checker {
     random: Random,
@@ -345,8 +348,25 @@ impl Shared {
         Ok(checked)
     }
 
-    /// Asks one node after the other, until one leads the range.
+    /// Has the range's leader check it. One that was being elected meanwhile is asked in a second pass.
     async fn check_anywhere(
+        &self,
+        range: &RangeDescriptor,
+        holder: Option<u64>,
+        time: Duration,
+    ) -> Result<RangeChecked, String> {
+        let live = range.voters().filter(|voter| self.registry.is_live(voter.node_id)).count();
+        match self.check_at_leader(range, holder, time).await {
+            Err(_) if live > range.voters().count() / 2 => {
+                tokio::time::sleep(ELECTION_PAUSE).await;
+                self.check_at_leader(range, holder, time).await
+            }
+            checked => checked,
+        }
+    }
+
+    /// Asks one node after the other, until one leads the range.
+    async fn check_at_leader(
         &self,
         range: &RangeDescriptor,
         holder: Option<u64>,
