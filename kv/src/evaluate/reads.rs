@@ -7,10 +7,30 @@ use super::{Evaluation, LaterCause, Refusal, ServedRead};
 use crate::api::*;
 use crate::concurrency::timestamp_cache::ReadMark;
 use crate::keys;
-use crate::mvcc::{self, Changes, RefreshOutcome, ScanLimits};
+use crate::mvcc::{self, Changes, RefreshOutcome, ScanLimits, ScanOutcome};
 
 /// Values that one batch may read without a limit of its own: an answer is one message, which is no larger than 64 MiB.
 const ANSWER_BYTES: u64 = 24 << 20;
+
+/// A page that has so many rows is worth answering rather than reading again.
+const SHORT_PAGE_ROWS: usize = 256;
+
+/// Ends a page at its first intent, if it has rows enough before. A scan that follows the resolution of a large transaction would
+/// otherwise read its page anew after each step of that.
+fn end_before_intents(found: &mut ScanOutcome, scan: &Scan) {
+    let Some(first) = found.blocked.first().map(|intent| intent.key.clone()) else { return };
+    let before = found.rows.partition_point(|row| if scan.reverse { row.key > first } else { row.key < first });
+    if before < SHORT_PAGE_ROWS {
+        return;
+    }
+    found.rows.truncate(before);
+    found.blocked.clear();
+    found.bytes = found.rows.iter().map(|row| (row.key.len() + row.value.len()) as u64).sum();
+    found.resume = Some(match scan.reverse {
+        true => Span { start: scan.start.clone(), end: keys::next(&first) },
+        false => Span { start: first, end: scan.end.clone() },
+    });
+}
 
 impl Evaluation<'_> {
     pub(super) fn get(&mut self, get: &Get) -> Result<ResponseKind, Refusal> {
@@ -43,7 +63,10 @@ impl Evaluation<'_> {
         let left = |limit: u64, used: u64| if limit == 0 { 0 } else { limit - used };
         let limits =
             ScanLimits { max_rows: left(header.max_rows, self.rows), max_bytes: left(header.max_bytes, self.bytes) };
-        let found = mvcc::scan(&self.overlay, &scan.start, &scan.end, scan.reverse, &self.read_at(), limits)?;
+        let mut found = mvcc::scan(&self.overlay, &scan.start, &scan.end, scan.reverse, &self.read_at(), limits)?;
+        if header.max_bytes > 0 {
+            end_before_intents(&mut found, scan);
+        }
         if !found.blocked.is_empty() {
             return Err(Refusal::Intents(found.blocked));
         }

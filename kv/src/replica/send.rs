@@ -25,6 +25,7 @@ use crate::concurrency::{LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
 use crate::keys;
+use crate::mvcc::FoundIntent;
 
 /// How far a batch has come: what to say when its time is up.
 #[derive(Debug)]
@@ -247,8 +248,15 @@ impl Replica {
                 Ok(Round::Again)
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
-            Err(Refusal::Intents(mut intents)) if batch.header.non_blocking => {
-                intents.retain(|intent| queued.meet(&intent.key, &intent.txn, read, uncertainty_limit));
+            Err(Refusal::Intents(mut intents)) => {
+                if batch.header.non_blocking {
+                    intents.retain(|intent| queued.meet(&intent.key, &intent.txn, read, uncertainty_limit));
+                }
+                // It may come to wait for the latches of their resolution instead of for them.
+                if let Some(FoundIntent { key, txn }) = intents.first() {
+                    let (key, actual, other) = (key.clone(), txn.write_timestamp, Some(txn.id));
+                    *phase.lock() = Phase::Locked(error_detail::Conflict { key, actual, other });
+                }
                 self.take_in(Refusal::Intents(intents)).map(|()| Round::Again)
             }
             Err(refusal) => self.take_in(refusal).map(|()| Round::Again),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::cluster::{Cluster, pass, row, simulate};
-use crate::api::{BatchHeader, BatchRequest, Put, RequestKind, TxnMeta};
+use crate::api::{BatchHeader, BatchRequest, Put, RequestKind, ResponseKind, Scan, Span, TxnMeta};
 
 /// Forty ranges: most are empty or hold a row, a few hold many. Answers the rows' keys, too.
 async fn uneven(seed: u64) -> (Cluster, Vec<String>) {
@@ -74,5 +74,26 @@ fn an_intent_beyond_a_scans_last_row_does_not_hold_it_up() {
         let scanned = tokio::time::timeout(patience, cluster.scan(1, "00", "z", false, 26)).await;
         assert_eq!(scanned.expect("at once").expect("scanned").rows.len(), 26);
         assert_eq!(cluster.scan(1, "00", "20", false, 1_000).await.expect("it pushes in its turn").rows.len(), 30);
+    });
+}
+
+#[test]
+fn a_page_of_many_rows_ends_before_an_intent_instead_of_waiting_for_it() {
+    simulate(31, async {
+        let cluster = Cluster::of(31, 1).await;
+        for number in 0..600 {
+            cluster.put(1, format!("{number:03}"), "x").await.expect("written");
+        }
+        let mut intents = super::commits::commit_of_two(&cluster, 1, 1, ["299", "300"], "y");
+        intents.requests.pop();
+        cluster.send_batch(1, intents).await.expect("written");
+        for (reverse, start, end) in [(false, "299", "999"), (true, "000", "300\0")] {
+            let header = BatchHeader { max_bytes: 1 << 20, no_wait: true, ..BatchHeader::default() };
+            let scan = Scan { start: row("000"), end: row("999"), reverse, ..Scan::default() };
+            let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
+            let answer = cluster.send_batch(1, batch).await.expect("it does not wait").responses.remove(0);
+            let Some(ResponseKind::Rows(page)) = answer.kind else { panic!("{answer:?}") };
+            assert_eq!((page.rows.len(), page.resume), (299, Some(Span { start: row(start), end: row(end) })));
+        }
     });
 }
