@@ -59,7 +59,11 @@ impl PushStands {
             (Told::Moved, Told::Moved | Told::Aborted | Told::Presumed) => true,
             (Told::Moved, Told::Committed) => heard.at >= former.at,
             (Told::Aborted | Told::Presumed, Told::Aborted | Told::Presumed) => true,
-            (Told::Aborted | Told::Presumed, Told::Moved) => may_be_forgotten,
+            (Told::Aborted, Told::Moved) => may_be_forgotten,
+            // Its record is kept from when it was presumed, a retention after `at`. That may be long before a quorum lets it be told.
+            (Told::Presumed, Told::Moved) => {
+                may_be_forgotten || former.at.plus(2 * self.retention).wall_ns < heard.since_ns
+            }
             (Told::Aborted | Told::Presumed, Told::Committed) => false,
             (Told::Committed, Told::Presumed) => former.at < heard.at,
             (Told::Committed, told) => told == Told::Committed && heard.at == former.at,
