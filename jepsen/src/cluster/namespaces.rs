@@ -119,6 +119,8 @@ fn join(bridge: &str, id: u32, number: u8, address: Ipv4Addr) -> Result<Namespac
     let name = format!("{PREFIX}{id}-{number}");
     let (outer, inner) = (format!("mv{id}n{number}"), "eth0");
     ip(&["netns", "add", &name])?;
+    // That of an earlier cluster of this process may linger: the kernel frees a namespace only when its last socket has timed out.
+    let _ = ip(&["link", "delete", &outer]);
     ip(&["link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &name])?;
     ip(&["link", "set", &outer, "master", bridge, "up"])?;
     ip(&["-n", &name, "address", "add", &format!("{address}/24"), "dev", inner])?;
