@@ -71,7 +71,7 @@ fn expected(workload: &str, isolation: Isolation) -> &'static [&'static str] {
         ("comments", Isolation::ReadCommitted) => &["causal reverse"],
         ("long-fork", Isolation::ReadCommitted) => &["long fork"],
         ("scan", Isolation::ReadCommitted) => &["torn group"],
-        ("monotonic", Isolation::ReadCommitted) => &["number given twice"],
+        ("monotonic", _) => &["number given twice"],
         ("write-skew", _) => &["G2"],
         _ => &[],
     }

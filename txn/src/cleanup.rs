@@ -1,5 +1,5 @@
-//! What is left to do once a transaction has ended: resolve its intents, release its locks. Only the client of a transaction
-//! with replicated locks waits for any of it: see [`Release`].
+//! What is left to do once a transaction has ended: resolve its intents, release its locks. Its client waits only until the locks
+//! are in nobody's way: see [`Release`].
 //!
 //! What is not done here (the gateway dies, a range is unavailable for long) is done by whoever meets the intent: the record says
 //! what the transaction came to.
@@ -40,37 +40,49 @@ pub(crate) enum Ending {
     RollBack,
 }
 
-/// The release of an ended transaction's replicated locks. Its client is answered after it: NOWAIT, SKIP LOCKED or a tried advisory
+/// The release of an ended transaction's locks. Its client is answered after it: NOWAIT, SKIP LOCKED or a tried advisory
 /// lock that comes next would otherwise find them held.
-pub(crate) struct Release(oneshot::Receiver<()>);
+pub(crate) struct Release {
+    released: oneshot::Receiver<()>,
+    /// How long a range that does not answer keeps the client waiting.
+    patience: Duration,
+}
 
 impl Release {
-    /// Returns when the locks are gone or the record says that they do not count, or else after [`RELEASE_PATIENCE`].
+    /// Returns when the locks are gone or the record says that they do not count, or else when its patience is at an end.
     pub(crate) async fn wait(self) {
-        let _ = tokio::time::timeout(RELEASE_PATIENCE, self.0).await;
+        let _ = tokio::time::timeout(self.patience, self.released).await;
     }
 }
 
-/// How long a range that does not answer keeps the client of an ended transaction waiting.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
+/// The patience for replicated locks, which outlive their leaseholder.
+const REPLICATED_PATIENCE: Duration = Duration::from_secs(5);
+/// The patience for the others: a leaseholder that does not answer loses them with its lease.
+const UNREPLICATED_PATIENCE: Duration = Duration::from_millis(500);
 /// Attempts before the leftovers are left to whoever meets them.
 const ATTEMPTS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Requests in one batch of resolutions.
 const BATCH_REQUESTS: usize = 1_000;
 
-/// Cleans up beside the caller. Nothing is started when nothing was left, and nothing is answered unless replicated locks were.
+/// Cleans up beside the caller. Nothing is started when nothing was left, and nothing is answered unless there are locks to wait for.
 pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending) -> Option<Release> {
     let nothing_left =
         leftovers.intents.is_empty() && leftovers.replicated_locks.is_empty() && leftovers.locks.is_empty();
     if nothing_left && (matches!(ending, Ending::Committed(_)) || !leftovers.has_record) {
         return None;
     }
-    let (holding, release) = (!leftovers.replicated_locks.is_empty()).then(oneshot::channel).unzip();
+    let patience = match ending {
+        _ if !leftovers.replicated_locks.is_empty() => Some(REPLICATED_PATIENCE),
+        // That would be the round which a parallel commit saves. Whoever meets such a lock finds the record STAGING, and waits instead.
+        Ending::Staged(_) => None,
+        _ => (!leftovers.locks.is_empty()).then_some(UNREPLICATED_PATIENCE),
+    };
+    let (holding, released) = patience.map(|_| oneshot::channel()).unzip();
     let tasks = gateway.tasks.clone();
     let gateway = gateway.clone();
     tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending, holding).await });
-    release.map(Release)
+    released.zip(patience).map(|(released, patience)| Release { released, patience })
 }
 
 /// Drops `holding` as soon as nobody can take the transaction for one that is running.

@@ -25,7 +25,7 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     /// How long after a commit was sent its outcome is reported as unknown, if no answer came and nobody could be asked.
     pub ambiguous_commit_bound: Duration,
-    /// How far the ranges' closed timestamps trail true time. Must be what their own settings say.
+    /// How far the ranges' closed timestamps trail true time. If their own settings say more, follower reads are sent on to leaseholders.
     pub closed_timestamp_lag: Duration,
 }
 

@@ -103,6 +103,19 @@ fn a_commit_takes_one_round_of_consensus_over_any_ranges_and_a_read_none() {
 }
 
 #[test]
+fn rows_are_free_once_their_far_writer_was_answered() {
+    in_three_regions(Duration::from_millis(1), async |_, near, far| {
+        for end in ["ROLLBACK", "COMMIT"] {
+            for statement in ["BEGIN", "UPDATE t SET n = n + 1 WHERE id IN (1, 101, 201)", end] {
+                far.run(statement).await.expect(statement);
+            }
+            near.run("SELECT n FROM t WHERE id = 201 FOR UPDATE NOWAIT").await.expect(end);
+            sleep(Duration::from_secs(1)).await;
+        }
+    });
+}
+
+#[test]
 fn commit_wait_adds_only_what_the_clock_bound_exceeds_replication_by() {
     in_three_regions(Duration::from_millis(50), async |_, near, _| {
         let write = Measured::of(near, "UPDATE t SET n = n + 1 WHERE id = 1").await;

@@ -41,6 +41,8 @@ const LONGEST_WALK: usize = 64;
 enum Pushed {
     /// The holder is not in the way any more.
     Cleared,
+    /// Its record is STAGING: its client may have been told that it has committed.
+    Committing,
     /// It is alive, or cannot be reached.
     StillThere,
 }
@@ -126,12 +128,16 @@ impl LockWaiter<'_> {
         }
     }
 
-    /// For a request that does not wait: only what is left over from the dead is cleared away.
+    /// For a request that does not wait: only what is left over from those that have ended is cleared away. A parallel commit gets a
+    /// moment to show that it has, since this very request may come from a client that was told so.
     async fn push_once(&self, blocked: &Blocked, batch: &BatchRequest) -> Result<(), KvError> {
-        if self.push_holder(blocked, batch).await == Pushed::Cleared {
-            return Ok(());
+        let mut pushed = self.push_holder(blocked, batch).await;
+        if pushed == Pushed::Committing {
+            let _ = tokio::time::timeout(LONGEST_PAUSE, blocked.changed.notified()).await;
+            let Some(now) = self.queued.locks.still_blocked(&self.queued.request, &blocked.key) else { return Ok(()) };
+            pushed = self.push_holder(&now, batch).await;
         }
-        Err(KvError::LockUnavailable(blocked.conflict()))
+        if pushed == Pushed::Cleared { Ok(()) } else { Err(KvError::LockUnavailable(blocked.conflict())) }
     }
 
     async fn push_holder(&self, blocked: &Blocked, batch: &BatchRequest) -> Pushed {
@@ -160,7 +166,7 @@ impl LockWaiter<'_> {
         let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
         let moved = status == TxnStatus::Pending && !push_to.is_min() && record.txn.write_timestamp > push_to;
         if !ended && !moved {
-            return Pushed::StillThere;
+            return if status == TxnStatus::Staging { Pushed::Committing } else { Pushed::StillThere };
         }
         if moved && batch.header.non_blocking {
             self.queued.pushed.note(holder.txn.id, record.txn.write_timestamp);

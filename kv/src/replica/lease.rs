@@ -126,6 +126,13 @@ enum Step {
 }
 
 impl Replica {
+    /// The lease, if it covers the timestamp already.
+    pub(super) fn lease_at_once(&self, at: Timestamp) -> Option<HeldLease> {
+        let held = self.lease.lock().serve(at)?;
+        self.extend_when_due(held);
+        Some(held)
+    }
+
     /// The lease, once it covers the timestamp.
     pub(super) async fn lease_for(&self, at: Timestamp) -> Result<HeldLease, KvError> {
         let mut patience = LEADER_PATIENCE;
@@ -133,10 +140,7 @@ impl Replica {
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            // Bound first: in the condition, the guard would live through the body, which locks again.
-            let served = self.lease.lock().serve(at);
-            if let Some(held) = served {
-                self.extend_when_due(held);
+            if let Some(held) = self.lease_at_once(at) {
                 return Ok(held);
             }
             if self.is_shut_down() {

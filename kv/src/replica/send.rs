@@ -199,10 +199,10 @@ impl Replica {
         let mut times = self.times(batch)?;
         times.read = times.read.max(attempt.floor);
         phase.lock().begin_round(batch);
-        if attempt.trusted_lease().is_none() {
-            let at = times.read.max(times.write);
-            attempt.cost.lease_waits += u32::from(self.lease.lock().serve(at).is_none());
-            self.lease_for(at).await?;
+        let at = times.read.max(times.write);
+        if attempt.trusted_lease().is_none() && self.lease_at_once(at).is_none() {
+            attempt.cost.lease_waits += 1;
+            Box::pin(self.lease_for(at)).await?;
         }
         let view = self.view.read().clone();
         if view.is_closed() {
@@ -215,14 +215,14 @@ impl Replica {
             evaluate::declare(batch, &view.descriptor, times.read, times.write, times.uncertainty_limit);
         if writes {
             if attempt.trusted_lease().is_none() {
-                self.lease_to_write(times.read.max(times.write)).await?;
+                self.lease_to_write(at).await?;
             }
             if let Some(message) = self.events.disk_full().filter(|_| adds_data(batch)) {
                 return Err(KvError::DiskFull(error_detail::Ended { message, other: None }));
             }
         }
         let guard = self.concurrency.latch(latches).await;
-        let held = self.lease.lock().serve(times.read.max(times.write)).or(attempt.trusted_lease());
+        let held = self.lease.lock().serve(at).or(attempt.trusted_lease());
         // A commit resolves the intents that the range has, and has latched those that it had before a merge.
         let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };
         attempt.held = Some(held);

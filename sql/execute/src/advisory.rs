@@ -39,10 +39,8 @@ pub(crate) struct Caller<'a> {
 const LOCK_BYTES: usize = 1 << 10;
 const TAKING_BYTES: usize = 64;
 
-/// How often what an abandoned request may have been granted is released, and how many times: for well over the ten seconds that a
-/// leaseholder gives a request.
+/// How often what an abandoned request may have been granted is released.
 const SWEEP_PAUSE: Duration = Duration::from_millis(100);
-const SWEEPS: u32 = 150;
 
 /// One session's advisory locks.
 #[derive(Default)]
@@ -82,6 +80,8 @@ impl Held {
 struct Pending<'a> {
     holder: &'a Arc<Transaction>,
     tasks: &'a Tasks,
+    /// How long a leaseholder works on a request.
+    request_timeout: Duration,
     key: AdvisoryKey,
     is_answered: bool,
 }
@@ -89,14 +89,15 @@ struct Pending<'a> {
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
         if !self.is_answered {
-            self.tasks.spawn("release an abandoned advisory lock", sweep(Arc::downgrade(self.holder), self.key));
+            let sweep = sweep(Arc::downgrade(self.holder), self.key, self.request_timeout * 3 / 2);
+            self.tasks.spawn("release an abandoned advisory lock", sweep);
         }
     }
 }
 
-/// Releases the holder's locks on a key whose requests were abandoned. Those that the session holds, or takes meanwhile, stay.
-async fn sweep(holder: Weak<Transaction>, key: AdvisoryKey) {
-    for _ in 0..SWEEPS {
+/// Releases the holder's locks on a key whose requests were abandoned, for as long as they may be granted. Those that the session holds, or takes meanwhile, stay.
+async fn sweep(holder: Weak<Transaction>, key: AdvisoryKey, time: Duration) {
+    for _ in 0..time.as_millis().div_ceil(SWEEP_PAUSE.as_millis()) {
         // A holder that has ended holds nothing.
         let Some(holder) = holder.upgrade() else { return };
         // An unlock takes along all locks on its key that do not count any more, so one of no locks at all takes just those.
@@ -146,7 +147,8 @@ impl AdvisoryLocks {
         if !self.0.lock().held.contains_key(&lock) {
             let (memory, holder) = (caller.memory.hold(LOCK_BYTES)?, self.holder(caller)?);
             let policy = if is_tried { WaitPolicy::NoWait } else { WaitPolicy::Wait };
-            let mut pending = Pending { holder: &holder, tasks: caller.tasks, key: lock.0, is_answered: false };
+            let (tasks, request_timeout) = (caller.tasks, caller.database.settings().request_timeout);
+            let mut pending = Pending { holder: &holder, tasks, request_timeout, key: lock.0, is_answered: false };
             let answer = holder.lock(&[lock.0.encode()], lock.1, policy).await;
             pending.is_answered = matches!(answer, Ok(_) | Err(txn::Error::LockTimeout(_)));
             let at_range = match answer {

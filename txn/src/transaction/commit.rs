@@ -345,7 +345,7 @@ impl Transaction {
         }
     }
 
-    /// After the end: waits until its replicated locks, if it had any, are in nobody's way.
+    /// After the end: waits until its locks, if it had any, are in nobody's way.
     pub(super) async fn wait_for_release(&self) {
         let release = self.state.lock().release.take();
         if let Some(release) = release {

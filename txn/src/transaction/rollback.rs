@@ -4,8 +4,7 @@ use super::{Phase, State, Transaction};
 use crate::cleanup::{Ending, Leftovers};
 
 impl Transaction {
-    /// Rolls back, and returns when the client may be told. Intents and unreplicated locks go in the background. Does nothing to a
-    /// transaction that has ended.
+    /// Rolls back, and returns when the client may be told. Intents go in the background. Does nothing to a transaction that has ended.
     pub async fn rollback(&self) {
         if self.state.lock().phase == Phase::Active {
             self.end(Phase::RolledBack, Ending::RollBack);
