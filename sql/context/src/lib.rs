@@ -9,6 +9,7 @@ mod column;
 pub mod interrupt;
 pub mod memory;
 pub mod names;
+pub mod settings;
 pub mod timeouts;
 mod view;
 

@@ -1,8 +1,8 @@
 //! How long a session lets things take: a statement, a wait for a lock, a transaction, and its client's silence.
 //!
-//! Times are written in milliseconds or with one of PostgreSQL's units, and shown in the largest unit that fits. A statement's time
-//! runs from its start until its last row is fetched. Like a cancellation, its end never cuts a commit, nor does it in PostgreSQL,
-//! which disarms the timer before it commits: a commit that is not answered ends by its own bound, as 40003. A rollback does not wait.
+//! A statement's time runs from its start until its last row is fetched. Like a cancellation, its end never cuts a commit, nor does
+//! it in PostgreSQL, which disarms the timer before it commits: a commit that is not answered ends by its own bound, as 40003.
+//! A rollback does not wait.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -28,12 +28,9 @@ pub struct Timeouts {
     pub transaction: Option<Duration>,
 }
 
-/// Units and their length in milliseconds, but for the microsecond.
-const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000), ("ms", 1)];
-
 impl Timeouts {
     /// The limit a setting stands for, if it is one.
-    pub fn by_name(&mut self, name: &str) -> Option<&mut Option<Duration>> {
+    pub(crate) fn by_name(&mut self, name: &str) -> Option<&mut Option<Duration>> {
         match name {
             "statement_timeout" => Some(&mut self.statement),
             "lock_timeout" => Some(&mut self.lock),
@@ -42,28 +39,6 @@ impl Timeouts {
             "transaction_timeout" => Some(&mut self.transaction),
             _ => None,
         }
-    }
-}
-
-/// Milliseconds from `250`, `1.5s`, `10 min`; `None` when it is no such thing.
-pub fn parse_ms(text: &str) -> Option<u64> {
-    let text = text.trim();
-    let cut = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = (text[..cut].parse::<f64>().ok()?, text[cut..].trim());
-    let unit_ms = match unit {
-        "" => 1.0,
-        "us" => 0.001,
-        _ => UNITS.iter().find(|(name, _)| *name == unit)?.1 as f64,
-    };
-    let ms = (number * unit_ms).round();
-    (ms <= f64::from(i32::MAX)).then_some(ms as u64)
-}
-
-/// As SHOW prints it.
-pub fn show_ms(ms: u64) -> String {
-    match UNITS.iter().find(|(_, length)| ms > 0 && ms.is_multiple_of(*length)) {
-        Some((unit, length)) => format!("{}{unit}", ms / length),
-        None => "0".to_owned(),
     }
 }
 
@@ -150,6 +125,3 @@ impl Deadline {
         })
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,11 +1,11 @@
 //! What others may see of a session while one of its statements runs.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use sql_types::TypeSettings;
+use sql_types::{TextStyle, TypeSettings};
 
 /// What `version()` answers.
 pub const VERSION: &str = concat!("PostgreSQL 15.0 (Meridian ", env!("CARGO_PKG_VERSION"), ")");
@@ -35,14 +35,10 @@ pub struct SessionBase {
     pub search_path: Vec<String>,
     /// The name of that schema, which exists once the session has put something there.
     pub temporary_schema: String,
-    /// The zone of [`TypeSettings`].
-    pub timezone: sql_types::TimeZone,
     /// What is told of it.
     pub activity: Arc<crate::activity::Activity>,
-    /// All settings by name, in order, as SHOW prints them.
-    pub settings: BTreeMap<String, String>,
-    /// The settings that are times.
-    pub timeouts: super::Timeouts,
+    /// What SHOW tells.
+    pub settings: crate::settings::Settings,
     /// What `set_config` was called with, until the session takes it in.
     pub asked_settings: AskedSettings,
     /// Randomness.
@@ -66,6 +62,18 @@ impl AskedSettings {
     /// What was asked for since the last call, in order.
     pub fn take(&self) -> Vec<(String, String, bool)> {
         std::mem::take(&mut self.0.lock())
+    }
+}
+
+impl SessionView {
+    /// The session for what the catalog keeps as text, and for what is computed to be stored: both are alike to all sessions.
+    pub fn in_default_style(self: &Arc<Self>) -> Cow<'_, Arc<Self>> {
+        match self.types.style == TextStyle::default() {
+            true => Cow::Borrowed(self),
+            false => {
+                Cow::Owned(Arc::new(SessionView { base: self.base.clone(), types: self.types.in_default_style() }))
+            }
+        }
     }
 }
 

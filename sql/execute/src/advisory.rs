@@ -173,7 +173,7 @@ impl AdvisoryLocks {
             None => caller.database.begin(TxnOptions { priority: 1, ..TxnOptions::default() })?,
         };
         caller.session.activity.state.lock().advisory_holder = Some(holder.id());
-        holder.set_lock_timeout(caller.session.timeouts.lock);
+        holder.set_lock_timeout(caller.session.settings.timeouts.lock);
         holder.set_companion(caller.transaction);
         Ok(state.holder.insert(holder).clone())
     }

@@ -11,15 +11,11 @@ use sql_context::interrupt;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Dimension, PgType, compare, row_bytes, to_text};
 
-use super::registry::{Arg, Body, Call, Registry, Ret, Rows, elements};
+use super::registry::{Arg, Body, Call, Registry, Ret, Rows, elements, text};
 use super::strings::bounded;
 
 fn int(datum: &Datum) -> i64 {
     datum.as_i64().unwrap_or_default()
-}
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
 }
 
 /// The result's array of these values.

@@ -11,7 +11,7 @@ use sql_types::datetime::{
 use sql_types::interval::{DAY, Unit};
 use sql_types::{Datum, Interval, Numeric, PgType, TimeZone};
 
-use super::registry::{Body, Call, Registry};
+use super::registry::{Body, Call, Registry, text};
 
 const MINUTE: i64 = 60_000_000;
 
@@ -72,10 +72,6 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("date_trunc", &[Text, TimestampTz, Text], TimestampTz, |_, a| {
         date_trunc(text(&a[0]), &a[1], &TimeZone::parse_in_expression(text(&a[2]))?)
     });
-}
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
 }
 
 /// The error for a unit that a value has not, or that is none.

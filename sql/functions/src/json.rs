@@ -7,11 +7,7 @@ use serde_json::Value;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType, Type, TypeSettings, json, to_text};
 
-use super::registry::Registry;
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
-}
+use super::registry::{Registry, text};
 
 fn parse(datum: &Datum) -> Result<Value, SqlError> {
     json::parse(text(datum))
@@ -285,11 +281,12 @@ pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Res
         }
         Datum::Timestamp(_) | Datum::TimestampTz(_) => {
             // ISO 8601, with a T and minutes in the offset.
-            let text = to_text(datum, ty, -1, settings).replacen(' ', "T", 1);
+            let text = to_text(datum, ty, -1, &settings.in_default_style()).replacen(' ', "T", 1);
             let (moment, era) = text.split_at(text.find(' ').unwrap_or(text.len()));
             let is_short = matches!((datum, moment.as_bytes()), (Datum::TimestampTz(_), [.., b'+' | b'-', _, _]));
             Value::String([moment, if is_short { ":00" } else { "" }, era].concat())
         }
+        Datum::Date(_) => Value::String(to_text(datum, ty, -1, &settings.in_default_style())),
         other => Value::String(to_text(other, ty, -1, settings)),
     })
 }

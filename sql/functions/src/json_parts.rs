@@ -7,7 +7,7 @@ use PgType::{Int4, Json, Jsonb, Text, TextArray};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, json};
 
-use super::registry::{Arg, Call, Registry, Ret, Rows, fields_of};
+use super::registry::{Arg, Call, Registry, Ret, Rows, fields_of, text};
 
 const JSON_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Json)];
 const JSONB_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];
@@ -55,10 +55,6 @@ pub(super) fn register(r: &mut Registry) {
         };
         r.set(each, &[Arg::Is(ty)], Ret::Columns(columns), body);
     }
-}
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
 }
 
 /// The first argument, without the blanks around it.

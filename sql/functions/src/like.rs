@@ -5,11 +5,7 @@ use sql_error::{SqlError, code};
 use sql_types::Datum;
 use sql_types::PgType::{Bool, Bpchar, Text};
 
-use super::registry::Registry;
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
-}
+use super::registry::{Registry, text};
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("~~", &[Text, Text], Bool, |_, a| matches(text(&a[0]), text(&a[1])).map(Datum::Bool));

@@ -6,11 +6,7 @@ use sql_types::datetime::{civil, days_in_month, is_infinite, local_to_utc, split
 use sql_types::interval::DAY;
 use sql_types::{Datum, Interval, PgType, TimeZone, datetime};
 
-use super::registry::{Call, Registry};
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
-}
+use super::registry::{Call, Registry, text};
 
 fn micros(datum: &Datum) -> i64 {
     match datum {

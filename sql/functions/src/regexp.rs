@@ -24,14 +24,10 @@ use PgType::{Bool, Int4, Text, TextArray};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
-use super::registry::{Arg, Call, Registry, Ret, Rows, elements};
+use super::registry::{Arg, Call, Registry, Ret, Rows, elements, text};
 use super::strings::bounded;
 use matcher::{Groups, Regex};
 use syntax::Options;
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
-}
 
 /// How many compiled patterns a thread keeps: most queries have a few for all of their rows.
 const KEPT_MAX: usize = 16;

@@ -217,6 +217,11 @@ pub(super) fn fields_of(columns: &[(&str, PgType)]) -> Arc<[Field]> {
     columns.iter().map(|(name, ty)| Field { name: (*name).to_owned(), ty: (*ty).into() }).collect()
 }
 
+/// What an argument of a string type says.
+pub(super) fn text(argument: &Datum) -> &str {
+    argument.as_str().unwrap_or_default()
+}
+
 /// The elements of an array; none of NULL.
 pub(super) fn elements(array: Datum) -> Rows {
     Box::new(array.into_elements().into_iter().map(Ok))

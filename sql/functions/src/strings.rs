@@ -5,11 +5,7 @@ use sql_context::interrupt;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::registry::{Arg, Call, Registry, Ret};
-
-fn text(datum: &Datum) -> &str {
-    datum.as_str().unwrap_or_default()
-}
+use super::registry::{Arg, Call, Registry, Ret, text};
 
 fn int(datum: &Datum) -> i64 {
     datum.as_i64().unwrap_or_default()

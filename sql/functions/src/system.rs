@@ -4,7 +4,7 @@ use PgType::{Bool, Int4, Name, Regclass, Regtype, Text, Uuid};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::registry::{Arg, Registry, Ret};
+use super::registry::{Arg, Registry, Ret, text};
 
 fn name(value: &str) -> Result<Datum, SqlError> {
     Ok(Datum::from(value))
@@ -40,20 +40,25 @@ pub(super) fn register(r: &mut Registry) {
         .called_on_null();
     // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
     r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
-    r.strict("current_setting", &[Text], Text, |call, a| setting(&call.context.session.settings, &a[0], false))
-        .stable();
-    r.strict("current_setting", &[Text, Bool], Text, |call, a| {
-        setting(&call.context.session.settings, &a[0], a[1] == Datum::Bool(true))
+    r.strict("current_setting", &[Text], Text, |call, a| {
+        call.context.session.settings.show(text(&a[0])).and_then(name)
+    })
+    .stable();
+    r.strict("current_setting", &[Text, Bool], Text, |call, a| match call.context.session.settings.show(text(&a[0])) {
+        Err(_) if a[1] == Datum::Bool(true) => Ok(Datum::Null),
+        shown => shown.and_then(name),
     })
     .stable();
     r.strict("set_config", &[Text, Text, Bool], Text, |call, a| {
-        let (key, value) = (a[0].as_str().unwrap_or_default(), a[1].as_str().unwrap_or_default());
-        if !key.contains('.') {
-            setting(&call.context.session.settings, &a[0], false)?;
-        }
-        call.context.session.asked_settings.ask(key, value, a[2] == Datum::Bool(true));
-        Ok(a[1].clone())
+        let (session, key) =
+            (call.context.session, a[0].as_str().ok_or_else(|| SqlError::new("22004", "SET requires parameter name"))?);
+        let (value, mut changed) =
+            (a[1].as_str().unwrap_or_else(|| session.settings.reset_value(key)), session.settings.clone());
+        changed.put(key, value)?;
+        session.asked_settings.ask(key, value, a[2] == Datum::Bool(true));
+        changed.show(key).and_then(name)
     })
+    .called_on_null()
     .with_effects();
     for function in ["gen_random_uuid", "uuid_generate_v4"] {
         r.strict(function, &[], Uuid, |call, _| {
@@ -74,17 +79,4 @@ pub(super) fn register(r: &mut Registry) {
 
 fn count_nulls(values: &[Datum], wanted: bool) -> Datum {
     Datum::Int4(values.iter().filter(|value| value.is_null() == wanted).count() as i32)
-}
-
-fn setting(
-    parameters: &std::collections::BTreeMap<String, String>,
-    key: &Datum,
-    missing_ok: bool,
-) -> Result<Datum, SqlError> {
-    let key = key.as_str().unwrap_or_default();
-    match parameters.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value) {
-        Some(value) => Ok(Datum::from(value.as_str())),
-        None if missing_ok => Ok(Datum::Null),
-        None => Err(SqlError::new("42704", format!("unrecognized configuration parameter \"{key}\""))),
-    }
 }

@@ -17,13 +17,11 @@ fn functions_give_what_postgres_gives() {
         database_id: 5,
         search_path: Vec::new(),
         temporary_schema: String::new(),
-        timezone: TimeZone::UTC,
         activity: Arc::default(),
-        settings: [].into(),
+        settings: Default::default(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(sql_context::RowIds::new(1, 0)),
         follower_read_delay: std::time::Duration::ZERO,
-        timeouts: sql_context::Timeouts::default(),
         asked_settings: sql_context::AskedSettings::default(),
     };
     let session = Arc::new(sql_context::SessionView { base: Arc::new(base), types: settings() });

@@ -48,7 +48,7 @@ pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of
 pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;
-pub use parse::{parse, parse_counted, parse_expression, parse_view, position_of};
+pub use parse::{parse, parse_counted, parse_expression, parse_view, position_of, string_literals};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,
 };

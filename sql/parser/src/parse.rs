@@ -7,11 +7,11 @@ use sql_error::{SqlError, code};
 use sqlparser::ast;
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::Parser;
-use sqlparser::tokenizer::{Location, Token};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
 use crate::grammar::{self, Parsed};
 use crate::levels::{self, check_kept};
-use crate::lexer::{Origin, TokenCount};
+use crate::lexer::{self, Origin, TokenCount};
 use crate::statement::Statement;
 
 /// Cuts a text into statements.
@@ -74,6 +74,13 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
 /// As [`parse`].
 pub fn parse_view(text: &str) -> Result<Statement, SqlError> {
     parse(text)?.pop().ok_or_else(|| SqlError::internal("a view has no query"))
+}
+
+/// What the strings in a text say.
+pub fn string_literals(text: &str) -> Vec<String> {
+    let tokens = lexer::lex(text, Origin::Client, &mut |_| Ok(())).map(|(tokens, _)| tokens).unwrap_or_default();
+    let said = |token: TokenWithSpan| if let Token::SingleQuotedString(text) = token.token { Some(text) } else { None };
+    tokens.into_iter().filter_map(said).collect()
 }
 
 /// The position, in characters from 1, of a location in a text.

@@ -1,4 +1,4 @@
-//! bytea's text format: `\x` and hexadecimal out, that or the escape format in.
+//! bytea's two text formats: `\x` and hexadecimal, or ASCII with octal escapes.
 
 use sql_error::SqlError;
 
@@ -19,6 +19,19 @@ pub fn format(bytes: &[u8], out: &mut String) {
         out.push(char::from(DIGITS[usize::from(byte >> 4)]));
         out.push(char::from(DIGITS[usize::from(byte & 15)]));
     }
+}
+
+/// In the escape format.
+pub fn escaped(bytes: &[u8]) -> String {
+    let mut out = String::with_capacity(bytes.len());
+    for byte in bytes {
+        match byte {
+            b'\\' => out.push_str("\\\\"),
+            b' '..=b'~' => out.push(char::from(*byte)),
+            _ => out.extend([b'\\', b'0' + (byte >> 6), b'0' + (byte >> 3 & 7), b'0' + (byte & 7)].map(char::from)),
+        }
+    }
+    out
 }
 
 fn parse_hex(digits: &str) -> Result<Vec<u8>, SqlError> {

@@ -153,9 +153,9 @@ fn convert(
     match (&datum, to) {
         (Datum::Text(text), PgType::Int4) if from == PgType::QChar => Ok(Datum::Int4(i32::from(char_byte(text) as i8))),
         // Only a literal is read in the light of the type's fields.
-        (Datum::Text(text), PgType::Interval) if from != PgType::Unknown => {
-            Qualifier::of_typmod(typmod).apply(super::interval::parse(text, -1)?).map(Datum::Interval)
-        }
+        (Datum::Text(text), PgType::Interval) if from != PgType::Unknown => Qualifier::of_typmod(typmod)
+            .apply(super::interval::parse(text, -1, settings.style.intervals)?)
+            .map(Datum::Interval),
         (Datum::Text(text), PgType::Bit | PgType::Varbit) => bits::fit(bits::parse(text)?, to, typmod, cut),
         (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
         (Datum::Record(row), PgType::User(..)) => record::cast_record(row, to, cut, settings),

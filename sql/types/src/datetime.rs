@@ -9,12 +9,14 @@
 
 use sql_error::SqlError;
 
-use super::interval::{DAY, Fraction, Unit};
+use super::interval::{DAY, Unit};
 use super::{TimeZone, TypeSettings};
 
 mod fields;
+mod format;
 mod parse;
 
+pub use format::{format_date, format_time, format_timestamp};
 pub use parse::{parse_date, parse_time, parse_timestamp, parse_timestamptz};
 
 const SECOND: u64 = 1_000_000;
@@ -174,52 +176,6 @@ pub fn round_micros(micros: i64, typmod: i32) -> i64 {
     let unit = 10i64.pow(6 - typmod as u32);
     let half = unit / 2;
     if micros >= 0 { micros.saturating_add(half) / unit * unit } else { -((half.saturating_sub(micros)) / unit * unit) }
-}
-
-fn write_day(date: Civil) -> (String, &'static str) {
-    let (year, era) = if date.year > 0 { (date.year, "") } else { (1 - date.year, " BC") };
-    (format!("{year:04}-{:02}-{:02}", date.month, date.day), era)
-}
-
-fn infinity_name(positive: bool) -> String {
-    if positive { "infinity" } else { "-infinity" }.to_owned()
-}
-
-/// A date as ISO prints it.
-pub fn format_date(days: i32) -> String {
-    if days == i32::MAX || days == i32::MIN {
-        return infinity_name(days > 0);
-    }
-    let (day, era) = write_day(civil(i64::from(days)));
-    day + era
-}
-
-/// A time of day.
-pub fn format_time(micros: i64) -> String {
-    let all = micros.unsigned_abs();
-    let seconds = all / SECOND;
-    format!("{:02}:{:02}:{:02}{}", seconds / 3600, seconds / 60 % 60, seconds % 60, Fraction(all % SECOND))
-}
-
-/// A timestamp without zone.
-pub fn format_timestamp(micros: i64) -> String {
-    if is_infinite(micros) {
-        return infinity_name(micros > 0);
-    }
-    let (days, time) = split(micros);
-    let (day, era) = write_day(civil(days));
-    format!("{day} {}{era}", format_time(time))
-}
-
-/// A timestamp with the zone's offset.
-pub fn format_timestamptz(micros: i64, zone: &TimeZone) -> String {
-    if is_infinite(micros) {
-        return infinity_name(micros > 0);
-    }
-    let offset = zone.offset_at_utc(micros);
-    let (days, time) = split(micros.saturating_add(i64::from(offset) * SECOND as i64));
-    let (day, era) = write_day(civil(days));
-    format!("{day} {}{}{era}", format_time(time), super::time_zone::format_offset(offset))
 }
 
 /// Start of the unit of time that holds a local timestamp (`date_trunc`).

@@ -1,6 +1,4 @@
 //! Intervals in text, and their calendar arithmetic.
-//!
-//! They are written as `1 year 2 mons 3 days 04:05:06.789` (IntervalStyle postgres).
 
 use std::fmt;
 
@@ -8,6 +6,7 @@ use sql_error::SqlError;
 
 use super::Interval;
 
+mod format;
 mod parse;
 mod qualifier;
 mod unit;
@@ -39,36 +38,6 @@ pub fn seconds_micros(text: &str) -> Option<i64> {
         false => (format!("0.{fraction}").parse::<f64>().ok()? * 1e6).round_ties_even() as i64,
     };
     seconds.checked_mul(SECOND)?.checked_add(micros)
-}
-
-impl fmt::Display for Interval {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut first = true;
-        let mut before = false;
-        for (value, unit) in [(self.months / 12, "year"), (self.months % 12, "mon"), (self.days, "day")] {
-            if value != 0 {
-                let gap = if first { "" } else { " " };
-                let plus = if before && value > 0 { "+" } else { "" };
-                let plural = if value == 1 { "" } else { "s" };
-                write!(f, "{gap}{plus}{value} {unit}{plural}")?;
-                (first, before) = (false, value < 0);
-            }
-        }
-        if !first && self.micros == 0 {
-            return Ok(());
-        }
-        let gap = if first { "" } else { " " };
-        let sign = if self.micros < 0 {
-            "-"
-        } else if before {
-            "+"
-        } else {
-            ""
-        };
-        let all = self.micros.unsigned_abs();
-        let (hours, minutes, seconds) = (all / HOUR as u64, all / MINUTE as u64 % 60, all / SECOND as u64 % 60);
-        write!(f, "{gap}{sign}{hours:02}:{minutes:02}:{seconds:02}{}", Fraction(all % SECOND as u64))
-    }
 }
 
 /// A fraction of a second with its point and without trailing zeros; nothing for zero.

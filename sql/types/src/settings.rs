@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use super::{TimeZone, UserTypes};
+use super::{TextStyle, TimeZone, UserTypes};
 
 /// The session's settings that text forms and casts depend on.
 #[derive(Clone)]
 pub struct TypeSettings {
     /// `TimeZone`.
     pub timezone: TimeZone,
+    /// How values are written.
+    pub style: TextStyle,
     /// The transaction's start, microseconds since 1970 UTC: what `'now'`, `'today'` and `now()` mean.
     pub transaction_micros: i64,
     /// Looks up names for regclass and its kin; without it they print as numbers.
@@ -19,7 +21,16 @@ pub struct TypeSettings {
 
 impl Default for TypeSettings {
     fn default() -> Self {
-        TypeSettings { timezone: TimeZone::UTC, transaction_micros: 0, names: None, user_types: Arc::default() }
+        let (timezone, style) = (TimeZone::UTC, TextStyle::default());
+        TypeSettings { timezone, style, transaction_micros: 0, names: None, user_types: Arc::default() }
+    }
+}
+
+impl TypeSettings {
+    /// The same in the default style.
+    #[must_use]
+    pub fn in_default_style(&self) -> TypeSettings {
+        TypeSettings { style: TextStyle::default(), ..self.clone() }
     }
 }
 

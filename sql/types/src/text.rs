@@ -36,7 +36,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Time => datetime::parse_time(text, typmod, settings).map(Datum::Time),
         PgType::Timestamp => datetime::parse_timestamp(text, typmod, settings).map(Datum::Timestamp),
         PgType::TimestampTz => datetime::parse_timestamptz(text, typmod, settings).map(Datum::TimestampTz),
-        PgType::Interval => interval::parse(text, typmod).map(Datum::Interval),
+        PgType::Interval => interval::parse(text, typmod, settings.style.intervals).map(Datum::Interval),
         PgType::Uuid => parse_uuid(text).map(Datum::Uuid),
         PgType::Inet | PgType::Cidr => Network::parse(text, ty).map(Datum::Network),
         PgType::Bit | PgType::Varbit => bits::fit(bits::parse(text)?, ty, typmod, false),
@@ -61,6 +61,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
 ///
 /// A value of another variant than `ty` stores prints as its own type would.
 pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettings, out: &mut String) {
+    let style = settings.style;
     // Writing to a String cannot fail.
     let _ = match datum {
         Datum::Null => Ok(()),
@@ -68,8 +69,8 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Int2(value) => write!(out, "{value}"),
         Datum::Int4(value) => write!(out, "{value}"),
         Datum::Int8(value) => write!(out, "{value}"),
-        Datum::Float4(value) => out.write_str(&float::format_f32(*value)),
-        Datum::Float8(value) => out.write_str(&float::format_f64(*value)),
+        Datum::Float4(value) => out.write_str(&float::format_f32(*value, style.float_digits_less)),
+        Datum::Float8(value) => out.write_str(&float::format_f64(*value, style.float_digits_less)),
         Datum::Numeric(value) => write!(out, "{value}"),
         Datum::Text(value) => {
             out.push_str(value);
@@ -78,15 +79,18 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
             }
             Ok(())
         }
+        Datum::Bytea(value) if style.escapes_bytea => out.write_str(&bytea::escaped(value)),
         Datum::Bytea(value) => {
             bytea::format(value, out);
             Ok(())
         }
-        Datum::Date(days) => out.write_str(&datetime::format_date(*days)),
+        Datum::Date(days) => out.write_str(&datetime::format_date(*days, style)),
         Datum::Time(micros) => out.write_str(&datetime::format_time(*micros)),
-        Datum::Timestamp(micros) => out.write_str(&datetime::format_timestamp(*micros)),
-        Datum::TimestampTz(micros) => out.write_str(&datetime::format_timestamptz(*micros, &settings.timezone)),
-        Datum::Interval(value) => write!(out, "{value}"),
+        Datum::Timestamp(micros) => out.write_str(&datetime::format_timestamp(*micros, None, style)),
+        Datum::TimestampTz(micros) => {
+            out.write_str(&datetime::format_timestamp(*micros, Some(&settings.timezone), style))
+        }
+        Datum::Interval(value) => out.write_str(&value.in_style(style.intervals)),
         Datum::Uuid(bytes) => write!(out, "{}", uuid::Uuid::from_bytes(*bytes).hyphenated()),
         Datum::Network(value) => write!(out, "{value}"),
         Datum::Bits(bits) => bits.iter().try_for_each(|bit| out.write_char(if *bit { '1' } else { '0' })),

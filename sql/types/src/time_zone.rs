@@ -112,7 +112,8 @@ impl TimeZone {
         };
         let east = if let Some(quoted) = value.to_ascii_lowercase().strip_prefix("interval") {
             let text = quoted.split('\'').nth(1).ok_or_else(invalid)?;
-            TimeZone::of_interval(super::interval::parse(text, -1)?).map_err(|_| invalid())?.offset_at_utc(0)
+            let interval = super::interval::parse(text, -1, super::IntervalStyle::Postgres)?;
+            TimeZone::of_interval(interval).map_err(|_| invalid())?.offset_at_utc(0)
         } else if let Some(hours) = value.trim_start().parse::<f64>().ok().filter(|hours| hours.is_finite()) {
             (hours * 3600.0) as i32
         } else {

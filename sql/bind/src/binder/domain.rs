@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use sql_catalog::ColumnDescriptor;
 use sql_error::SqlError;
+use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sql_types::{PgType, Type};
 
@@ -47,7 +48,9 @@ impl Binder<'_> {
 
     /// The condition of a CHECK constraint of a domain over this type. The value is its only column.
     pub fn domain_check(&mut self, text: &str, over: &Type) -> Result<Expr> {
-        let (expr, mut binder) = (parse_expression(text)?, Binder::new(self.context, "", &[]));
+        let session = &*self.context.session.in_default_style();
+        let (expr, mut binder) =
+            (parse_expression(text)?, Binder::new(FunctionContext { session, ..self.context }, "", &[]));
         let id = binder.new_column(over.clone());
         let columns = vec![Output { name: "value".to_owned(), expr: binder.column(id) }];
         binder.add_item(Item { columns, ..Item::default() }, None)?;

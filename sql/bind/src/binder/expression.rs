@@ -19,7 +19,7 @@ impl Binder<'_> {
             Ast::CompoundFieldAccess { root, access_chain } => self.indirection(root, access_chain),
             Ast::QualifiedWildcard(name, _) => self.row_named(name),
             Ast::Value(value) => self.literal(&value.value),
-            Ast::Interval(interval) => interval_literal(interval),
+            Ast::Interval(interval) => interval_literal(interval, self.context.session.types.style.intervals),
             Ast::TypedString(typed) => self.explicit_cast(&Ast::Value(typed.value.clone()), &typed.data_type),
             Ast::Cast {
                 kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,

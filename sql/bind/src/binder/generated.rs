@@ -40,8 +40,9 @@ impl Binder<'_> {
     /// What the virtual columns of a table stand for, in terms of the columns of this item.
     pub(super) fn virtual_columns(&mut self, table: &Table, item: &Item) -> Result<Arc<[(u32, Expr)]>> {
         let columns = table.columns.iter().filter(|column| column.is_virtual());
+        let context = FunctionContext { session: &self.context.session.in_default_style(), ..self.context };
         let bind = |column: &sql_catalog::ColumnDescriptor| {
-            let mut binder = Binder::new(self.context, "", &[]);
+            let mut binder = Binder::new(context, "", &[]);
             binder.columns = std::mem::take(&mut self.columns);
             binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });
             let bound = parse_expression(column.label()).and_then(|expr| binder.bind_resolved(&expr));
@@ -63,8 +64,11 @@ impl Binder<'_> {
         what: &'static str,
     ) -> Result<Expr> {
         let [one, other] = FAR_APART.map(|(transaction_micros, east)| {
-            let types =
-                TypeSettings { transaction_micros, timezone: TimeZone::fixed(east), ..context.session.types.clone() };
+            let types = TypeSettings {
+                transaction_micros,
+                timezone: TimeZone::fixed(east),
+                ..context.session.types.in_default_style()
+            };
             let session = Arc::new(SessionView { types, base: context.session.base.clone() });
             let mut binder = Binder::new(FunctionContext { session: &session, ..context }, "", &[]);
             binder.add_table(table, &table.name)?;

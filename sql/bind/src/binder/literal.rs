@@ -1,7 +1,7 @@
 //! Literals and parameters.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType, Type, bits, interval, interval_modifier};
+use sql_types::{Datum, IntervalStyle, PgType, Type, bits, interval, interval_modifier};
 use sqlparser::ast::{self, Value};
 
 use super::{Binder, Result, fail};
@@ -81,7 +81,7 @@ pub(super) fn signed_number(mut expr: &ast::Expr) -> Option<Result<Expr>> {
 }
 
 /// `INTERVAL '…' DAY TO HOUR`: a bare number counts the last field, and what is smaller than that field is cut off.
-pub(super) fn interval_literal(literal: &ast::Interval) -> Result<Expr> {
+pub(super) fn interval_literal(literal: &ast::Interval, style: IntervalStyle) -> Result<Expr> {
     let text = match &*literal.value {
         ast::Expr::Value(value) => value.value.clone().into_string(),
         _ => None,
@@ -93,5 +93,8 @@ pub(super) fn interval_literal(literal: &ast::Interval) -> Result<Expr> {
         literal.leading_field.iter().chain(&literal.last_field).map(ToString::to_string).collect();
     let typmod =
         interval_modifier(&fields.join(" to "), literal.fractional_seconds_precision.or(literal.leading_precision))?;
-    Ok(Expr::constant(Datum::Interval(interval::parse(&text, typmod)?), Type { typmod, ..PgType::Interval.into() }))
+    Ok(Expr::constant(
+        Datum::Interval(interval::parse(&text, typmod, style)?),
+        Type { typmod, ..PgType::Interval.into() },
+    ))
 }

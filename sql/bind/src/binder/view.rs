@@ -58,7 +58,7 @@ impl Binder<'_> {
         let definition = ViewDefinition {
             query: query.text.clone(),
             search_path: session.search_path.clone(),
-            time_zone: session.settings.get("TimeZone").map_or("UTC", String::as_str).to_owned(),
+            time_zone: session.settings.show("TimeZone")?.to_owned(),
             reads: tables.values().map(dependency).collect(),
             types: types.into_iter().collect(),
             is_materialized: false,
@@ -119,6 +119,11 @@ impl Binder<'_> {
         if self.views.open.contains(&view.id) {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return fail(code::INVALID_OBJECT_DEFINITION, message);
+        }
+        let restricted = self.context.session.settings.changed("restrict_nonsystem_relation_kind");
+        if restricted.is_some_and(|kinds| kinds.to_ascii_lowercase().contains("view")) {
+            let message = format!("access to non-system view \"{}\" is restricted", view.name);
+            return fail(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         }
         self.tables.insert(view.id);
         let (Query { rel, outputs }, lockable) = self.view_in_from(view.id, definition, lock)?;
@@ -205,5 +210,5 @@ fn check_levels(levels: usize) -> Result<usize> {
 fn as_written(session: &SessionView, definition: &ViewDefinition) -> Result<SessionView> {
     let timezone = TimeZone::parse_setting(&definition.time_zone)?.0;
     let base = SessionBase { search_path: definition.search_path.clone(), ..SessionBase::clone(&session.base) };
-    Ok(SessionView { base: Arc::new(base), types: TypeSettings { timezone, ..session.types.clone() } })
+    Ok(SessionView { base: Arc::new(base), types: TypeSettings { timezone, ..session.types.in_default_style() } })
 }

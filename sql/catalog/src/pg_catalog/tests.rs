@@ -111,13 +111,11 @@ fn context() -> Context {
         database_id: 5,
         search_path: vec!["root".into(), "public".into()],
         temporary_schema: "pg_temp_1_1_1".into(),
-        timezone: sql_types::TimeZone::UTC,
         activity: sql_context::activity::Activity::open(&Arc::default(), 1, 7, "root", 5).expect("it is the first"),
-        settings: [("server_version".to_owned(), "15.0".to_owned())].into(),
+        settings: Default::default(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(RowIds::new(1, 0)),
         follower_read_delay: std::time::Duration::ZERO,
-        timeouts: sql_context::Timeouts::default(),
         asked_settings: sql_context::AskedSettings::default(),
     };
     let session = SessionView { base: Arc::new(base), types: TypeSettings::default() };

@@ -51,7 +51,8 @@ impl Rules {
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
         }
-        let mut binder = Binder::new(context, "", &[]);
+        let session = &*context.session.in_default_style();
+        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]);
         let Node::Scan(scan) = binder.add_table(table, &table.name)?.node else { unreachable!("a table is scanned") };
         let mut virtual_columns = Vec::new();
         for (position, column) in table.columns.iter().enumerate() {
@@ -83,7 +84,7 @@ impl Rules {
     /// # Errors
     /// As [`Rules::verify`]; what computing meets.
     pub fn admit(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
-        compute(&self.generated, row, context)?;
+        compute(&self.generated, row, FunctionContext { session: &context.session.in_default_style(), ..context })?;
         self.verify(row, context)?;
         self.compute_virtual(row, context)
     }
@@ -91,6 +92,7 @@ impl Rules {
     /// Gives a stored row the values that its entries in indexes were made of. An expression is left NULL where no index that
     /// has it covers the row: a predicate may be there to keep it from rows for which it fails.
     pub fn compute_virtual(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+        let context = FunctionContext { session: &context.session.in_default_style(), ..context };
         compute(&self.predicates, row, context)?;
         for (position, value) in &self.index_expressions {
             let (table, id) = (&self.table, self.table.columns[*position].id);
@@ -177,6 +179,7 @@ pub fn default_of(
     catalog: &Arc<Catalog>,
     session: &Arc<SessionView>,
 ) -> Result<Expr, SqlError> {
+    let session = &*session.in_default_style();
     let binder = |text| Binder::new(FunctionContext { catalog, session }, text, &[]);
     match (column.identity.and(column.sequence_id), &column.default) {
         _ if column.generated.is_some() => Ok(Expr::constant(Datum::Null, column.full_type())),

@@ -85,7 +85,7 @@ fn batches(plan: Arc<QueryPlan>, running: Running, work: Work) -> Items<Batch> {
 }
 
 fn vectorize(running: &Running) -> &str {
-    running.view.settings.get("vectorize").map_or("on", String::as_str)
+    running.view.settings.changed("vectorize").unwrap_or("on")
 }
 
 impl<'p> Execution<'p> {

@@ -187,7 +187,7 @@ impl Session {
                 if let Ok(Datum::TimestampTz(micros)) = parse_text(&text, PgType::TimestampTz, -1, &view.types) {
                     return Ok((form, of_micros(micros)?));
                 }
-                match (of_decimal(&text), interval::parse(&text, -1)) {
+                match (of_decimal(&text), interval::parse(&text, -1, view.types.style.intervals)) {
                     (Some(timestamp), _) => Ok(timestamp),
                     (None, Ok(back)) => of_micros(add_interval(now_micros, back)?),
                     (None, Err(_)) => Err(wrong()),

@@ -52,7 +52,10 @@ impl Session {
     /// Executes a statement that changes the catalog, or whatever else has no plan.
     pub(crate) async fn run_ddl(&mut self, statement: &Statement, sql: &ast::Statement) -> Result<Outcome, SqlError> {
         match sql {
-            ast::Statement::CreateIndex(create) => self.create_index(statement, create).await,
+            ast::Statement::CreateIndex(create) => {
+                self.check_kept_literals(statement)?;
+                self.create_index(statement, create).await
+            }
             ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
             ast::Statement::CreateSchema { .. } => self.create_schema(sql).await,
             ast::Statement::CreateDatabase { .. } => self.create_database(sql).await,

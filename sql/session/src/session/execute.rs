@@ -46,7 +46,7 @@ impl Session {
             ));
         }
         self.activity.runs(&prepared.statement.sql, self.now_micros());
-        self.settings.show_isolation(self.isolation());
+        self.settings.show_modes(self.isolation(), self.is_read_only());
         self.time_transaction(options.begun);
         let result = match self.adopt_as_of(&prepared.statement, Some((&prepared.params, &params))).await {
             Ok(()) => self.dispatch(prepared, params, &options).await,

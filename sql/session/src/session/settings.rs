@@ -1,96 +1,26 @@
 //! SET, SHOW, RESET.
 //!
-//! Most settings are kept and shown without effect, because tools set them and read them back; those with an effect are
-//! checked. A SET is undone when its transaction rolls back, a SET LOCAL when it ends.
+//! A SET is undone when its transaction rolls back, a SET LOCAL when it ends. What each setting takes is said by
+//! [`sql_context::settings`].
 
 mod isolation_level;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::activity::Activity;
 use sql_context::names::is_temporary_schema;
-use sql_context::timeouts::{Timeouts, parse_ms, show_ms};
-use sql_context::{AskedSettings, SERVER_VERSION, SessionBase, SessionView};
-use sql_error::{SqlError, code};
-use sql_types::{Names, TimeZone, TypeSettings};
+use sql_context::settings::shown_name;
+use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts};
+use sql_error::SqlError;
+use sql_types::{Names, TypeSettings};
 
 pub(super) use isolation_level::IsolationLevel;
 
 use super::SessionParams;
 use crate::shared::Shared;
-
-/// Every setting: name as SHOW prints it, and what it starts from.
-const KNOWN: &[(&str, &str)] = &[
-    ("admission_control", "on"),
-    ("application_name", ""),
-    ("bytea_output", "hex"),
-    ("check_function_bodies", "on"),
-    ("client_encoding", "UTF8"),
-    ("client_min_messages", "notice"),
-    ("consistency", "strict"),
-    ("vectorize", "on"),
-    ("DateStyle", "ISO, MDY"),
-    ("default_table_access_method", "heap"),
-    ("default_tablespace", ""),
-    ("default_transaction_isolation", "serializable"),
-    ("default_transaction_read_only", "off"),
-    ("enable_seqscan", "on"),
-    ("extra_float_digits", "1"),
-    ("idle_in_transaction_session_timeout", "0"),
-    ("idle_session_timeout", "0"),
-    ("in_hot_standby", "off"),
-    ("integer_datetimes", "on"),
-    ("IntervalStyle", "postgres"),
-    ("is_superuser", "on"),
-    ("jit", "off"),
-    ("lc_collate", "C"),
-    ("lc_ctype", "C"),
-    ("lc_messages", "C"),
-    ("lc_monetary", "C"),
-    ("lc_numeric", "C"),
-    ("lc_time", "C"),
-    ("lock_timeout", "0"),
-    ("log_statement", "none"),
-    ("maintenance_work_mem", "64MB"),
-    ("max_connections", "10000"),
-    ("max_identifier_length", "63"),
-    ("max_index_keys", "32"),
-    ("role", "none"),
-    ("row_security", "on"),
-    ("search_path", "\"$user\", public"),
-    ("server_encoding", "UTF8"),
-    ("server_version", SERVER_VERSION),
-    ("server_version_num", "150000"),
-    ("session_authorization", ""),
-    ("standard_conforming_strings", "on"),
-    ("statement_timeout", "0"),
-    ("synchronous_commit", "on"),
-    ("TimeZone", "UTC"),
-    ("transaction_isolation", "serializable"),
-    ("transaction_read_only", "off"),
-    ("transaction_timeout", "0"),
-    ("work_mem", "4MB"),
-    ("xmloption", "content"),
-];
-
-/// Settings that say what is, and cannot be set.
-const FIXED: &[&str] = &[
-    "in_hot_standby",
-    "integer_datetimes",
-    "is_superuser",
-    "lc_collate",
-    "lc_ctype",
-    "max_connections",
-    "max_identifier_length",
-    "max_index_keys",
-    "server_encoding",
-    "server_version",
-    "server_version_num",
-];
 
 /// Settings told to the client at the start and whenever they change.
 const REPORTED: &[&str] = &[
@@ -109,13 +39,9 @@ const REPORTED: &[&str] = &[
     "TimeZone",
 ];
 
-const UNITS_HINT: &str = "Valid units for this parameter are \"us\", \"ms\", \"s\", \"min\", \"h\", and \"d\".";
-
 /// A session's settings.
 pub(super) struct Settings {
     base: Arc<SessionBase>,
-    /// What RESET goes back to.
-    initial: BTreeMap<String, String>,
     /// As they were when the open transaction first changed one.
     before: Option<Arc<SessionBase>>,
     /// As they will be once the open transaction has committed, for those set by SET LOCAL.
@@ -136,21 +62,18 @@ type KnownNames = (Arc<Catalog>, Arc<SessionBase>, Arc<dyn Names>);
 
 impl Settings {
     pub fn new(params: &SessionParams, activity: &Arc<Activity>, shared: &Shared) -> Result<Settings, SqlError> {
-        let mut values: BTreeMap<String, String> =
-            KNOWN.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        values.insert("session_authorization".into(), params.user.clone());
-        values.insert("application_name".into(), params.application_name.clone());
+        let mut values = sql_context::settings::Settings::default();
+        values.tell("session_authorization", &params.user);
+        values.put("application_name", &params.application_name)?;
         let temporary_schema = shared.temporary_schema(activity.id);
         let base = SessionBase {
             user: params.user.clone(),
             database: params.database.clone(),
             database_id: activity.database_id,
-            search_path: search_path("\"$user\", public", &params.user, &temporary_schema),
+            search_path: search_path(values.show("search_path")?, &params.user, &temporary_schema),
             temporary_schema,
-            timezone: TimeZone::UTC,
             activity: activity.clone(),
             settings: values,
-            timeouts: Timeouts::default(),
             asked_settings: AskedSettings::default(),
             random: shared.random.fork(&format!("session {}", activity.backend_pid)),
             row_ids: shared.row_ids.clone(),
@@ -158,7 +81,6 @@ impl Settings {
         };
         let mut settings = Settings {
             base: Arc::new(base),
-            initial: BTreeMap::new(),
             before: None,
             after_local: BTreeMap::new(),
             version: 1,
@@ -167,13 +89,8 @@ impl Settings {
         for (name, value) in &params.settings {
             settings.put(name, value)?;
         }
-        settings.initial = settings.base.settings.clone();
+        Arc::make_mut(&mut settings.base).settings.begin();
         Ok(settings)
-    }
-
-    /// A setting's name as it is printed, whatever case it was written in.
-    pub fn name_of(name: &str) -> String {
-        canonical(name)
     }
 
     /// Rises whenever a setting changes that plans depend on.
@@ -184,7 +101,8 @@ impl Settings {
     /// The settings as a transaction sees them that began at this time, with the names of this catalog.
     pub fn view(&self, transaction_micros: i64, catalog: &Arc<Catalog>) -> SessionView {
         let user_types = catalog.user_types().clone();
-        let types = TypeSettings { timezone: self.base.timezone, transaction_micros, names: None, user_types };
+        let (timezone, style) = (self.base.settings.timezone, self.base.settings.style);
+        let types = TypeSettings { timezone, style, transaction_micros, names: None, user_types };
         let mut view = SessionView { base: self.base.clone(), types };
         let mut known = self.names.lock();
         let names = match &*known {
@@ -210,53 +128,48 @@ impl Settings {
     }
 
     pub fn application_name(&self) -> &str {
-        self.base.settings.get("application_name").map_or("", String::as_str)
+        self.base.settings.changed("application_name").unwrap_or_default()
     }
 
     /// Whether commits give up commit wait.
     pub fn relaxed(&self) -> bool {
-        self.base.settings.get("consistency").is_some_and(|value| value == "linearizable")
+        self.base.settings.changed("consistency") == Some("linearizable")
     }
 
     /// Whether blocks take turns where they would often fail each other.
     pub fn has_admission_control(&self) -> bool {
-        self.base.settings.get("admission_control").is_some_and(|value| value == "on")
+        self.base.settings.changed("admission_control") != Some("off")
     }
 
     /// Whether transactions only read that do not say otherwise.
     pub fn read_only_by_default(&self) -> bool {
-        self.base.settings.get("default_transaction_read_only").is_some_and(|value| value == "on")
+        self.base.settings.changed("default_transaction_read_only") == Some("on")
     }
 
     /// Whether a client wants to be told messages of this severity.
     pub fn tells(&self, severity: Severity) -> bool {
-        let least = self.base.settings.get("client_min_messages");
-        least.and_then(|least| Severity::parse(least)).is_none_or(|least| severity >= least)
+        let least = match self.base.settings.changed("client_min_messages") {
+            Some("error") => return false,
+            Some("warning") => Severity::Warning,
+            _ => Severity::Notice,
+        };
+        severity >= least
     }
 
     /// The settings that are times.
     pub fn timeouts(&self) -> Timeouts {
-        self.base.timeouts
+        self.base.settings.timeouts
     }
 
     pub fn reported(&self) -> Vec<(String, String)> {
-        REPORTED
-            .iter()
-            .filter_map(|name| self.base.settings.get(*name).map(|value| ((*name).to_owned(), value.clone())))
-            .collect()
+        let mut all = Vec::new();
+        REPORTED.iter().for_each(|name| self.report(name, &mut all));
+        all
     }
 
-    /// The value of a setting, and its name as it is printed.
-    pub fn show(&self, name: &str) -> Result<(String, String), SqlError> {
-        let name = canonical(name);
-        match self.base.settings.get(&name) {
-            Some(value) => Ok((name, value.clone())),
-            None => Err(unrecognized(&name)),
-        }
-    }
-
-    pub fn all(&self) -> &BTreeMap<String, String> {
-        &self.base.settings
+    /// The value of a setting.
+    pub fn show(&self, name: &str) -> Result<&str, SqlError> {
+        self.base.settings.show(name)
     }
 
     /// SET; undone if the transaction rolls back, and with `local` when it ends.
@@ -267,43 +180,28 @@ impl Settings {
         local: bool,
         changes: &mut Vec<(String, String)>,
     ) -> Result<(), SqlError> {
-        let name = canonical(name);
-        if FIXED.contains(&name.as_str()) {
-            return Err(SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed")));
-        }
-        let value = match value {
-            Some(value) => value.to_owned(),
-            None => self.initial.get(&name).cloned().ok_or_else(|| unrecognized(&name))?,
-        };
+        let name = shown_name(name);
+        let value = value.unwrap_or_else(|| self.base.settings.reset_value(&name)).to_owned();
         self.before.get_or_insert_with(|| self.base.clone());
-        let old = self.base.settings.get(&name).cloned();
+        // One of the client's own stays, empty, once it was set.
+        let old = self.show(&name).unwrap_or_default().to_owned();
         self.put(&name, &value)?;
-        match old {
-            Some(old) if local => {
-                self.after_local.entry(name.clone()).or_insert(old);
-            }
-            _ => {
-                self.after_local.remove(&name);
-            }
+        if local {
+            self.after_local.entry(name.clone()).or_insert(old);
+        } else {
+            self.after_local.remove(&name);
         }
         self.report(&name, changes);
         Ok(())
     }
 
     pub fn reset_all(&mut self, changes: &mut Vec<(String, String)>) -> Result<(), SqlError> {
-        for (name, value) in self.initial.clone() {
-            if self.base.settings.get(&name) != Some(&value) && name != "transaction_isolation" {
-                self.set(&name, Some(&value), false, changes)?;
-            }
-        }
-        Ok(())
+        self.base.settings.to_reset().iter().try_for_each(|name| self.set(name, None, false, changes))
     }
 
     /// What all of them hold. Setting one copies the list, and what a transaction began with stays until it ends.
     pub fn held_bytes(&self) -> usize {
-        let held =
-            |base: &SessionBase| base.settings.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
-        held(&self.base) + self.before.as_deref().map_or(0, held)
+        self.base.settings.held_bytes() + self.before.as_ref().map_or(0, |before| before.settings.held_bytes())
     }
 
     /// Takes in what `set_config` was called with. Whether it was.
@@ -350,7 +248,7 @@ impl Settings {
         let now = std::mem::replace(&mut self.base, with);
         self.version += 1;
         for name in REPORTED {
-            if now.settings.get(*name) != self.base.settings.get(*name) {
+            if now.settings.changed(name) != self.base.settings.changed(name) {
                 self.report(name, changes);
             }
         }
@@ -358,78 +256,18 @@ impl Settings {
 
     fn report(&self, name: &str, changes: &mut Vec<(String, String)>) {
         if REPORTED.contains(&name)
-            && let Some(value) = self.base.settings.get(name)
+            && let Ok(value) = self.show(name)
         {
-            changes.push((name.to_owned(), value.clone()));
+            changes.push((name.to_owned(), value.to_owned()));
         }
     }
 
     fn put(&mut self, name: &str, value: &str) -> Result<(), SqlError> {
-        let name = canonical(name);
-        if !self.base.settings.contains_key(&name) && !name.contains('.') {
-            return Err(unrecognized(&name));
-        }
         let base = Arc::make_mut(&mut self.base);
-        let mut value = value.to_owned();
-        let invalid = |value: &str| {
-            SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid value for parameter \"{name}\": \"{value}\""))
-        };
-        match name.as_str() {
-            "TimeZone" => {
-                (base.timezone, value) = TimeZone::parse_setting(&value)?;
-            }
-            "search_path" => base.search_path = search_path(&value, &base.user, &base.temporary_schema),
-            // Letters and digits alone make an encoding's name: drivers quote it, or write `utf-8`.
-            "client_encoding" => {
-                match value.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "").as_str() {
-                    "UTF8" | "UNICODE" => value = "UTF8".to_owned(),
-                    _ => return Err(invalid(&value).hint("Meridian speaks UTF8 only.")),
-                }
-            }
-            "bytea_output" if value.eq_ignore_ascii_case("hex") => value.make_ascii_lowercase(),
-            "bytea_output" => return Err(invalid(&value).hint("Available values: hex.")),
-            "IntervalStyle" if value.eq_ignore_ascii_case("postgres") => value.make_ascii_lowercase(),
-            "IntervalStyle" => return Err(invalid(&value).hint("Available values: postgres.")),
-            "extra_float_digits" if !value.parse().is_ok_and(|digits: i32| (1..=3).contains(&digits)) => {
-                return Err(invalid(&value).hint("Floats are printed as shortly as they can be read back: 1, 2 or 3."));
-            }
-            "client_min_messages" => {
-                value.make_ascii_lowercase();
-                Severity::parse(&value).ok_or_else(|| invalid(&value).hint(Severity::HINT))?;
-            }
-            "default_transaction_isolation" => value = IsolationLevel::parse(&name, &value)?.name.to_owned(),
-            "transaction_isolation" if base.settings.get(&name) != Some(&value) => {
-                let message = "SET TRANSACTION ISOLATION LEVEL must be called before any query";
-                return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
-            }
-            "admission_control" | "default_transaction_read_only" => {
-                value = if boolean(&name, &value)? { "on" } else { "off" }.to_owned();
-            }
-            "standard_conforming_strings" if !is_on(&value) => return Err(invalid(&value)),
-            "vectorize" if !matches!(value.as_str(), "on" | "off" | "always") => {
-                return Err(invalid(&value).hint("Available values: on, off, always."));
-            }
-            "consistency" if !matches!(value.as_str(), "strict" | "linearizable") => {
-                return Err(invalid(&value).hint("Available values: strict, linearizable."));
-            }
-            "DateStyle" => {
-                if !value.to_uppercase().contains("ISO") {
-                    return Err(invalid(&value).hint("Only ISO dates are printed."));
-                }
-                if ["DMY", "YMD", "EURO"].iter().any(|order| value.to_uppercase().contains(order)) {
-                    return Err(SqlError::unsupported("another order of a date's fields than MDY"));
-                }
-                value = "ISO, MDY".to_owned();
-            }
-            _ => {
-                if let Some(limit) = base.timeouts.by_name(&name) {
-                    let ms = parse_ms(&value).ok_or_else(|| invalid(&value).hint(UNITS_HINT))?;
-                    *limit = (ms > 0).then(|| Duration::from_millis(ms));
-                    value = show_ms(ms);
-                }
-            }
+        base.settings.put(name, value)?;
+        if name.eq_ignore_ascii_case("search_path") {
+            base.search_path = search_path(value, &base.user, &base.temporary_schema);
         }
-        base.settings.insert(name, value);
         self.version += 1;
         Ok(())
     }
@@ -438,58 +276,8 @@ impl Settings {
 /// How much a message is to be minded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
-    Debug,
-    Log,
     Notice,
     Warning,
-    Error,
-}
-
-impl Severity {
-    const HINT: &'static str = "Available values: debug5, debug4, debug3, debug2, debug1, log, notice, warning, error.";
-
-    fn parse(value: &str) -> Option<Severity> {
-        Some(match value {
-            "debug" | "debug1" | "debug2" | "debug3" | "debug4" | "debug5" => Severity::Debug,
-            "log" => Severity::Log,
-            "notice" => Severity::Notice,
-            "warning" => Severity::Warning,
-            "error" => Severity::Error,
-            _ => return None,
-        })
-    }
-}
-
-fn is_on(value: &str) -> bool {
-    matches!(value.to_lowercase().as_str(), "on" | "true" | "yes" | "1")
-}
-
-/// A setting's value that is on or off.
-///
-/// # Errors
-/// 22023 for anything else.
-pub(super) fn boolean(name: &str, value: &str) -> Result<bool, SqlError> {
-    match value.to_lowercase().as_str() {
-        "on" | "true" | "yes" | "1" => Ok(true),
-        "off" | "false" | "no" | "0" => Ok(false),
-        _ => {
-            Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("parameter \"{name}\" requires a Boolean value")))
-        }
-    }
-}
-
-/// The name as it is printed: most are lower case, some are not.
-fn canonical(name: &str) -> String {
-    let name = match name.to_lowercase().as_str() {
-        "timezone" => "TimeZone".to_owned(),
-        "names" => "client_encoding".to_owned(),
-        lower => lower.to_owned(),
-    };
-    KNOWN.iter().find(|(known, _)| known.eq_ignore_ascii_case(&name)).map_or(name, |(known, _)| (*known).to_owned())
-}
-
-fn unrecognized(name: &str) -> SqlError {
-    SqlError::new(code::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
 
 /// Schema names from the setting's text. The session's temporary one comes first, unless the text names it.

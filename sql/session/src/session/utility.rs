@@ -11,6 +11,7 @@ use std::sync::Arc;
 use sql_bind::{Binder, find_type, normalize};
 use sql_catalog::pg_catalog;
 use sql_context::Column;
+use sql_context::settings::{boolean, definition};
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, StatementKind};
 use sql_types::Datum;
@@ -18,7 +19,6 @@ use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
 use super::settings::IsolationLevel;
-use super::settings::boolean;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
@@ -50,10 +50,14 @@ impl Session {
                 done(*tag)
             }
             StatementKind::Table(about_table) => {
+                self.check_kept_literals(statement)?;
                 Box::pin(self.run_table_statement(statement, about_table, params)).await
             }
             StatementKind::SetConstraints { names, are_deferred } => self.set_constraints(names, *are_deferred).await,
-            StatementKind::Type(about_type) => Box::pin(self.run_type_statement(about_type)).await,
+            StatementKind::Type(about_type) => {
+                self.check_kept_literals(statement)?;
+                Box::pin(self.run_type_statement(about_type)).await
+            }
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
@@ -151,7 +155,17 @@ impl Session {
                 let local = matches!(scope, Some(ast::ContextModifier::Local));
                 let name = plain(variable);
                 let value = match &values[..] {
-                    [Expr::Identifier(word)] if word.value.eq_ignore_ascii_case("default") => None,
+                    [Expr::Identifier(word)]
+                        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") =>
+                    {
+                        None
+                    }
+                    [_, _, ..] if definition(&name).is_none_or(|known| !known.is_list()) => {
+                        return Err(SqlError::new(
+                            code::INVALID_PARAMETER_VALUE,
+                            format!("SET {name} takes only one argument"),
+                        ));
+                    }
                     values => {
                         Some(values.iter().map(|value| setting_text(value, &name)).collect::<Vec<_>>().join(", "))
                     }
@@ -268,7 +282,7 @@ fn setting_text(value: &Expr, name: &str) -> String {
             None => value.to_string(),
         },
         Expr::Identifier(ident) if name == "search_path" => ident.to_string(),
-        Expr::Identifier(ident) => ident.value.clone(),
+        Expr::Identifier(ident) => normalize(ident),
         other => other.to_string(),
     }
 }

@@ -1,13 +1,13 @@
 //! What a text says of a date, a time and a zone.
 //!
-//! The text falls into tokens, each told by its shape. A number means what is still missing when it comes: month, day, year (DateStyle
-//! MDY), or year, month, day if the first has three digits or more. Nothing may be said twice.
+//! The text falls into tokens, each told by its shape. A number means what is still missing when it comes: in the order that DateStyle
+//! says, or year, month, day if the first has three digits or more. Nothing may be said twice.
 //!
 //! Source: PostgreSQL 15 manual, appendix B.1.
 
 use super::{civil, days_from_civil, days_in_month};
 use crate::interval::{DAY, seconds_micros};
-use crate::{TimeZone, parse_offset};
+use crate::{DateOrder, TimeZone, parse_offset};
 
 const HOUR: i64 = DAY / 24;
 const MONTHS: [&str; 12] = [
@@ -61,6 +61,7 @@ pub struct Fields {
     afternoon: Option<bool>,
     /// Whether digits are a time even before a date.
     wants_time: bool,
+    order: DateOrder,
 }
 
 /// Fills what may be given once.
@@ -108,8 +109,8 @@ fn token_length(text: &str) -> usize {
 
 impl Fields {
     /// Reads a text, of a time of day alone if `wants_time`.
-    pub fn read(text: &str, wants_time: bool) -> Result<Fields, Refusal> {
-        let (mut fields, lower) = (Fields { wants_time, ..Fields::default() }, text.to_ascii_lowercase());
+    pub fn read(text: &str, wants_time: bool, order: DateOrder) -> Result<Fields, Refusal> {
+        let (mut fields, lower) = (Fields { wants_time, order, ..Fields::default() }, text.to_ascii_lowercase());
         let is_between =
             |c: char| c.is_ascii_whitespace() || (c.is_ascii_punctuation() && !matches!(c, '+' | '-' | '.'));
         let (mut rest, mut previous) = (lower.trim_start_matches(is_between), "");
@@ -254,11 +255,17 @@ impl Fields {
     /// One part of a date.
     fn take_number(&mut self, digits: &str) -> Result<(), Refusal> {
         let (value, length) = (number(digits)?, digits.len());
+        let is_year = length >= 3 || self.order == DateOrder::Ymd;
         match (self.year, self.month, self.day) {
             _ if self.has_date() => return Err(Refusal::Syntax),
             (Some(_), None, None) if length == 3 && (1..=366).contains(&value) => self.day_of_year = Some(value),
-            (None, None, None) if length >= 3 => self.year = Some((value, length)),
-            (None, Some(_), None) if length >= 3 && self.is_month_named => self.year = Some((value, length)),
+            (None, None, None) if is_year => self.year = Some((value, length)),
+            (None, None, None) if self.order == DateOrder::Dmy => self.day = Some(value),
+            (None, Some(_), None) if is_year && self.is_month_named => self.year = Some((value, length)),
+            // The number that was taken for the year is the day.
+            (Some((day, ..=2)), Some(_), None) if length >= 3 && self.is_month_named => {
+                (self.year, self.day) = (Some((value, length)), Some(day));
+            }
             (_, None, _) => self.month = Some(value),
             (_, _, None) => self.day = Some(value),
             _ => self.year = Some((value, length)),

@@ -24,7 +24,7 @@ enum Moment {
 }
 
 fn moment(text: &str, settings: &TypeSettings) -> Result<Moment, Refusal> {
-    let fields = Fields::read(text, false)?;
+    let fields = Fields::read(text, false, settings.style.order)?;
     let (days, time) = (fields.days()?, fields.time()?.unwrap_or(0));
     Ok(match (fields.special, days) {
         (Some(Special::Infinity), _) => Moment::Infinite(true),
@@ -52,7 +52,8 @@ pub fn parse_date(text: &str, settings: &TypeSettings) -> Result<i32, SqlError> 
 
 /// Reads a time of day, rounded to the typmod's digits.
 pub fn parse_time(text: &str, typmod: i32, settings: &TypeSettings) -> Result<i64, SqlError> {
-    let time = Fields::read(text, true).and_then(|fields| match (fields.days()?, fields.time()?, fields.special) {
+    let fields = Fields::read(text, true, settings.style.order);
+    let time = fields.and_then(|fields| match (fields.days()?, fields.time()?, fields.special) {
         (_, Some(micros), None) => Ok(micros),
         (None, None, Some(Special::Now)) => Ok(split(utc_to_local(settings.transaction_micros, &settings.timezone)).1),
         _ => Err(Refusal::Syntax),

@@ -9,6 +9,7 @@
 use sql_error::SqlError;
 
 use super::{DAY, HOUR, Interval, MINUTE, Qualifier, SECOND, Unit, out_of_range};
+use crate::IntervalStyle;
 
 enum Refusal {
     Syntax,
@@ -19,11 +20,11 @@ enum Refusal {
 ///
 /// # Errors
 /// 22007 for what is none, 22015 or 22008 for one that is too long.
-pub fn parse(text: &str, typmod: i32) -> Result<Interval, SqlError> {
+pub fn parse(text: &str, typmod: i32, style: IntervalStyle) -> Result<Interval, SqlError> {
     let (qualifier, mut sum) = (Qualifier::of_typmod(typmod), Sum::default());
     let read = match text.strip_prefix('P') {
         Some(iso) => sum.read_iso(iso),
-        None => sum.read_words(text, qualifier),
+        None => tokens(text).and_then(|words| sum.read_words(&with_signs(words, style), qualifier)),
     };
     read.map_err(|refusal| match refusal {
         Refusal::Syntax => SqlError::new("22007", format!("invalid input syntax for type interval: \"{text}\"")),
@@ -54,6 +55,18 @@ fn tokens(text: &str) -> Result<Vec<String>, Refusal> {
         tokens.push(token);
     }
     Ok(tokens)
+}
+
+/// Gives all numbers the minus of the first, where the style says so and no other has a sign.
+fn with_signs(mut words: Vec<String>, style: IntervalStyle) -> Vec<String> {
+    if let (IntervalStyle::SqlStandard, [first, others @ ..]) = (style, &mut words[..])
+        && first.starts_with('-')
+        && !others.iter().any(|word| word.starts_with(['+', '-']))
+    {
+        let numbers = others.iter_mut().filter(|word| !word.starts_with(|c: char| c.is_ascii_alphabetic()));
+        numbers.for_each(|number| number.insert(0, '-'));
+    }
+    words
 }
 
 /// A decimal number as its whole part and its fraction, both with its sign.
@@ -106,10 +119,10 @@ struct Sum {
 }
 
 impl Sum {
-    fn read_words(&mut self, text: &str, qualifier: Qualifier) -> Result<(), Refusal> {
+    fn read_words(&mut self, words: &[String], qualifier: Qualifier) -> Result<(), Refusal> {
         use Unit::{Day, Hour, Microsecond, Millisecond, Minute, Month, Second};
         let (mut unit, mut seen, mut is_ago) = (Some(qualifier.last()), Vec::new(), false);
-        for word in tokens(text)?.iter().rev() {
+        for word in words.iter().rev() {
             let given = if word.eq_ignore_ascii_case("ago") {
                 (is_ago, unit) = (true, None);
                 continue;

@@ -4,14 +4,31 @@ use sql_error::SqlError;
 
 use super::invalid_syntax;
 
-/// `double precision` in text.
-pub fn format_f64(value: f64) -> String {
-    special(value).unwrap_or_else(|| layout(&format!("{value:e}"), 15))
+/// `double precision` in text, perhaps rounded to so many digits less than it has.
+pub fn format_f64(value: f64, digits_less: Option<u8>) -> String {
+    match digits_less {
+        Some(less) => format_general(value, 15u8.saturating_sub(less)),
+        None => special(value).unwrap_or_else(|| layout(&format!("{value:e}"), 15)),
+    }
 }
 
-/// `real` in text.
-pub fn format_f32(value: f32) -> String {
-    special(f64::from(value)).unwrap_or_else(|| layout(&format!("{value:e}"), 6))
+/// `real` in text, likewise.
+pub fn format_f32(value: f32, digits_less: Option<u8>) -> String {
+    match digits_less {
+        Some(less) => format_general(value.into(), 6u8.saturating_sub(less)),
+        None => special(f64::from(value)).unwrap_or_else(|| layout(&format!("{value:e}"), 6)),
+    }
+}
+
+/// A number with so many significant digits at most, and one at least, as C's `%g` writes it.
+pub fn format_general(value: f64, digits: u8) -> String {
+    special(value).unwrap_or_else(|| {
+        let scientific = format!("{value:.*e}", usize::from(digits.max(1)) - 1);
+        let (mantissa, exponent) = scientific.split_once('e').expect("scientific notation has an exponent");
+        let mantissa =
+            if mantissa.contains('.') { mantissa.trim_end_matches('0').trim_end_matches('.') } else { mantissa };
+        layout(&format!("{mantissa}e{exponent}"), digits.max(1).into())
+    })
 }
 
 fn special(value: f64) -> Option<String> {

@@ -5,7 +5,7 @@ use sql_types::{Datum, PgType};
 
 use super::super::context::owner_id;
 use super::super::{Context, ROLES, SUPERUSER_OID, SystemTable};
-use super::{FALSE, Rows, TRUE, char, oid, text};
+use super::{FALSE, Rows, TRUE, char, oid, optional, text};
 use crate::peer_message::SessionReport;
 use crate::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID};
 
@@ -92,18 +92,46 @@ pub(super) fn users(table: &SystemTable, _: &Context) -> Vec<Row> {
 pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
-        ["name", "setting", "category", "context", "vartype", "source", "boot_val", "reset_val", "pending_restart"],
+        [
+            "name",
+            "setting",
+            "unit",
+            "category",
+            "short_desc",
+            "context",
+            "vartype",
+            "source",
+            "min_val",
+            "max_val",
+            "enumvals",
+            "boot_val",
+            "reset_val",
+            "pending_restart",
+        ],
     );
-    for (name, value) in &context.session.settings {
+    let settings = &context.session.settings;
+    for known in sql_context::settings::definitions() {
+        let (value, reset) = (settings.changed(known.name).unwrap_or(known.default), settings.reset_value(known.name));
+        let source = match value {
+            _ if value != reset => "session",
+            _ if value != known.default => "client",
+            _ => "default",
+        };
+        let (least, most) = known.bounds().unzip();
         rows.push([
-            text(name.as_str()),
-            text(value.as_str()),
+            text(known.name),
+            text(known.in_base_unit(value)),
+            optional(Some(known.unit).filter(|unit| !unit.is_empty())),
             text("Settings"),
-            text("user"),
-            text("string"),
-            text("session"),
-            Datum::Null,
-            Datum::Null,
+            text(known.description()),
+            text(known.context),
+            text(known.vartype),
+            text(source),
+            optional(least),
+            optional(most),
+            known.values().map_or(Datum::Null, |values| Datum::array(PgType::Text, values.map(text).collect())),
+            text(known.in_base_unit(known.default)),
+            text(known.in_base_unit(reset)),
             FALSE,
         ]);
     }

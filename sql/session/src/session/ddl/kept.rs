@@ -10,8 +10,11 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Table, TableDescriptor};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
-use sql_parser::{check_kept, parse_expression};
+use sql_parser::{Statement, StatementKind, TableStatement, check_kept, parse_expression, string_literals};
+use sql_types::{PgType, parse_text};
 use sqlparser::ast::{self, Expr, Ident};
+
+use crate::session::Session;
 
 /// The text that is kept of an expression.
 ///
@@ -19,6 +22,32 @@ use sqlparser::ast::{self, Expr, Ident};
 /// 54001 when it nests too deeply.
 pub(super) fn kept(expr: &Expr) -> Result<String, SqlError> {
     check_kept(expr).map(|()| expr.to_string())
+}
+
+impl Session {
+    /// What is kept is read in the default style. Refuses a definition with a literal that the session's style reads as another date
+    /// or interval than that.
+    pub(crate) fn check_kept_literals(&self, statement: &Statement) -> Result<(), SqlError> {
+        let own = &self.view().types;
+        let keeps_nothing = matches!(&**statement.kind, StatementKind::Table(table) if matches!(**table, TableStatement::CreateAs { .. }));
+        if own.style.reads_as_default() || keeps_nothing {
+            return Ok(());
+        }
+        let default = own.in_default_style();
+        let is_misread = |text: &str| {
+            [PgType::Timestamp, PgType::Interval].into_iter().any(|ty| {
+                parse_text(text, ty, -1, own).is_ok_and(|meant| parse_text(text, ty, -1, &default).ok() != Some(meant))
+            })
+        };
+        // Arrays, ranges and rows have such texts within them.
+        let holds_misread =
+            |text: &String| is_misread(text) || text.split(['{', '}', '[', ']', '(', ')', ',', '"']).any(is_misread);
+        let Some(literal) = string_literals(&statement.sql).into_iter().find(holds_misread) else { return Ok(()) };
+        Err(SqlError::unsupported(format!(
+            "a literal that depends on DateStyle or IntervalStyle, such as '{literal}', in a definition"
+        ))
+        .hint("Write a date as '2020-12-31', and give each part of an interval its own sign."))
+    }
 }
 
 /// A table that is not written yet, to bind expressions to.
@@ -86,7 +115,8 @@ pub(super) fn renamed(
 }
 
 fn bind(table: &TableDescriptor, text: &str, context: &Context) -> Result<tree::Expr, SqlError> {
-    let mut binder = Binder::new(functions(context), "", &[]);
+    let session = &*context.session.in_default_style();
+    let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]);
     binder.add_table(&bare_draft(table), &table.name)?;
     binder.bind(&parse_expression(text)?)
 }

@@ -40,15 +40,21 @@ impl Settings {
     /// The level of transactions that do not say otherwise.
     pub fn default_isolation(&self) -> IsolationLevel {
         let name = "default_transaction_isolation";
-        let level = self.base.settings.get(name).and_then(|value| IsolationLevel::parse(name, value).ok());
+        let level = self.base.settings.changed(name).and_then(|value| IsolationLevel::parse(name, value).ok());
         level.unwrap_or(IsolationLevel::ALL[0])
     }
 
-    /// Has `transaction_isolation` say this. It only tells what the session knows, so no rollback restores it and no plan depends on it.
-    pub fn show_isolation(&mut self, level: IsolationLevel) {
-        let name = "transaction_isolation";
-        if self.base.settings.get(name).is_none_or(|shown| shown != level.name) {
-            Arc::make_mut(&mut self.base).settings.insert(name.to_owned(), level.name.to_owned());
+    /// Has `transaction_isolation` and `transaction_read_only` say this. They only tell what the session knows, so no rollback
+    /// restores them and no plan depends on them.
+    pub fn show_modes(&mut self, level: IsolationLevel, is_read_only: bool) {
+        let modes = [
+            ("transaction_isolation", level.name, IsolationLevel::ALL[0].name),
+            ("transaction_read_only", if is_read_only { "on" } else { "off" }, "off"),
+        ];
+        for (name, value, default) in modes {
+            if self.base.settings.changed(name).unwrap_or(default) != value {
+                Arc::make_mut(&mut self.base).settings.tell(name, value);
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::Column;
+use sql_context::settings::boolean;
 use sql_error::{SqlError, code};
 use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
 use sql_execute::{RowStream, executor};
@@ -14,7 +15,6 @@ use txn::{CommitOutcome, Cost};
 
 use super::plain;
 use crate::session::plan::Plan;
-use crate::session::settings::boolean;
 use crate::session::{Outcome, RowsTag, Session};
 
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.

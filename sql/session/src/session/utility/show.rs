@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql_bind::{find_table, name_parts};
 use sql_catalog::{RelationRef, Table, readable_end, readable_key};
+use sql_context::settings::{Definition, definitions, shown_name};
 use sql_context::{Column, Row};
 use sql_error::SqlError;
 use sql_execute::RowStream;
@@ -12,7 +13,6 @@ use sql_parser::StatementKind;
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
-use super::super::settings::Settings;
 use super::super::{Outcome, RowsTag, Session};
 
 /// A range that serves fewer requests a second is not hot.
@@ -25,7 +25,7 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
     };
     match kind {
         StatementKind::ShowSetting { name } if name == "all" => texts(&["name", "setting", "description"]),
-        StatementKind::ShowSetting { name } => texts(&[&Settings::name_of(name)]),
+        StatementKind::ShowSetting { name } => texts(&[&shown_name(name)]),
         StatementKind::ShowRanges { .. } => Some(Arc::from([
             Column::computed("range_id", PgType::Int8),
             Column::computed("start_key", PgType::Text),
@@ -66,12 +66,12 @@ impl Session {
     pub(super) async fn show(&mut self, kind: &StatementKind) -> Result<Outcome, SqlError> {
         let rows = match kind {
             StatementKind::ShowSetting { name } if name == "all" => {
-                self.settings.all().iter().map(|(name, value)| vec![text(name), text(value), text("")]).collect()
+                let row = |known: &Definition| {
+                    Ok(vec![text(known.name), text(self.settings.show(known.name)?), text(known.description())])
+                };
+                definitions().map(row).collect::<Result<_, SqlError>>()?
             }
-            StatementKind::ShowSetting { name } if name == "transaction_read_only" => {
-                vec![vec![text(if self.is_read_only() { "on" } else { "off" })]]
-            }
-            StatementKind::ShowSetting { name } => vec![vec![text(&self.settings.show(name)?.1)]],
+            StatementKind::ShowSetting { name } => vec![vec![text(self.settings.show(name)?)]],
             StatementKind::ShowRanges { table, locality, hot } => {
                 self.ranges(table.as_ref(), locality.as_deref(), *hot).await?
             }

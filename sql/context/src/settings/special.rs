@@ -1,0 +1,95 @@
+//! The settings that have rules of their own, beyond those of their types.
+
+use sql_error::{SqlError, code};
+use sql_types::{DateOrder, DateStyle, IntervalStyle, TextStyle, TimeZone};
+
+use super::{Definition, Settings};
+
+/// How the names of PostgreSQL's other encodings begin, in letters and digits alone.
+const OTHER_ENCODINGS: [&str; 12] =
+    ["BIG5", "EUC", "GB", "ISO8859", "JOHAB", "KOI8", "LATIN", "MULE", "SHIFTJIS", "SJIS", "UHC", "WIN"];
+
+/// Whether a setting only tells what the session knows. Statements of their own change that.
+pub(super) fn is_told(name: &str) -> bool {
+    matches!(name, "role" | "session_authorization" | "transaction_isolation" | "transaction_read_only")
+}
+
+/// Checks a value further and lets it take effect. Answers it as SHOW prints it.
+pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: String) -> Result<String, SqlError> {
+    match known.name {
+        "TimeZone" => (settings.timezone, value) = TimeZone::parse_setting(&value)?,
+        "DateStyle" => (settings.style, value) = with_date_style(settings.style, known, &value)?,
+        "IntervalStyle" => {
+            settings.style.intervals = match &*value {
+                "postgres_verbose" => IntervalStyle::PostgresVerbose,
+                "sql_standard" => IntervalStyle::SqlStandard,
+                "iso_8601" => IntervalStyle::Iso8601,
+                _ => IntervalStyle::Postgres,
+            }
+        }
+        "bytea_output" => settings.style.escapes_bytea = value == "escape",
+        "extra_float_digits" => {
+            settings.style.float_digits_less =
+                value.parse().ok().filter(|extra: &i8| *extra <= 0).map(i8::unsigned_abs);
+        }
+        "client_encoding" => value = encoding(known, &value)?.to_owned(),
+        "restrict_nonsystem_relation_kind" => {
+            let is_kind = |word: &str| matches!(&*word.trim().to_ascii_lowercase(), "" | "view" | "foreign-table");
+            if !value.split(',').all(is_kind) {
+                return Err(known.invalid(&value));
+            }
+        }
+        name if is_told(name) && settings.show(name)? != value => {
+            let message = "SET TRANSACTION ISOLATION LEVEL must be called before any query";
+            return Err(match name {
+                "transaction_isolation" => SqlError::new(code::ACTIVE_SQL_TRANSACTION, message),
+                _ => SqlError::unsupported(format!("changing \"{name}\" otherwise than by SET")),
+            });
+        }
+        _ => {}
+    }
+    Ok(value)
+}
+
+/// Letters and digits alone make an encoding's name: drivers quote it, or write `utf-8`.
+fn encoding(known: &Definition, value: &str) -> Result<&'static str, SqlError> {
+    match &*value.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "") {
+        "UTF8" | "UNICODE" => Ok("UTF8"),
+        "SQLASCII" => Ok("SQL_ASCII"),
+        name if OTHER_ENCODINGS.iter().any(|start| name.starts_with(start)) => {
+            Err(known.unsupported(value).hint("Meridian speaks UTF8 only."))
+        }
+        _ => Err(known.invalid(value)),
+    }
+}
+
+/// A value of DateStyle names a style, an order, or both. What it does not name stays.
+fn with_date_style(old: TextStyle, known: &Definition, value: &str) -> Result<(TextStyle, String), SqlError> {
+    let (mut styles, mut orders) = (Vec::new(), Vec::new());
+    for word in value.split(',').map(str::trim) {
+        match &*word.to_ascii_lowercase() {
+            "iso" => styles.push(DateStyle::Iso),
+            "sql" => styles.push(DateStyle::Sql),
+            "postgres" | "postgresql" => styles.push(DateStyle::Postgres),
+            "german" => styles.push(DateStyle::German),
+            "ymd" => orders.push(DateOrder::Ymd),
+            "dmy" | "euro" | "european" => orders.push(DateOrder::Dmy),
+            "mdy" | "us" | "noneuro" | "noneuropean" => orders.push(DateOrder::Mdy),
+            other => return Err(known.invalid(value).detail(format!("Unrecognized key word: \"{other}\"."))),
+        }
+    }
+    styles.dedup();
+    orders.dedup();
+    if styles.len() > 1 || orders.len() > 1 {
+        return Err(known.invalid(value).detail("Conflicting \"datestyle\" specifications."));
+    }
+    let usual_order = if styles == [DateStyle::German] { DateOrder::Dmy } else { old.order };
+    let (dates, order) = (styles.pop().unwrap_or(old.dates), orders.pop().unwrap_or(usual_order));
+    let dates_shown = match dates {
+        DateStyle::Iso => "ISO",
+        DateStyle::Sql => "SQL",
+        DateStyle::Postgres => "Postgres",
+        DateStyle::German => "German",
+    };
+    Ok((TextStyle { dates, order, ..old }, format!("{dates_shown}, {}", format!("{order:?}").to_uppercase())))
+}
