@@ -9,6 +9,7 @@ mod departures;
 pub mod differential;
 mod disk;
 mod drivers;
+mod dump;
 mod faults;
 mod follower_reads;
 mod footprint;
@@ -78,6 +79,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("sqlalchemy", |cluster, _| Box::pin(drivers::check(cluster, "sqlalchemy_check.py"))),
     ("differential against PostgreSQL", |cluster, _| Box::pin(differential::check(cluster))),
     ("isolation levels beside PostgreSQL's", |cluster, _| Box::pin(differential::isolation(cluster))),
+    ("pg_dump and its restore", |cluster, _| Box::pin(dump::check(cluster))),
     ("the corpus of SQL", |cluster, _| Box::pin(corpus::check(cluster))),
     ("garbage on the ports", |cluster, _| Box::pin(hostile::garbage(cluster))),
     ("oversized messages", |cluster, _| Box::pin(hostile::oversized(cluster))),

@@ -1,7 +1,7 @@
 //! COPY, both ways.
 
 use pgwire::messages::copy::{CopyData, CopyDone, CopyInResponse, CopyOutResponse};
-use sql::{CancelToken, CopyIn, CopyStream, SqlError};
+use sql::{CancelToken, CopyFormat, CopyIn, CopyStream, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::rows::canceled;
@@ -11,9 +11,9 @@ use crate::wire::Frontend;
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Takes the client's data to its end; returns the command tag.
     pub(super) async fn copy_in(&mut self, mut copy: CopyIn, cancel: &CancelToken) -> Result<String, Failure> {
-        let columns = copy.columns as i16;
+        let binary = copy.format == CopyFormat::Binary;
         self.send_notices();
-        self.framed.send(&CopyInResponse::new(0, columns, vec![0; columns as usize]));
+        self.framed.send(&CopyInResponse::new(binary.into(), copy.columns as i16, vec![binary.into(); copy.columns]));
         self.framed.flush().await?;
         loop {
             let message = tokio::select! {
@@ -50,7 +50,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         cancel: &CancelToken,
     ) -> Result<String, Failure> {
         self.send_notices();
-        self.framed.send(&CopyOutResponse::new(0, columns as i16, vec![0; columns]));
+        let binary = data.format == CopyFormat::Binary;
+        self.framed.send(&CopyOutResponse::new(binary.into(), columns as i16, vec![binary.into(); columns]));
         let mut rows = 0;
         loop {
             let chunk = tokio::select! {

@@ -6,12 +6,14 @@ use sql_context::names::is_named;
 use sql_types::{Domain, PgType, Type};
 
 mod constraint;
+mod sequence;
 mod user_type;
 mod view;
 
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use sequence::{Counter, SequenceDescriptor};
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
-pub use view::{Dependency, ViewDefinition};
+pub use view::{Abbreviation, Dependency, ViewDefinition};
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -41,6 +43,9 @@ pub struct DatabaseDescriptor {
     /// What its zone sets.
     #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
+    /// What COMMENT ON has said of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
 }
 
 /// A schema.
@@ -54,6 +59,9 @@ pub struct SchemaDescriptor {
     pub name: String,
     /// The role that owns it.
     pub owner: String,
+    /// What COMMENT ON has said of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
 }
 
 /// A table, a view or a materialized view. A plain view has columns, but no rows and no key.
@@ -100,9 +108,26 @@ pub struct TableDescriptor {
     /// table too, so that its rows are read and written by one version of the type on all nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub types: Vec<TypeDescriptor>,
+    /// What COMMENT ON has said of it and of its parts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub comments: Vec<(TablePart, String)>,
     /// Who is changing it.
     #[serde(default)]
     pub lock: Option<TableLock>,
+}
+
+/// A table, or something that goes with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TablePart {
+    /// The table itself.
+    Whole,
+    /// The column of this ID.
+    Column(u32),
+    /// The index of this OID.
+    Index(u32),
+    /// The constraint of this OID.
+    Constraint(u32),
 }
 
 /// What a commit does to a temporary table.
@@ -242,37 +267,6 @@ pub struct IndexColumn {
     pub nulls_first: bool,
 }
 
-/// A sequence.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SequenceDescriptor {
-    /// OID.
-    pub id: u32,
-    /// Its schema.
-    pub schema_id: u32,
-    /// Name, unique in the schema.
-    pub name: String,
-    /// The role that owns it.
-    pub owner: String,
-    /// smallint, integer or bigint, as an OID.
-    pub ty: PgType,
-    /// The first value.
-    pub start: i64,
-    /// The step; not 0.
-    pub increment: i64,
-    /// The smallest value.
-    pub min: i64,
-    /// The largest value.
-    pub max: i64,
-    /// Whether it starts again at the end.
-    pub cycle: bool,
-    /// Values a node takes at a time; 0 for the node's own choice.
-    #[serde(default)]
-    pub cache: i64,
-    /// The table and column it is dropped with.
-    #[serde(default)]
-    pub owned_by: Option<(u32, u32)>,
-}
-
 impl Descriptor {
     /// The object's OID.
     pub fn id(&self) -> u32 {
@@ -283,6 +277,25 @@ impl Descriptor {
             Descriptor::Sequence(sequence) => sequence.id,
             Descriptor::Type(ty) => ty.id,
         }
+    }
+}
+
+impl DatabaseDescriptor {
+    /// One of which nothing else is said.
+    pub fn new(id: u32, name: &str, owner: &str) -> Self {
+        DatabaseDescriptor {
+            id,
+            name: name.to_owned(),
+            owner: owner.to_owned(),
+            zone: ZoneOptions::default(),
+            comment: None,
+        }
+    }
+
+    /// The schema that it begins with, under this OID. pg_dump takes it for unchanged by its comment.
+    pub fn public_schema(&self, id: u32) -> SchemaDescriptor {
+        let comment = Some("standard public schema".to_owned());
+        SchemaDescriptor { id, database_id: self.id, name: "public".to_owned(), owner: self.owner.clone(), comment }
     }
 }
 
@@ -347,6 +360,29 @@ impl TableDescriptor {
         let keys = keys.map(|index| (index.id, &*index.name, index.deferrability));
         let checks = self.checks.iter().map(|check| (check.id, &*check.name, Deferrability::NotDeferrable));
         keys.chain(checks).chain(self.foreign_keys.iter().map(|key| (key.id, &*key.name, key.deferrability)))
+    }
+
+    /// The comment on it or on one of its parts.
+    pub fn comment(&self, part: TablePart) -> Option<&str> {
+        self.comments.iter().find(|(on, _)| *on == part).map(|(_, text)| text.as_str())
+    }
+
+    /// Replaces that, or takes it away.
+    pub fn set_comment(&mut self, part: TablePart, text: Option<&str>) {
+        self.comments.retain(|(on, _)| *on != part);
+        self.comments.extend(text.map(|text| (part, text.to_owned())));
+    }
+
+    /// Forgets the comments on parts that it has no more.
+    pub fn prune_comments(&mut self) {
+        let mut comments = std::mem::take(&mut self.comments);
+        comments.retain(|(part, _)| match *part {
+            TablePart::Whole => true,
+            TablePart::Column(id) => self.column_by_id(id).is_some(),
+            TablePart::Index(id) => self.all_indexes().any(|index| index.id == id),
+            TablePart::Constraint(id) => self.constraints().any(|(own, ..)| own == id),
+        });
+        self.comments = comments;
     }
 
     /// Whether it depends on the type of this OID, however indirectly.

@@ -48,10 +48,10 @@ mod table;
 mod zones;
 
 pub use descriptor::{
-    CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Deferrability, Dependency, Descriptor, DomainDefinition,
-    EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, OnCommit, PartitionDescriptor,
-    ReferentialAction, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock, TypeDefinition,
-    TypeDescriptor, ViewDefinition,
+    Abbreviation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor, Deferrability, Dependency,
+    Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor,
+    OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
+    TablePart, TypeDefinition, TypeDescriptor, ViewDefinition,
 };
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};

@@ -132,6 +132,12 @@ impl Catalog {
         self.sequences.values()
     }
 
+    /// The sequences that are dropped with a table, or with its column of this ID.
+    pub fn owned_sequences(&self, table: u32, column: Option<u32>) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
+        let is_owner = move |owner: (u32, u32)| owner == (table, column.unwrap_or(owner.1));
+        self.sequences().filter(move |sequence| sequence.owned_by.is_some_and(is_owner))
+    }
+
     /// The sequence with that OID.
     pub fn sequence(&self, id: u32) -> Option<&Arc<SequenceDescriptor>> {
         self.sequences.get(&id)

@@ -1,8 +1,8 @@
-//! COPY: rows in and out as text or CSV, streamed in bounded memory.
+//! COPY: rows in and out as text, CSV or binary, streamed in bounded memory.
 //!
 //! ```text
-//!   FROM STDIN   chunks ─▶ Fields (text | CSV) ─▶ datums, defaults, checks ─▶ batches of rows written
-//!   TO STDOUT    query ─▶ rows ─▶ lines (text | CSV) ─▶ chunks
+//!   FROM STDIN   chunks ─▶ fields of a format ─▶ datums, defaults, checks ─▶ batches of rows written
+//!   TO STDOUT    query ─▶ rows ─▶ lines of a format ─▶ chunks
 //! ```
 //!
 //! Rows for a table that nobody else can see yet go straight to the ranges, past the transaction's buffer.
@@ -11,6 +11,7 @@
 //!
 //! Sources: PostgreSQL 15 manual, COPY, "File Formats".
 
+mod binary;
 mod fields;
 mod input;
 mod options;

@@ -11,7 +11,7 @@ use sql_context::interrupt;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Dimension, PgType, compare, row_bytes, to_text};
 
-use super::registry::{Arg, Body, Call, Registry, Ret, Rows, elements, text};
+use super::registry::{Arg, Body, Call, Registry, Ret, Rows, elements, fields_of, text};
 use super::strings::bounded;
 
 fn int(datum: &Datum) -> i64 {
@@ -96,6 +96,34 @@ fn measures(r: &mut Registry) {
     };
     r.set("generate_subscripts", &dimension, Ret::Is(Int4), subscripts);
     r.set("generate_subscripts", &[Arg::AnyArray, Arg::Is(Int4), Arg::Is(Bool)], Ret::Is(Int4), subscripts);
+    for (ty, columns) in [
+        (PgType::Int2Vector, NUMBERED_INT2),
+        (PgType::Int2Array, NUMBERED_INT2),
+        (PgType::Int4Array, NUMBERED_INT4),
+        (PgType::OidVector, NUMBERED_OID),
+        (PgType::OidArray, NUMBERED_OID),
+        (PgType::TextArray, NUMBERED_TEXT),
+    ] {
+        let body: Body<Rows> = match columns[0].1 {
+            PgType::Int2 => |_, a| Ok(with_numbers(&a[0], NUMBERED_INT2)),
+            Int4 => |_, a| Ok(with_numbers(&a[0], NUMBERED_INT4)),
+            PgType::Oid => |_, a| Ok(with_numbers(&a[0], NUMBERED_OID)),
+            _ => |_, a| Ok(with_numbers(&a[0], NUMBERED_TEXT)),
+        };
+        r.set("information_schema._pg_expandarray", &[Arg::Is(ty)], Ret::Columns(columns), body);
+    }
+}
+
+/// The columns of `_pg_expandarray`, by which drivers take the columns of keys apart.
+const NUMBERED_INT2: &[(&str, PgType)] = &[("x", PgType::Int2), ("n", Int4)];
+const NUMBERED_INT4: &[(&str, PgType)] = &[("x", Int4), ("n", Int4)];
+const NUMBERED_OID: &[(&str, PgType)] = &[("x", PgType::Oid), ("n", Int4)];
+const NUMBERED_TEXT: &[(&str, PgType)] = &[("x", Text), ("n", Int4)];
+
+/// Each element with its number, from 1.
+fn with_numbers(array: &Datum, columns: &[(&str, PgType)]) -> Rows {
+    let (fields, numbered) = (fields_of(columns), array.clone().into_elements().into_iter().zip(1..));
+    Box::new(numbered.map(move |(value, number)| Datum::record(fields.clone(), vec![value, Datum::Int4(number)])))
 }
 
 /// The subscript of the first element of a list; `None` for an array of several dimensions.

@@ -4,7 +4,9 @@ use PgType::{Bool, Int4, Name, Regclass, Regtype, Text, Uuid};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::registry::{Arg, Registry, Ret, text};
+use super::registry::{Arg, Registry, Ret, fields_of, text};
+
+const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
 
 fn name(value: &str) -> Result<Datum, SqlError> {
     Ok(Datum::from(value))
@@ -40,6 +42,25 @@ pub(super) fn register(r: &mut Registry) {
         .called_on_null();
     // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
     r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
+    settings(r);
+    for function in ["gen_random_uuid", "uuid_generate_v4"] {
+        r.strict(function, &[], Uuid, |call, _| {
+            let bytes = call.context.session.random.next_u128().to_be_bytes();
+            Ok(Datum::Uuid(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes()))
+        })
+        .volatile();
+    }
+    r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
+        .volatile();
+    r.polymorphic("num_nulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, true)))
+        .variadic()
+        .called_on_null();
+    r.polymorphic("num_nonnulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, false)))
+        .variadic()
+        .called_on_null();
+}
+
+fn settings(r: &mut Registry) {
     r.strict("current_setting", &[Text], Text, |call, a| {
         call.context.session.settings.show(text(&a[0])).and_then(name)
     })
@@ -60,21 +81,14 @@ pub(super) fn register(r: &mut Registry) {
     })
     .called_on_null()
     .with_effects();
-    for function in ["gen_random_uuid", "uuid_generate_v4"] {
-        r.strict(function, &[], Uuid, |call, _| {
-            let bytes = call.context.session.random.next_u128().to_be_bytes();
-            Ok(Datum::Uuid(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes()))
-        })
-        .volatile();
-    }
-    r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
-        .volatile();
-    r.polymorphic("num_nulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, true)))
-        .variadic()
-        .called_on_null();
-    r.polymorphic("num_nonnulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, false)))
-        .variadic()
-        .called_on_null();
+    r.set("pg_options_to_table", &[Arg::Is(PgType::TextArray)], Ret::Columns(OPTION), |_, a| {
+        let fields = fields_of(OPTION);
+        Ok(Box::new(a[0].clone().into_elements().into_iter().map(move |option| {
+            let (name, value) = text(&option).split_once('=').unzip();
+            let values = vec![name.unwrap_or(text(&option)).into(), value.map_or(Datum::Null, Datum::from)];
+            Datum::record(fields.clone(), values)
+        })))
+    });
 }
 
 fn count_nulls(values: &[Datum], wanted: bool) -> Datum {

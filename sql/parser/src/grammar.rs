@@ -10,6 +10,7 @@
 
 mod call;
 mod cluster;
+mod comment;
 mod constraint;
 mod copy;
 mod cursor;
@@ -25,6 +26,7 @@ mod operand;
 mod peers;
 mod query;
 mod ranges;
+mod sequence;
 mod session;
 mod statement;
 mod table;

@@ -36,6 +36,7 @@ mod cursor_statement;
 mod grammar;
 mod levels;
 mod lexer;
+mod object_statement;
 mod parse;
 mod statement;
 mod table_statement;
@@ -48,6 +49,7 @@ pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of
 pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;
+pub use object_statement::{CommentTarget, IdentityChange, ObjectStatement, SequenceChange, SequenceClauses};
 pub use parse::{parse, parse_counted, parse_expression, parse_view, position_of, string_literals};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,

@@ -58,6 +58,8 @@ pub enum StatementKind {
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
+    /// COMMENT ON, ALTER SEQUENCE or ALTER SCHEMA.
+    Object(Box<crate::ObjectStatement>),
     /// DECLARE, FETCH, MOVE or CLOSE.
     Cursor(CursorStatement),
     /// LISTEN, UNLISTEN or NOTIFY.

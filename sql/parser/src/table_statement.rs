@@ -47,6 +47,8 @@ pub struct KeptQuery {
     pub tree: Box<Query>,
     /// Its text, as it is written.
     pub text: String,
+    /// The bytes before that in the statement's whole text.
+    pub offset: usize,
 }
 
 /// One of what stands in the parentheses of CREATE TABLE.
@@ -82,4 +84,6 @@ pub enum TableChange {
     Sql(AlterTableOperation),
     /// `ADD … EXCLUDE …`.
     AddExclusion(ExclusionConstraint),
+    /// `ALTER COLUMN name` and what is about its identity.
+    Identity(Ident, crate::IdentityChange),
 }

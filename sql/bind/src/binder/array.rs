@@ -48,6 +48,10 @@ impl Binder<'_> {
                 self.call("#>", vec![value, path])
             });
         }
+        if let (PgType::Name, [AccessExpr::Subscript(Subscript::Index { index })]) = (value.ty.base, chain) {
+            let index = self.subscript(index)?;
+            return self.call("name[]", vec![value, index]);
+        }
         let (Subscripts { is_slice, args }, typmod) = (self.subscripts(&value.ty, chain)?, value.ty.typmod);
         let mut part = self.call(if is_slice { "[:]" } else { "[]" }, [value].into_iter().chain(args).collect())?;
         part.ty.typmod = typmod;

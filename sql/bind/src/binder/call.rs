@@ -26,11 +26,12 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 14] = [
+const EFFECTS: [(&str, &[PgType], PgType, Effect); 15] = [
     ("pg_export_snapshot", &[], PgType::Text, Effect::ExportSnapshot),
     ("clock_timestamp", &[], PgType::TimestampTz, Effect::ClockTimestamp),
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
     ("currval", &[PgType::Regclass], PgType::Int8, Effect::CurrVal),
+    ("pg_sequence_last_value", &[PgType::Regclass], PgType::Int8, Effect::SequenceLastValue),
     ("lastval", &[], PgType::Int8, Effect::LastVal),
     ("setval", &[PgType::Regclass, PgType::Int8], PgType::Int8, Effect::SetVal),
     ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::SystemTable;
-use sql_catalog::{RelationRef, Table, pg_catalog};
+use sql_catalog::{Abbreviation, RelationRef, Table, pg_catalog};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_parser::ROWS_FROM;
@@ -18,7 +18,7 @@ use super::lock::{LockMode, Lockable};
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
 use super::{Binder, Clause, Output, Result, fail, name_parts, normalize};
-use crate::tree::{Access, ColumnId, Comparison, Expr, JoinKind, Node, Op, Rel, Scan};
+use crate::tree::{Access, ColumnId, Comparison, Effect, Expr, JoinKind, Node, Op, Rel, Scan};
 
 impl Binder<'_> {
     /// Binds a FROM list, and makes what it names known in the scope at hand.
@@ -47,7 +47,7 @@ impl Binder<'_> {
     }
 
     fn scan(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
-        let (first, mut item) = (self.columns.len(), Item::default());
+        let (first, mut item) = (self.columns.len(), Item { relation: Some(table.id), ..Item::default() });
         self.tables.insert(table.id);
         for (position, column) in table.columns.iter().enumerate() {
             let id = self.new_column(column.full_type());
@@ -68,6 +68,7 @@ impl Binder<'_> {
             _ => self.scan(table)?,
         };
         self.note_read(table, &mut item);
+        item.relation = Some(table.id);
         Ok((rel, item))
     }
 
@@ -183,6 +184,7 @@ impl Binder<'_> {
                 let found = self.relation(&name_parts(name)?, alias.as_ref());
                 let (rel, item) =
                     found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
+                self.note_unqualified(name, item.relation.map(Abbreviation::Relation));
                 ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, sample))?, item), alias)
             }
             TableFactor::Function { name, alias, args, with_ordinality, .. } => {
@@ -299,12 +301,31 @@ impl Binder<'_> {
             Some(RelationRef::Composite(_)) => {
                 fail(code::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", parts.join(".")))
             }
-            Some(RelationRef::Sequence(_)) => Err(SqlError::unsupported("SELECT from a sequence")),
+            Some(RelationRef::Sequence(_)) if self.is_defining_view() => {
+                Err(SqlError::unsupported("a view of a sequence"))
+            }
+            Some(RelationRef::Sequence(id)) => Ok(self.sequence_row(id, name)),
             None => match path.iter().find_map(|schema| pg_catalog::table(schema, parts[0])) {
                 Some(table) if parts.len() == 1 => Ok(self.system_scan(table)),
                 _ => Err(undefined_table(&parts.join("."))),
             },
         }
+    }
+
+    /// The one row of a sequence. Nothing is logged ahead here, so `log_cnt` is 0.
+    fn sequence_row(&mut self, id: u32, name: Option<String>) -> (Rel, Item) {
+        let read = |effect| {
+            Expr::new(Op::Effect(effect), vec![Expr::constant(Datum::Oid(id), PgType::Regclass)], PgType::Int8)
+        };
+        let is_unused = Expr::new(Op::IsNull, vec![read(Effect::SequenceLastValue)], PgType::Bool);
+        let values = [
+            read(Effect::SequenceValue),
+            Expr::constant(Datum::Int8(0), PgType::Int8),
+            Expr::new(Op::Not, vec![is_unused], PgType::Bool),
+        ];
+        let ids: Vec<ColumnId> = values.iter().map(|value| self.new_column(value.ty.clone())).collect();
+        let columns = self.named_columns(["last_value", "log_cnt", "is_called"].map(str::to_owned).into(), &ids);
+        (Rel::default().map(ids.into_iter().zip(values).collect()), Item { name, columns, ..Item::default() })
     }
 
     fn system_scan(&mut self, table: &'static SystemTable) -> (Rel, Item) {
@@ -316,6 +337,7 @@ impl Binder<'_> {
             name: Some(table.name.to_owned()),
             columns: self.named_columns(names, &ids),
             key,
+            relation: Some(table.oid),
             ..Item::default()
         };
         (Rel::leaf(Node::System(table, first)), item)

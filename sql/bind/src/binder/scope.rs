@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use sql_catalog::Table;
+use sql_catalog::{Table, pg_catalog};
 use sql_context::names::is_named;
 use sql_error::code;
 use sql_parser::FrameExclusion;
-use sql_types::{Datum, Type};
+use sql_types::{Datum, PgType, Type};
 use sqlparser::ast;
 
 use super::lock::{Lockable, Locks};
@@ -54,6 +54,8 @@ pub(super) struct Item {
     pub lockable: Lockable,
     /// True unless an outer join has made its row up.
     pub is_present: Option<ColumnId>,
+    /// The OID of the table or the view that it is.
+    pub relation: Option<u32>,
 }
 
 /// Where an expression stands, with the words that errors have for it.
@@ -174,6 +176,10 @@ impl Binder<'_> {
             if let Some(found) = only_column(visible(&scope.items), name)? {
                 return Ok(found.expr.clone());
             }
+            let tables: Vec<Output> = scope.items.iter().filter_map(|item| self.system_column(item, name)).collect();
+            if let Some(found) = only_column(tables.iter(), name)? {
+                return Ok(found.expr.clone());
+            }
         }
         match self.item(name) {
             Ok(item) => Ok(self.whole_row(item)),
@@ -182,10 +188,20 @@ impl Binder<'_> {
     }
 
     fn qualified(&self, table: &str, name: &str) -> Result<Expr> {
-        match only_column(self.item(table)?.columns.iter(), name)? {
-            Some(found) => Ok(found.expr.clone()),
+        let item = self.item(table)?;
+        match only_column(item.columns.iter(), name)?.cloned().or_else(|| self.system_column(item, name)) {
+            Some(found) => Ok(found.expr),
             None => fail(code::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist")),
         }
+    }
+
+    /// `tableoid`, which every table has beside its own columns.
+    fn system_column(&self, item: &Item, name: &str) -> Option<Output> {
+        let oid = item.relation.filter(|_| name == "tableoid")?;
+        let is_view = self.context.catalog.table(oid).is_some_and(|table| table.is_plain_view())
+            || pg_catalog::table_by_oid(oid).is_some_and(|table| table.kind == 'v');
+        let expr = self.if_present(item, Expr::constant(Datum::Oid(oid), PgType::Oid));
+        (!is_view).then(|| Output { name: name.to_owned(), expr })
     }
 
     /// What has this name in the FROM of the nearest query that has one.
@@ -201,10 +217,14 @@ impl Binder<'_> {
         if item.is_scalar {
             return item.columns[0].expr.clone();
         }
-        let row = Output::row(item.columns.clone());
-        let Some(is_present) = item.is_present else { return row };
-        let ty = row.ty.clone();
-        Expr::new(Op::Case, vec![self.column(is_present), row, Expr::constant(Datum::Null, ty.clone())], ty)
+        self.if_present(item, Output::row(item.columns.clone()))
+    }
+
+    /// A value of an item's row, or NULL where an outer join has made that up.
+    fn if_present(&self, item: &Item, value: Expr) -> Expr {
+        let Some(is_present) = item.is_present else { return value };
+        let ty = value.ty.clone();
+        Expr::new(Op::Case, vec![self.column(is_present), value, Expr::constant(Datum::Null, ty.clone())], ty)
     }
 
     /// Makes something known in the query at hand, by its alias if it has one.

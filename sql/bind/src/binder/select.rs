@@ -71,8 +71,12 @@ impl Binder<'_> {
                 SelectItem::Wildcard(_) if self.scope().items.is_empty() => {
                     return fail(code::SYNTAX_ERROR, "SELECT * with no tables specified is not valid");
                 }
-                SelectItem::Wildcard(_) => outputs.extend(visible(&self.scope().items).cloned()),
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
+                SelectItem::Wildcard(star) => {
+                    self.note_star(star, None)?;
+                    outputs.extend(visible(&self.scope().items).cloned());
+                }
+                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), star) => {
+                    self.note_star(star, Some(name))?;
                     outputs.extend(self.columns_of(name)?)
                 }
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::Expr(row), _) => {

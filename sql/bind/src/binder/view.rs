@@ -4,19 +4,21 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_catalog::{Dependency, RelationRef, Table, ViewDefinition};
+use sql_catalog::{Abbreviation, Dependency, RelationRef, Table, ViewDefinition};
+use sql_context::names::quote_identifier;
 use sql_context::{SessionBase, SessionView};
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::{KeptQuery, parse_view};
+use sql_parser::{KeptQuery, parse_view, position_of};
 use sql_types::{TimeZone, Type, TypeSettings};
 use sqlparser::ast;
+use sqlparser::tokenizer::Location;
 
 use super::lock::{LockMode, Lockable};
-use super::scope::{Item, Scope};
+use super::scope::{Item, Scope, only_column, visible};
 use super::type_name::find_type;
-use super::{Binder, Query, Result, fail};
+use super::{Binder, Query, Result, fail, name_parts};
 use crate::tree::{Columns, Expr, Rel};
 
 /// What a binder has to do with views.
@@ -36,6 +38,8 @@ struct Uses {
     tables: BTreeMap<u32, Arc<Table>>,
     columns: Columns,
     types: BTreeSet<u32>,
+    /// By the bytes before each in the statement's text.
+    abbreviations: BTreeMap<usize, Abbreviation>,
 }
 
 impl Binder<'_> {
@@ -47,7 +51,7 @@ impl Binder<'_> {
         if !self.params.is_empty() {
             return fail(code::UNDEFINED_PARAMETER, "a view cannot have parameters");
         }
-        let Uses { tables, columns, types } = self.views.uses.take().unwrap_or_default().into_inner();
+        let Uses { tables, columns, types, abbreviations } = self.views.uses.take().unwrap_or_default().into_inner();
         let origins = || columns.iter().filter_map(|id| self.columns[*id].origin.as_ref());
         let dependency = |table: &Arc<Table>| {
             let used = origins().filter(|(of, _)| of.id == table.id).map(|(_, position)| table.columns[*position].id);
@@ -63,6 +67,8 @@ impl Binder<'_> {
             types: types.into_iter().collect(),
             is_materialized: false,
             is_populated: true,
+            abbreviations: abbreviations.into_iter().map(|(at, what)| (at - query.offset, what)).collect(),
+            output_names: bound.names(),
         };
         Ok((bound, definition))
     }
@@ -166,6 +172,50 @@ impl Binder<'_> {
         }
     }
 
+    pub(super) fn is_defining_view(&self) -> bool {
+        self.views.uses.is_some()
+    }
+
+    /// A name has led to something, perhaps by the search path.
+    pub(super) fn note_unqualified(&self, name: &ast::ObjectName, what: Option<Abbreviation>) {
+        if let ([ast::ObjectNamePart::Identifier(only)], Some(what)) = (&name.0[..], what) {
+            self.note_abbreviation(only.span.start, what);
+        }
+    }
+
+    /// A `*` stands for the columns of one item of FROM, or of all. It stays as it is where one of them has no name of its own.
+    pub(super) fn note_star(&self, star: &ast::WildcardAdditionalOptions, of: Option<&ast::ObjectName>) -> Result<()> {
+        let Some(scope) = self.scopes.last().filter(|_| self.is_defining_view()) else { return Ok(()) };
+        let items = match of {
+            Some(name) => vec![self.item(&name_parts(name)?.pop().unwrap_or_default())?],
+            None => scope.items.iter().filter(|item| !item.is_merged).collect(),
+        };
+        let mut names = Vec::new();
+        for (item, column) in items.into_iter().flat_map(|item| item.columns.iter().map(move |column| (item, column))) {
+            let (qualifier, found) = match &item.name {
+                Some(name) => (quote_identifier(name) + ".", only_column(item.columns.iter(), &column.name)),
+                None => (String::new(), only_column(visible(&scope.items), &column.name)),
+            };
+            if found.is_err() {
+                return Ok(());
+            }
+            // What stands before `.*` stays.
+            let qualifier = if of.is_some() && names.is_empty() { "" } else { &qualifier };
+            names.push(format!("{qualifier}{}", quote_identifier(&column.name)));
+        }
+        if !names.is_empty() {
+            self.note_abbreviation(star.wildcard_token.0.span.start, Abbreviation::Star(names.join(", ")));
+        }
+        Ok(())
+    }
+
+    fn note_abbreviation(&self, location: Location, what: Abbreviation) {
+        let Some(uses) = &self.views.uses else { return };
+        let place =
+            position_of(self.text, location).and_then(|position| self.text.char_indices().nth(position as usize - 1));
+        uses.borrow_mut().abbreviations.extend(place.map(|(at, _)| (at, what)));
+    }
+
     /// The columns of an expression are named.
     pub(super) fn note_use(&self, expr: &Expr) {
         if let Some(uses) = &self.views.uses {
@@ -190,6 +240,13 @@ impl Binder<'_> {
             }
         }
         self.note_type(&ty);
+        let mut element = name;
+        while let ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(inner, _)) = element {
+            element = inner;
+        }
+        if let ast::DataType::Custom(name, _) = element {
+            self.note_unqualified(name, ty.declared().user_oid().map(Abbreviation::Type));
+        }
         Ok(ty)
     }
 

@@ -99,6 +99,10 @@ pub enum Effect {
     CurrVal,
     /// `lastval`.
     LastVal,
+    /// `pg_sequence_last_value`: NULL for a sequence that was not drawn from.
+    SequenceLastValue,
+    /// The column `last_value` of a sequence: the first value then.
+    SequenceValue,
     /// `pg_sleep` and `pg_sleep_for`.
     Sleep,
     /// `clock_timestamp`.

@@ -23,6 +23,9 @@ pub struct TypeDescriptor {
     /// The OIDs of the types that its expressions name.
     #[serde(default)]
     pub named_types: Vec<u32>,
+    /// What COMMENT ON has said of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
 }
 
 /// What a type consists of.

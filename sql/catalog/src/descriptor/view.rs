@@ -23,6 +23,24 @@ pub struct ViewDefinition {
     pub is_materialized: bool,
     /// It can be read: it is not materialized WITH NO DATA.
     pub is_populated: bool,
+    /// What the text leaves to the search path and to the moment, by the bytes before it, in order.
+    #[serde(default)]
+    pub abbreviations: Vec<(usize, Abbreviation)>,
+    /// What the query calls its columns, which the view may call otherwise.
+    #[serde(default)]
+    pub output_names: Vec<String>,
+}
+
+/// Something in the text of a view that has to be written out for it to mean the same elsewhere.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Abbreviation {
+    /// The name, without its schema, of the relation of this OID.
+    Relation(u32),
+    /// The same of a type.
+    Type(u32),
+    /// A `*`, and the columns that it stood for.
+    Star(String),
 }
 
 /// A relation that a view names.

@@ -1,5 +1,6 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
+mod kept;
 mod user_types;
 
 use std::sync::Arc;
@@ -165,9 +166,14 @@ impl Context {
 
     /// The relation's name with its schema.
     pub(super) fn qualified_name(&self, relation: &Relation) -> String {
-        let schema = self.schema_name_of(relation.schema_id()).unwrap_or_default();
+        self.name_in_schema(relation.schema_id(), relation.name())
+    }
+
+    /// A name behind that of a schema.
+    pub fn name_in_schema(&self, schema_id: u32, name: &str) -> String {
+        let schema = self.schema_name_of(schema_id).unwrap_or_default();
         let schema = if is_temporary_schema(schema) { "pg_temp" } else { schema };
-        format!("{}.{}", quote_identifier(schema), quote_identifier(relation.name()))
+        format!("{}.{}", quote_identifier(schema), quote_identifier(name))
     }
 }
 

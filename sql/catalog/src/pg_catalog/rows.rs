@@ -6,7 +6,9 @@
 mod attribute;
 mod builtin;
 mod cluster;
+mod comment;
 mod constraint;
+mod depend;
 mod index;
 mod information;
 mod locks;
@@ -17,6 +19,7 @@ mod user_types;
 pub(super) use attribute::{has_default, shown_default};
 pub(super) use builtin::{Signature, function_id, function_name, function_signature};
 pub use cluster::pg_stat_activity;
+pub(super) use comment::comment_on;
 pub use locks::pg_locks;
 
 use sql_context::Row;
@@ -53,7 +56,10 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_index" => index::pg_index,
         "pg_indexes" => index::pg_indexes,
         "pg_constraint" => constraint::pg_constraint,
-        "pg_depend" => constraint::pg_depend,
+        "pg_depend" => depend::pg_depend,
+        "pg_description" => comment::pg_description,
+        "pg_shdescription" => comment::pg_shdescription,
+        "pg_rewrite" => relation::pg_rewrite,
         "pg_sequence" => sequence::pg_sequence,
         "pg_sequences" => sequence::pg_sequences,
         "pg_namespace" => cluster::pg_namespace,
@@ -114,6 +120,11 @@ fn blank(ty: PgType) -> Datum {
         ty if ty.is_oid() => Datum::Oid(0),
         _ => Datum::Null,
     }
+}
+
+/// The OID of a table of `pg_catalog`, by which other tables say what kind of object an OID stands for.
+fn class_id(name: &str) -> Datum {
+    oid(super::table("pg_catalog", name).map_or(0, |table| table.oid))
 }
 
 fn text(value: impl Into<String>) -> Datum {

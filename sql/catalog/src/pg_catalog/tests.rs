@@ -45,16 +45,13 @@ fn catalog() -> Catalog {
     let mut catalog = Catalog::default();
     for (id, name, public) in [(5, "postgres", 2200), (4, "defaultdb", 2201)] {
         let owner = || "postgres".to_owned();
-        catalog.insert(Descriptor::Database(DatabaseDescriptor {
-            id,
-            name: name.into(),
-            owner: owner(),
-            zone: Default::default(),
-        }));
-        let schema = SchemaDescriptor { id: public, database_id: id, name: "public".into(), owner: owner() };
+        catalog.insert(Descriptor::Database(DatabaseDescriptor::new(id, name, &owner())));
+        let schema =
+            SchemaDescriptor { id: public, database_id: id, name: "public".into(), owner: owner(), comment: None };
         catalog.insert(Descriptor::Schema(schema));
     }
-    let other = SchemaDescriptor { id: 16_384, database_id: 5, name: "Other".into(), owner: "root".into() };
+    let other =
+        SchemaDescriptor { id: 16_384, database_id: 5, name: "Other".into(), owner: "root".into(), comment: None };
     catalog.insert(Descriptor::Schema(other));
 
     let mut id = column(1, "id", PgType::Int4);
@@ -85,6 +82,8 @@ fn catalog() -> Catalog {
             name: name.into(),
             owner: "postgres".into(),
             ty: PgType::Int8,
+            altered_counter: None,
+            comment: None,
             start: 1,
             increment: 1,
             min: 1,

@@ -99,11 +99,7 @@ impl Cutter {
         if std::mem::take(&mut self.header_due) {
             return Ok(None);
         }
-        let row = match self.options.format {
-            CopyFormat::Text => self.text(line)?,
-            CopyFormat::Csv => self.csv(line)?,
-        };
-        Ok(Some(row))
+        if self.options.format == CopyFormat::Csv { self.csv(line) } else { self.text(line) }.map(Some)
     }
 
     fn text(&self, line: &[u8]) -> Result<Vec<Field>, SqlError> {

@@ -10,8 +10,9 @@ use sql_catalog::Table;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row};
 use sql_error::{SqlError, code, shortened};
-use sql_types::parse_text;
+use sql_types::{decode_binary, parse_text};
 
+use super::binary::{BinaryCutter, Tuple};
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
 use crate::Running;
@@ -39,17 +40,76 @@ pub struct CopyIn {
     constraints: Vec<Option<Arc<Constraints>>>,
     new_rows: NewRows,
     unchecked: Pending,
-    cutter: Cutter,
+    cutter: AnyCutter,
     /// The first line names columns.
     header: bool,
     /// Nobody else can see the table, and nothing of it is unique.
     invisible: bool,
-    pending: Vec<Vec<Field>>,
+    pending: Vec<Fields>,
     pending_bytes: usize,
     /// What is not a row yet.
     held: Hold,
     lines: u64,
     deadline: Deadline,
+}
+
+/// What cuts the data into rows.
+enum AnyCutter {
+    Text(Cutter),
+    Binary(BinaryCutter),
+}
+
+/// A row as it came.
+enum Fields {
+    Text(Vec<Field>),
+    Binary(Tuple),
+}
+
+impl AnyCutter {
+    fn push(&mut self, data: &[u8]) {
+        match self {
+            AnyCutter::Text(cutter) => cutter.push(data),
+            AnyCutter::Binary(cutter) => cutter.push(data),
+        }
+    }
+
+    fn kept_bytes(&self) -> usize {
+        match self {
+            AnyCutter::Text(cutter) => cutter.kept_bytes(),
+            AnyCutter::Binary(cutter) => cutter.kept_bytes(),
+        }
+    }
+
+    fn next_row(&mut self) -> Result<Option<Fields>, SqlError> {
+        Ok(match self {
+            AnyCutter::Text(cutter) => cutter.next_row()?.map(Fields::Text),
+            AnyCutter::Binary(cutter) => cutter.next_row()?.map(Fields::Binary),
+        })
+    }
+
+    /// The last row, if it had no end of its own.
+    fn finish(&mut self) -> Result<Option<Fields>, SqlError> {
+        match self {
+            AnyCutter::Text(cutter) => Ok(cutter.finish()?.map(Fields::Text)),
+            AnyCutter::Binary(cutter) => cutter.finish().map(|()| None),
+        }
+    }
+}
+
+impl Fields {
+    fn count(&self) -> usize {
+        match self {
+            Fields::Text(fields) => fields.len(),
+            Fields::Binary(values) => values.len(),
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Fields::Text(fields) => fields.iter().flatten().map(String::len).sum(),
+            Fields::Binary(values) => values.iter().flatten().map(Vec::len).sum(),
+        }
+    }
 }
 
 impl CopyIn {
@@ -69,7 +129,10 @@ impl CopyIn {
             columns: targets.len(),
             format: options.format,
             header: options.header,
-            cutter: Cutter::new(options),
+            cutter: match options.format {
+                CopyFormat::Binary => AnyCutter::Binary(BinaryCutter::new(targets.len())),
+                _ => AnyCutter::Text(Cutter::new(options)),
+            },
             held: running.memory.nothing(),
             unchecked: Pending::new(&running.memory),
             pending_bytes: 0,
@@ -100,7 +163,7 @@ impl CopyIn {
         drop(data);
         let mut slice = TimeSlice::begin();
         while let Some(fields) = self.cutter.next_row().map_err(|error| self.at_next_line(error))? {
-            self.pending_bytes += fields.iter().flatten().map(String::len).sum::<usize>();
+            self.pending_bytes += fields.bytes();
             self.pending.push(fields);
             if self.pending.len() >= BATCH_ROWS || self.pending_bytes >= PIECE_BYTES {
                 self.flush_in_time().await?;
@@ -190,8 +253,13 @@ impl CopyIn {
     }
 
     /// An error of the line in hand, as PostgreSQL places it: by column where the value is at fault, else with the line.
-    fn in_line(&self, error: SqlError, fields: &[Field]) -> SqlError {
+    fn in_line(&self, error: SqlError, fields: &Fields) -> SqlError {
         let line = self.line_number(self.lines);
+        let Fields::Text(fields) = fields else {
+            let column = error.column.iter().filter(|_| error.table.is_none()).map(|name| format!(", column {name}"));
+            let context = format!("COPY {}, line {line}{}", self.table.name, column.collect::<String>());
+            return error.context(context);
+        };
         let at_fault = error.column.as_ref().filter(|_| error.table.is_none()).and_then(|name| {
             let place = self.targets.iter().position(|target| self.table.columns[*target].name == *name)?;
             Some((name.clone(), fields.get(place)?.as_deref()))
@@ -211,21 +279,25 @@ impl CopyIn {
         error.context(context)
     }
 
-    fn row(&self, fields: &[Field]) -> Result<Row, SqlError> {
-        if fields.len() > self.targets.len() {
+    fn row(&self, fields: &Fields) -> Result<Row, SqlError> {
+        if fields.count() > self.targets.len() {
             return Err(SqlError::new(code::BAD_COPY_FILE_FORMAT, "extra data after last expected column"));
         }
-        if let Some(position) = self.targets.get(fields.len()) {
+        if let Some(position) = self.targets.get(fields.count()) {
             return Err(SqlError::new(
                 code::BAD_COPY_FILE_FORMAT,
                 format!("missing data for column \"{}\"", self.table.columns[*position].name),
             ));
         }
-        let mut row = Vec::with_capacity(fields.len());
-        for ((field, position), constraints) in fields.iter().zip(&self.targets).zip(&self.constraints) {
+        let mut row = Vec::with_capacity(fields.count());
+        for (at, (position, constraints)) in self.targets.iter().zip(&self.constraints).enumerate() {
             let column = &self.table.columns[*position];
             let in_column = |error: SqlError| error.column(&column.name);
-            let value = field.as_ref().map(|text| parse_text(text, column.ty, column.typmod, &self.running.view.types));
+            let (ty, typmod, settings) = (column.ty, column.typmod, &self.running.view.types);
+            let value = match fields {
+                Fields::Text(fields) => fields[at].as_ref().map(|text| parse_text(text, ty, typmod, settings)),
+                Fields::Binary(values) => values[at].as_ref().map(|bytes| decode_binary(bytes, ty, typmod, settings)),
+            };
             let value = value.transpose().map_err(in_column)?.unwrap_or_default();
             if let Some(constraints) = constraints {
                 constraints.verify(&value, &self.running.eval_context()).map_err(in_column)?;

@@ -10,12 +10,14 @@ pub enum CopyFormat {
     Text,
     /// Comma-separated with quotes.
     Csv,
+    /// Each value in its binary form, behind its length.
+    Binary,
 }
 
 /// The options of a COPY, with their defaults filled in.
 #[derive(Clone, Debug)]
 pub struct CopyOptions {
-    /// Text or CSV.
+    /// How the data is laid out.
     pub format: CopyFormat,
     /// What stands between two fields.
     pub delimiter: u8,
@@ -39,7 +41,7 @@ impl CopyOptions {
                 CopyOption::Format(name) => match name.value.to_lowercase().as_str() {
                     "text" => format = CopyFormat::Text,
                     "csv" => format = CopyFormat::Csv,
-                    "binary" => return Err(SqlError::unsupported("COPY format binary")),
+                    "binary" => format = CopyFormat::Binary,
                     other => {
                         let message = format!("COPY format \"{other}\" not recognized");
                         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
@@ -54,6 +56,11 @@ impl CopyOptions {
                 CopyOption::Encoding(name) if matches!(&*name.to_uppercase(), "UTF8" | "UTF-8" | "UNICODE") => {}
                 other => return Err(SqlError::unsupported(format!("COPY … {other}"))),
             }
+        }
+        let for_text = [("DELIMITER", delimiter.is_some()), ("NULL", null.is_some()), ("HEADER", header)];
+        if let Some((name, _)) = for_text.iter().find(|(_, is_given)| *is_given && format == CopyFormat::Binary) {
+            let code = if *name == "HEADER" { code::FEATURE_NOT_SUPPORTED } else { code::SYNTAX_ERROR };
+            return Err(SqlError::new(code, format!("cannot specify {name} in BINARY mode")));
         }
         let csv = format == CopyFormat::Csv;
         let quote = one_byte(quote, '"', "quote")?;

@@ -10,6 +10,7 @@ use sql_context::{Column, Deadline, Row, SessionView};
 use sql_error::SqlError;
 use sql_types::{Datum, format_text};
 
+use super::binary;
 use super::options::{CopyFormat, CopyOptions};
 use crate::RowStream;
 
@@ -17,7 +18,11 @@ use crate::RowStream;
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Rows of COPY as they are sent, in order.
-pub struct CopyStream(Pin<Box<dyn Stream<Item = Result<CopyChunk, SqlError>> + Send>>);
+pub struct CopyStream {
+    /// How they are laid out.
+    pub format: CopyFormat,
+    chunks: Pin<Box<dyn Stream<Item = Result<CopyChunk, SqlError>> + Send>>,
+}
 
 /// A piece of what COPY sends.
 #[derive(Debug)]
@@ -32,7 +37,7 @@ impl CopyStream {
     /// The same, ended by an error when the time is up.
     #[must_use]
     pub fn until(self, deadline: Deadline) -> Self {
-        CopyStream(Box::pin(deadline.cut(self.0)))
+        CopyStream { chunks: Box::pin(deadline.cut(self.chunks)), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -40,7 +45,7 @@ impl CopyStream {
     /// # Errors
     /// Whatever computing the rows met.
     pub async fn next(&mut self) -> Result<Option<CopyChunk>, SqlError> {
-        self.0.next().await.transpose()
+        self.chunks.next().await.transpose()
     }
 }
 
@@ -59,12 +64,23 @@ impl CopyStream {
             put_line(names, &options, &mut line);
             Bytes::from(line)
         });
-        let output =
-            Output { rows, batch: Vec::new().into_iter(), columns, view, options, header, slice: TimeSlice::begin() };
+        let (format, before) =
+            (options.format, if options.format == CopyFormat::Binary { binary::header() } else { Vec::new() });
+        let output = Output {
+            rows,
+            batch: Vec::new().into_iter(),
+            columns,
+            view,
+            options,
+            header,
+            before,
+            is_done: false,
+            slice: TimeSlice::begin(),
+        };
         let data = stream::try_unfold(output, |mut output| async move {
             Ok(output.next_chunk().await?.map(|chunk| (chunk, output)))
         });
-        CopyStream(Box::pin(data))
+        CopyStream { format, chunks: Box::pin(data) }
     }
 }
 
@@ -77,6 +93,9 @@ struct Output {
     view: Arc<SessionView>,
     options: CopyOptions,
     header: Option<Bytes>,
+    /// What the first message begins with.
+    before: Vec<u8>,
+    is_done: bool,
     slice: TimeSlice,
 }
 
@@ -86,20 +105,36 @@ impl Output {
         if let Some(header) = self.header.take() {
             return Ok(Some(CopyChunk { lines: vec![header], rows: 0 }));
         }
-        if self.batch.as_slice().is_empty() {
-            let Some(batch) = self.rows.next().await? else { return Ok(None) };
+        let mut data = std::mem::take(&mut self.before);
+        while self.batch.as_slice().is_empty() {
+            if self.is_done {
+                return Ok(None);
+            }
+            let Some(batch) = self.rows.next().await? else {
+                self.is_done = true;
+                data.extend(binary::TRAILER);
+                return Ok((self.options.format == CopyFormat::Binary)
+                    .then(|| CopyChunk { lines: vec![data.into()], rows: 0 }));
+            };
             self.batch = batch.into_iter();
         }
-        let (mut text, mut ends) = (String::with_capacity(CHUNK_BYTES), Vec::new());
-        while text.len() < CHUNK_BYTES {
+        data.reserve(CHUNK_BYTES);
+        let (mut line, mut ends) = (String::new(), Vec::new());
+        while data.len() < CHUNK_BYTES {
             let Some(row) = self.batch.next() else { break };
-            self.put_row(&row, &mut text);
-            ends.push(text.len());
+            if self.options.format == CopyFormat::Binary {
+                binary::put_row(&row, &self.columns, &mut data)?;
+            } else {
+                line.clear();
+                self.put_row(&row, &mut line);
+                data.extend_from_slice(line.as_bytes());
+            }
+            ends.push(data.len());
             self.slice.give_way().await;
         }
         let rows = ends.len() as u64;
-        let mut text = Bytes::from(text);
-        let lines = ends.into_iter().scan(0, |start, end| Some(text.split_to(end - std::mem::replace(start, end))));
+        let mut data = Bytes::from(data);
+        let lines = ends.into_iter().scan(0, |start, end| Some(data.split_to(end - std::mem::replace(start, end))));
         Ok(Some(CopyChunk { lines: lines.collect(), rows }))
     }
 

@@ -1,5 +1,6 @@
 //! Data cut anywhere gives the same rows.
 
+use super::binary::{BinaryCutter, Tuple};
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
 
@@ -53,5 +54,36 @@ fn csv_is_cut_and_unquoted() {
     ];
     for step in [1, 2, 3, 7, 1000] {
         assert_eq!(cut(CopyFormat::Csv, data, step), rows, "in chunks of {step}");
+    }
+}
+
+/// Two rows of a number and a text as PostgreSQL writes them: (1, 'ab') and (NULL, '').
+const BINARY: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0\
+    \0\x02\0\0\0\x04\0\0\0\x01\0\0\0\x02ab\0\x02\xff\xff\xff\xff\0\0\0\0\xff\xff";
+
+fn binary_rows(data: &[u8], chunk: usize) -> Result<Vec<Tuple>, sql_error::SqlError> {
+    let (mut cutter, mut rows) = (BinaryCutter::new(2), Vec::new());
+    for chunk in data.chunks(chunk) {
+        cutter.push(chunk);
+        while let Some(row) = cutter.next_row()? {
+            rows.push(row);
+        }
+    }
+    cutter.finish().map(|()| rows)
+}
+
+#[test]
+fn binary_rows_are_the_same_wherever_the_data_is_cut() {
+    let expected = [[Some(vec![0, 0, 0, 1]), Some(b"ab".to_vec())], [None, Some(Vec::new())]];
+    for chunk in 1..=BINARY.len() {
+        assert_eq!(binary_rows(BINARY, chunk).expect("it is whole"), expected, "{chunk}");
+    }
+}
+
+#[test]
+fn binary_data_that_is_cut_short_or_goes_on_is_refused() {
+    let other_count = [&BINARY[..20], &[3], &BINARY[21..]].concat();
+    for data in [&BINARY[..5], &BINARY[1..], &BINARY[..30], &[BINARY, b"x"].concat(), &other_count] {
+        assert_eq!(binary_rows(data, 7).expect_err("it is not whole").code, "22P04");
     }
 }

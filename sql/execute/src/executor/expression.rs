@@ -100,6 +100,12 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::NextVal => sequences.next(sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?.id)?,
         Effect::LastVal => sequences.last()?,
+        Effect::SequenceValue | Effect::SequenceLastValue => {
+            match sequences.state(running.sequence(number(0) as u32)?).await? {
+                (_, false) if effect == Effect::SequenceLastValue => return Ok(Datum::Null),
+                (value, _) => value,
+            }
+        }
         Effect::SetVal => {
             sequences.set(sequence("setval")?, number(1), args.get(2) != Some(&Datum::Bool(false))).await?;
             number(1)

@@ -12,11 +12,12 @@
 //!
 //! Source: PostgreSQL 15 manual, 8.15.3 (accessing arrays) and 8.15.4 (modifying arrays).
 
+use sql_context::names::NAME_BYTES_MAX;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Dimension, PgType};
+use sql_types::{Datum, Dimension, PgType, char_text};
 
 use super::{filled, shaped, subscript_error, wrong_subscripts};
-use crate::registry::{Arg, Call, Registry, Ret};
+use crate::registry::{Arg, Call, Registry, Ret, text};
 
 /// The lower and the upper bound of a slice in one dimension, where they are given.
 type Bounds = (Option<i32>, Option<i32>);
@@ -27,6 +28,11 @@ pub(super) fn register(r: &mut Registry) {
     r.polymorphic("[:]", &[array, Arg::Any], Ret::Same(0), |call, a| slice(call, &a[0], &pairs(&a[1..]))).variadic();
     r.polymorphic("[]=", &[array, Arg::Element, subscript], Ret::Same(0), assign_element).variadic().called_on_null();
     r.polymorphic("[:]=", &[array, array, Arg::Any], Ret::Same(0), assign_slice).variadic().called_on_null();
+    // A name is an array of 64 bytes, from 0.
+    r.strict("name[]", &[PgType::Name, PgType::Int4], PgType::QChar, |_, a| {
+        let at = a[1].as_i64().and_then(|at| usize::try_from(at).ok()).filter(|at| *at <= NAME_BYTES_MAX);
+        Ok(at.map_or(Datum::Null, |at| Datum::Text(char_text(text(&a[0]).as_bytes().get(at).copied().unwrap_or(0)))))
+    });
 }
 
 fn given(bound: &Datum) -> Option<i32> {

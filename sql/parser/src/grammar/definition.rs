@@ -1,25 +1,18 @@
-//! CREATE, ALTER and DROP of indexes, sequences, schemas and databases; DROP TABLE and TRUNCATE. Each rule for CREATE or ALTER begins
+//! CREATE, ALTER and DROP of indexes, schemas and databases; DROP TABLE and TRUNCATE. Each rule for CREATE or ALTER begins
 //! behind that word.
 
 use sql_context::names::Category;
 use sql_error::SqlError;
 use sqlparser::ast::{
-    AlterIndexOperation, BinaryOperator, CascadeOption, CreateIndex, DataType, DropBehavior, Expr, Ident, IndexColumn,
-    IndexOption, IndexType, ObjectName, ObjectType, SchemaName, SequenceOptions, SqlOption, Statement, Truncate,
-    TruncateIdentityOption, TruncateTableTarget, Value,
+    AlterIndexOperation, BinaryOperator, CascadeOption, CreateIndex, DropBehavior, Expr, Ident, IndexColumn,
+    IndexOption, IndexType, ObjectType, SchemaName, SqlOption, Statement, Truncate, TruncateIdentityOption,
+    TruncateTableTarget,
 };
 
 use super::{Grammar, Result};
+use crate::ObjectStatement;
 use crate::annotations::place_of_key;
 use crate::statement::StatementKind;
-
-/// What may be said of a sequence, in any order.
-#[derive(Default)]
-pub(super) struct SequenceClauses {
-    pub data_type: Option<DataType>,
-    pub options: Vec<SequenceOptions>,
-    pub owned_by: Option<ObjectName>,
-}
 
 impl Grammar<'_, '_> {
     /// `[UNIQUE] INDEX [CONCURRENTLY] [[IF NOT EXISTS] name] ON table [USING method] (column, …) …`.
@@ -137,49 +130,13 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Sql(Statement::AlterIndex { name, operation }))
     }
 
-    /// `SEQUENCE [IF NOT EXISTS] name [clause …]`.
-    pub(super) fn create_sequence(&mut self, temporary: bool) -> Result<Statement> {
+    /// `SCHEMA name OWNER TO role`.
+    pub(super) fn set_schema_owner(&mut self) -> Result<StatementKind> {
         self.advance();
-        let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
-        let SequenceClauses { data_type, options: sequence_options, owned_by } = self.sequence_clauses()?;
-        Ok(Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by })
-    }
-
-    /// As many clauses as come next.
-    pub(super) fn sequence_clauses(&mut self) -> Result<SequenceClauses> {
-        const CLAUSES: [&str; 8] = ["as", "cache", "cycle", "increment", "maxvalue", "minvalue", "owned", "start"];
-        let (mut clauses, mut seen) = (SequenceClauses::default(), Vec::new());
-        loop {
-            self.refuse_any("", &["sequence name", "restart"])?;
-            let (first, is_no) = (self.parser.index(), self.take("no"));
-            let word = self.peek();
-            if is_no && !matches!(word, "cycle" | "maxvalue" | "minvalue") {
-                return self.unexpected();
-            } else if !CLAUSES.contains(&word) {
-                return Ok(clauses);
-            } else if seen.contains(&word) {
-                return Err(self.at_token(SqlError::syntax("conflicting or redundant options"), first));
-            }
-            seen.push(self.advance());
-            match word {
-                "as" => clauses.data_type = Some(self.data_type()?),
-                "owned" => clauses.owned_by = Some(self.expect("by").and_then(|()| self.qualified_name())?),
-                _ => clauses.options.push(self.sequence_option(word, is_no)?),
-            }
-        }
-    }
-
-    fn sequence_option(&mut self, word: &str, is_no: bool) -> Result<SequenceOptions> {
-        let has_filler = (word == "increment" && self.take("by")) || (word == "start" && self.take("with"));
-        let mut number = || self.signed_number().map(|digits| Expr::value(Value::Number(digits, false)));
-        Ok(match word {
-            "cycle" => SequenceOptions::Cycle(is_no),
-            "cache" => SequenceOptions::Cache(number()?),
-            "increment" => SequenceOptions::IncrementBy(number()?, has_filler),
-            "start" => SequenceOptions::StartWith(number()?, has_filler),
-            "minvalue" => SequenceOptions::MinValue((!is_no).then(number).transpose()?),
-            _ => SequenceOptions::MaxValue((!is_no).then(number).transpose()?),
-        })
+        Ok(StatementKind::Object(Box::new(ObjectStatement::SetSchemaOwner {
+            name: self.name()?,
+            owner: self.owner()?,
+        })))
     }
 
     /// `SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]`.

@@ -87,7 +87,9 @@ impl Grammar<'_, '_> {
             "(" if is_function => self.call(parts.into()),
             STRING if is_function => self.string_of_type(super::types::named_type(parts.into(), Vec::new())),
             _ if !is_column => self.unexpected(),
-            _ if self.take(". *") => Ok(Expr::QualifiedWildcard(parts.into(), AttachedToken::empty())),
+            _ if self.take(". *") => {
+                Ok(Expr::QualifiedWildcard(parts.into(), AttachedToken(self.parser.get_current_token().clone())))
+            }
             "[" => {
                 let (root, chain) = (parts.remove(0), parts.into_iter().map(field).collect());
                 self.accesses(Expr::Identifier(root), chain)

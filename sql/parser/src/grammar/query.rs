@@ -12,7 +12,7 @@ use sqlparser::ast::{
     AccessExpr, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause, LockClause, LockType,
     NamedWindowDefinition, NamedWindowExpr, NonBlock, ObjectName, Offset, OffsetRows, OrderBy, OrderByExpr,
     OrderByKind, OrderByOptions, Parens, Query, Select, SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind,
-    SetExpr, SetOperator, SetQuantifier, TableWithJoins, Value, Values, With,
+    SetExpr, SetOperator, SetQuantifier, TableWithJoins, Value, Values, WildcardAdditionalOptions, With,
 };
 
 use super::from::{alias, table};
@@ -161,15 +161,18 @@ impl Grammar<'_, '_> {
     /// `*`, or `expression [[AS] name]`.
     pub(super) fn select_item(&mut self) -> Result<SelectItem> {
         use SelectItemQualifiedWildcardKind as Kind;
+        let at = |star| WildcardAdditionalOptions { wildcard_token: AttachedToken(star), ..Default::default() };
         if self.take("*") {
-            return Ok(SelectItem::Wildcard(Default::default()));
+            return Ok(SelectItem::Wildcard(at(self.parser.get_current_token().clone())));
         }
         let expr = self.selected_expression()?;
         let is_named = !self.as_of()? && (self.take("as") || (self.category().is_some() && is_bare_label(self.peek())));
         let alias = is_named.then(|| self.label()).transpose()?;
         let all_of = |kind| SelectItem::QualifiedWildcard(kind, Default::default());
         Ok(match (expr, alias) {
-            (Expr::QualifiedWildcard(name, _), _) => all_of(Kind::ObjectName(name)),
+            (Expr::QualifiedWildcard(name, star), _) => {
+                SelectItem::QualifiedWildcard(Kind::ObjectName(name), at(star.0))
+            }
             (Expr::CompoundFieldAccess { root, mut access_chain }, _)
                 if matches!(access_chain.last(), Some(AccessExpr::Dot(Expr::Wildcard(_)))) =>
             {

@@ -9,9 +9,8 @@ use super::{Grammar, Result};
 use crate::statement::StatementKind;
 
 /// PostgreSQL's commands that Meridian does not have.
-const ABSENT_COMMANDS: [&str; 12] = [
+const ABSENT_COMMANDS: [&str; 11] = [
     "call",
-    "comment on",
     "commit prepared",
     "do",
     "grant",
@@ -75,6 +74,7 @@ impl Grammar<'_, '_> {
             _ if let Some(command) = ABSENT_COMMANDS.iter().find(|command| self.at(command)) => {
                 Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
             }
+            ("comment", _) => return self.comment(),
             ("lock", _) => self.lock_table(),
             ("create", _) => return self.create(),
             ("alter", _) => return self.alter(),
@@ -137,6 +137,8 @@ impl Grammar<'_, '_> {
             "view" | "materialized" => self.alter_view(),
             "index" => self.alter_index(),
             "type" | "domain" => self.alter_type(),
+            "sequence" => self.alter_sequence(),
+            "schema" if self.peek_nth(2) == "owner" => self.set_schema_owner(),
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             _ => self.absent_object("ALTER "),
@@ -153,7 +155,7 @@ impl Grammar<'_, '_> {
     }
 
     /// 0A000 if PostgreSQL has the kind of object that comes next, else 42601.
-    fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
+    pub(super) fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
         self.refuse_any(verb, &["recursive view"])?;
         while self.choose(["constraint", "trusted", "procedural"].map(|word| (word, ()))).is_some() {}
         self.refuse_any(verb, &OBJECTS)?;

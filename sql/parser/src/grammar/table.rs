@@ -41,17 +41,8 @@ const ABSENT_CHANGES: [&str; 21] = [
 ];
 
 /// The same of a column.
-const ABSENT_COLUMN_CHANGES: [&str; 9] = [
-    "add generated",
-    "drop expression",
-    "drop identity",
-    "options",
-    "reset",
-    "restart",
-    "set compression",
-    "set statistics",
-    "set storage",
-];
+const ABSENT_COLUMN_CHANGES: [&str; 6] =
+    ["drop expression", "options", "reset", "set compression", "set statistics", "set storage"];
 
 impl Grammar<'_, '_> {
     /// `TABLE [IF NOT EXISTS] name {(element, …) option … | [(column, …)] option … AS query}`.
@@ -148,11 +139,7 @@ impl Grammar<'_, '_> {
     /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`, or `GENERATED ALWAYS AS (expression) STORED`.
     fn generated(&mut self) -> Result<ColumnOption> {
         self.advance();
-        let generated_as = if self.take("always") {
-            GeneratedAs::Always
-        } else {
-            self.expect("by default").map(|()| GeneratedAs::ByDefault)?
-        };
+        let generated_as = self.generated_when()?;
         if self.at("as (") {
             if generated_as != GeneratedAs::Always {
                 return Err(SqlError::syntax("for a generated column, GENERATED ALWAYS must be specified"));
@@ -168,17 +155,9 @@ impl Grammar<'_, '_> {
                 generated_keyword: true,
             });
         }
-        self.expect("as identity")?;
-        let clauses = self.at("(").then(|| self.parenthesized(Self::sequence_clauses)).transpose()?.unwrap_or_default();
-        if clauses.data_type.is_some() {
-            return Err(SqlError::syntax("conflicting or redundant options"));
-        }
-        if clauses.owned_by.is_some() {
-            return Err(SqlError::unsupported("OWNED BY for an identity column"));
-        }
         Ok(ColumnOption::Generated {
             generated_as,
-            sequence_options: Some(clauses.options),
+            sequence_options: Some(self.identity(false)?.options),
             generation_expr: None,
             generation_expr_mode: None,
             generated_keyword: true,
@@ -199,15 +178,18 @@ impl Grammar<'_, '_> {
     /// What follows the name of a table or a view behind ALTER.
     pub(super) fn changes(&mut self, kind: ObjectType, if_exists: bool, name: ObjectName) -> Result<StatementKind> {
         self.refuse("set schema", "SET SCHEMA")?;
-        let changes = self.list(|grammar| match grammar.take("add") {
-            true => grammar.addition(),
-            false => grammar.table_change().map(TableChange::Sql),
+        let changes = self.list(|grammar| {
+            grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
+            match grammar.peek() {
+                _ if grammar.take("add") => grammar.addition(),
+                _ if grammar.take("alter") => grammar.change_of_column(),
+                _ => grammar.table_change().map(TableChange::Sql),
+            }
         })?;
         Ok(StatementKind::Table(Box::new(TableStatement::Alter { kind, if_exists, name, changes })))
     }
 
     fn table_change(&mut self) -> Result<Operation> {
-        self.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
         Ok(match self.peek() {
             _ if self.take("rename") => self.renaming()?,
             _ if self.take("drop constraint") => Operation::DropConstraint {
@@ -221,10 +203,6 @@ impl Grammar<'_, '_> {
                 column_names: vec![self.name()?],
                 drop_behavior: self.drop_behavior(),
             },
-            _ if self.take("alter") => {
-                self.take("column");
-                Operation::AlterColumn { column_name: self.name()?, op: self.column_change()? }
-            }
             "validate" => {
                 Operation::ValidateConstraint { name: self.expect("validate constraint").and_then(|()| self.name())? }
             }
@@ -280,6 +258,16 @@ impl Grammar<'_, '_> {
         Ok(Operation::RenameColumn { old_column_name, new_column_name: self.name()? })
     }
 
+    /// `[COLUMN] name change`, behind ALTER.
+    fn change_of_column(&mut self) -> Result<TableChange> {
+        self.take("column");
+        let column_name = self.name()?;
+        Ok(match self.identity_change()? {
+            Some(change) => TableChange::Identity(column_name, change),
+            None => TableChange::Sql(Operation::AlterColumn { column_name, op: self.column_change()? }),
+        })
+    }
+
     fn column_change(&mut self) -> Result<AlterColumnOperation> {
         self.refuse_any("ALTER COLUMN ", &ABSENT_COLUMN_CHANGES)?;
         if self.take("drop") {
@@ -294,11 +282,7 @@ impl Grammar<'_, '_> {
                 return Ok(AlterColumnOperation::SetDefault { value: self.expression()? });
             }
             "not" if had_set => return self.expect("not null").map(|()| AlterColumnOperation::SetNotNull),
-            "(" | "cache" | "cycle" | "generated" | "increment" | "maxvalue" | "minvalue" | "no" | "start"
-                if had_set =>
-            {
-                return Err(SqlError::unsupported("ALTER COLUMN SET of an option"));
-            }
+            "(" if had_set => return Err(SqlError::unsupported("ALTER COLUMN SET of an option")),
             _ => self.expect(if had_set { "data type" } else { "type" })?,
         }
         let data_type = self.data_type()?;

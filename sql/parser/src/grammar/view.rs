@@ -66,8 +66,8 @@ impl Grammar<'_, '_> {
             return Err(SqlError::unsupported("AS OF SYSTEM TIME in a view"));
         }
         let bytes = lexemes.bytes(first).zip(lexemes.bytes(self.parser.index() - 1));
-        let text = bytes.map_or("", |(first, last)| &self.dialect.text[first.start..last.end]);
-        Ok(KeptQuery { tree, text: text.to_owned() })
+        let bytes = bytes.map_or(0..0, |(first, last)| first.start..last.end);
+        Ok(KeptQuery { tree, offset: bytes.start, text: self.dialect.text[bytes].to_owned() })
     }
 
     fn with_data(&mut self) -> Result<bool> {

@@ -13,6 +13,7 @@
 mod alter;
 mod backfill;
 mod build;
+mod comment;
 mod create;
 mod dependents;
 mod drop;
@@ -42,7 +43,7 @@ use sql_catalog::{
 use sql_context::SessionView;
 use sql_context::names::{generated_name, is_temporary_schema};
 use sql_error::{SqlError, code};
-use sql_parser::{Statement, TableStatement};
+use sql_parser::{ObjectStatement, Statement, TableStatement};
 use sql_types::Datum;
 use sqlparser::ast;
 
@@ -92,6 +93,22 @@ impl Session {
         }
     }
 
+    /// Executes COMMENT ON, ALTER SEQUENCE or ALTER SCHEMA.
+    pub(crate) async fn run_object_statement(&mut self, statement: &ObjectStatement) -> Result<Outcome, SqlError> {
+        match statement {
+            ObjectStatement::Comment { target, text } => self.comment(target, text.clone()).await,
+            ObjectStatement::AlterSequence { if_exists, name, change } => {
+                self.alter_sequence(name, *if_exists, change).await
+            }
+            ObjectStatement::SetSchemaOwner { name, owner } => self.set_schema_owner(name, owner).await,
+        }
+    }
+
+    /// The role that OWNER TO names.
+    fn new_owner(&self, owner: &ast::Owner) -> Result<String, SqlError> {
+        if let ast::Owner::Ident(role) = owner { role_named(role) } else { Ok(self.view().user.clone()) }
+    }
+
     /// Makes the transaction one that changes the session's database.
     pub(crate) async fn begin_ddl(&mut self) -> Result<(), SqlError> {
         let handle = self.handle().await?;
@@ -125,6 +142,7 @@ impl Session {
         if let Descriptor::Table(table) = &mut descriptor {
             table.version += 1;
             table.lock = None;
+            table.prune_comments();
         }
         ddl.writer.put(&handle.transaction, descriptor).await
     }

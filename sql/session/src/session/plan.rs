@@ -209,6 +209,7 @@ impl Planned {
                         | StatementKind::ConfigureZone { .. }
                         | StatementKind::Table(_)
                         | StatementKind::Type(_)
+                        | StatementKind::Object(_)
                         | StatementKind::PartitionBy { .. }
                 ) =>
             {

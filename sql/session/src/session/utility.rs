@@ -58,6 +58,7 @@ impl Session {
                 self.check_kept_literals(statement)?;
                 Box::pin(self.run_type_statement(about_type)).await
             }
+            StatementKind::Object(about_object) => Box::pin(self.run_object_statement(about_object)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,

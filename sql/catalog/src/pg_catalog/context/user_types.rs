@@ -14,14 +14,6 @@ impl Context {
         format!("{}.{}", quote_identifier(schema), quote_identifier(&ty.name))
     }
 
-    /// A kept expression as the session would write it: the types that the search path shows stand without their schemas.
-    pub fn shown_expression(&self, expression: &str) -> String {
-        let visible = self.types().filter(|ty| expression.contains(&ty.name) && self.is_type_visible(ty));
-        visible.fold(expression.to_owned(), |text, ty| {
-            text.replace(&format!("::{}", self.type_qualified_name(ty)), &format!("::{}", quote_identifier(&ty.name)))
-        })
-    }
-
     pub(in crate::pg_catalog) fn types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
         self.catalog.types().filter(|ty| self.is_own_schema(ty.schema_id))
     }

@@ -3,10 +3,10 @@
 use sql_types::{Datum, PgType};
 
 use super::{Definition, oid_argument, optional, relation_argument, strict};
+use crate::TablePart;
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::Relation;
-use crate::pg_catalog::define::view_definition;
-use crate::pg_catalog::rows::{Signature, function_signature};
+use crate::pg_catalog::rows::{Signature, comment_on, function_signature};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition { name: "format_type", result: PgType::Text, arguments: (2, 2), takes_null: true, compute: format_type },
@@ -29,7 +29,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         optional(signature(arguments).map(|signature| signature.arguments))
     }),
     strict("pg_get_viewdef", PgType::Text, (1, 2), |context, arguments| {
-        optional(relation_argument(context, arguments, 0).and_then(|oid| view_definition(context.catalog.table(oid)?)))
+        optional(
+            relation_argument(context, arguments, 0)
+                .and_then(|oid| context.view_definition(context.catalog.table(oid)?)),
+        )
     }),
     // There are no triggers, rules, partitions, extended statistics or functions of users'.
     strict("pg_get_triggerdef", PgType::Text, (1, 2), super::null),
@@ -41,12 +44,20 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_partition_constraintdef", PgType::Text, (1, 1), super::null),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), super::null),
     strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), super::null),
-    // Comments are not kept.
-    strict("obj_description", PgType::Text, (1, 2), super::null),
-    strict("col_description", PgType::Text, (2, 2), super::null),
-    strict("shobj_description", PgType::Text, (2, 2), super::null),
-    strict("pg_sequence_last_value", PgType::Int8, (1, 1), super::null),
+    strict("obj_description", PgType::Text, (1, 2), object_description),
+    strict("shobj_description", PgType::Text, (2, 2), object_description),
+    strict("col_description", PgType::Text, (2, 2), |context, arguments| {
+        let table = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid));
+        let part = oid_argument(arguments, 1).map(|id| if id == 0 { TablePart::Whole } else { TablePart::Column(id) });
+        optional(table.zip(part).and_then(|(table, part)| table.comment(part)))
+    }),
 ];
+
+/// The comment on the object of an OID, in the system table that is named, if one is.
+fn object_description(context: &Context, arguments: &[Datum]) -> Datum {
+    let class = arguments.get(1).and_then(Datum::as_str);
+    optional(oid_argument(arguments, 0).and_then(|oid| comment_on(context, class, oid)))
+}
 
 fn signature(arguments: &[Datum]) -> Option<&'static Signature> {
     oid_argument(arguments, 0).and_then(function_signature)

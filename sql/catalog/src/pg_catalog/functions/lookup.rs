@@ -100,9 +100,7 @@ fn visible(_: &Context, _: &[Datum]) -> Datum {
 fn serial_sequence(context: &Context, arguments: &[Datum]) -> Datum {
     let found = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid)).and_then(|table| {
         let column = table.column(arguments[1].as_str()?)?;
-        let owns = |owned: Option<(u32, u32)>| owned == Some((table.id, column.id));
-        let by_owner = context.sequences().find(|sequence| owns(sequence.owned_by));
-        let sequence = by_owner.or_else(|| context.catalog.sequence(column.sequence_id?))?;
+        let sequence = context.catalog.owned_sequences(table.id, Some(column.id)).next()?;
         Some(context.qualified_name(&crate::pg_catalog::context::Relation::Sequence(sequence.clone())))
     });
     optional(found)

@@ -197,8 +197,13 @@ pub(in crate::pg_catalog) fn shown_default(context: &Context, ty: PgType, defaul
             .is_some_and(|inner| !inner.replace("''", "").contains('\''))
     };
     let is_negative = default.strip_prefix('-').is_some_and(|number| number.trim().parse::<f64>().is_ok());
-    if is_literal(default) || default.eq_ignore_ascii_case("null") {
-        format!("{default}::{}", ty())
+    // As it comes back from a dump.
+    let uncast = default
+        .rsplit_once("::")
+        .filter(|(_, cast)| cast.eq_ignore_ascii_case(&ty()))
+        .map_or(default, |(value, _)| value);
+    if is_literal(uncast) || uncast.eq_ignore_ascii_case("null") {
+        format!("{uncast}::{}", ty())
     } else if is_negative {
         format!("'{default}'::{}", ty())
     } else {
@@ -207,6 +212,6 @@ pub(in crate::pg_catalog) fn shown_default(context: &Context, ty: PgType, defaul
 }
 
 /// The OID of a column's default: made of the table's and the column's, apart from all OIDs given to objects.
-fn default_id(table_id: u32, column_id: u32) -> u32 {
+pub(super) fn default_id(table_id: u32, column_id: u32) -> u32 {
     0x8000_0000 | (table_id.wrapping_mul(1 << 11) & 0x7fff_f800) | (column_id & 0x7ff)
 }

@@ -15,11 +15,14 @@ pub(super) const UTF8: i32 = 6;
 const DEFAULT_TABLESPACE: u32 = 1663;
 
 pub(super) fn pg_namespace(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["oid", "nspname", "nspowner"]);
-    rows.push([oid(PG_CATALOG_OID), text("pg_catalog"), oid(SUPERUSER_OID)]);
-    rows.push([oid(INFORMATION_SCHEMA_OID), text("information_schema"), oid(SUPERUSER_OID)]);
+    let mut rows = Rows::new(table, ["oid", "nspname", "nspowner", "nspacl"]);
+    rows.push([oid(PG_CATALOG_OID), text("pg_catalog"), oid(SUPERUSER_OID), Datum::Null]);
+    rows.push([oid(INFORMATION_SCHEMA_OID), text("information_schema"), oid(SUPERUSER_OID), Datum::Null]);
     for schema in context.schemas() {
-        rows.push([oid(schema.id), text(schema.name.as_str()), oid(owner_id(&schema.owner))]);
+        // Everybody may use `public`. pg_dump would write a REVOKE for a list that says less.
+        let granted = [format!("{0}=UC/{0}", schema.owner), format!("=U/{}", schema.owner)].map(text);
+        let granted = if schema.name == "public" { Datum::array(PgType::Text, granted.into()) } else { Datum::Null };
+        rows.push([oid(schema.id), text(schema.name.as_str()), oid(owner_id(&schema.owner)), granted]);
     }
     rows.finish()
 }

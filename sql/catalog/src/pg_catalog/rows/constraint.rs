@@ -1,17 +1,12 @@
-//! Constraints, and what depends on what.
+//! Constraints.
 
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::super::context::{attribute_number, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable};
-use super::{Rows, TRUE, char, int2, int4, oid, optional, text};
+use super::{Rows, TRUE, char, int2, oid, optional, text};
 use crate::Deferrability;
-
-/// `pg_class`'s own OID.
-const PG_CLASS: u32 = 1259;
-/// `pg_constraint`'s own OID.
-const PG_CONSTRAINT: u32 = 2606;
 
 /// The columns of `pg_constraint` that there is something to say in.
 const TOLD: [&str; 18] = [
@@ -90,43 +85,4 @@ pub(super) fn mentions(expression: &str, column: &str) -> bool {
         let after = expression[at + found.len()..].chars().next();
         !before.is_some_and(word) && !after.is_some_and(word)
     })
-}
-
-/// Sequences depend on the columns they belong to, indexes on their constraints or columns.
-pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows =
-        Rows::new(table, ["classid", "objid", "objsubid", "refclassid", "refobjid", "refobjsubid", "deptype"]);
-    let mut push = |object: (u32, u32), on: (u32, u32, usize), kind: char| {
-        rows.push([oid(object.0), oid(object.1), int4(0), oid(on.0), oid(on.1), int4(on.2), char(kind)]);
-    };
-    for sequence in context.sequences() {
-        let Some((table_id, column_id)) = sequence.owned_by else { continue };
-        let column = context.catalog.table(table_id).and_then(|table| table.column_by_id(column_id));
-        let identity = column.is_some_and(|column| column.identity.is_some());
-        let kind = if identity { 'i' } else { 'a' };
-        push((PG_CLASS, sequence.id), (PG_CLASS, table_id, column_id as usize), kind);
-    }
-    for user in context.tables() {
-        for index in shown_indexes(user) {
-            let is_constraint = index.constraint || index.id == user.primary.id;
-            let dependent = if is_constraint { PG_CONSTRAINT } else { PG_CLASS };
-            if is_constraint {
-                push((PG_CLASS, index.id), (PG_CONSTRAINT, index.id, 0), 'i');
-            }
-            for column in index_columns(user, index) {
-                push((dependent, index.id), (PG_CLASS, user.id, attribute_number(column)), 'a');
-            }
-        }
-        for check in &user.checks {
-            push((PG_CONSTRAINT, check.id), (PG_CLASS, user.id, 0), 'a');
-        }
-        for key in &user.foreign_keys {
-            push((PG_CONSTRAINT, key.id), (PG_CLASS, key.referenced_index, 0), 'n');
-            for (own, referenced) in key.columns.iter().zip(&key.referenced_columns) {
-                push((PG_CONSTRAINT, key.id), (PG_CLASS, user.id, *own as usize), 'a');
-                push((PG_CONSTRAINT, key.id), (PG_CLASS, key.referenced_table, *referenced as usize), 'n');
-            }
-        }
-    }
-    rows.finish()
 }

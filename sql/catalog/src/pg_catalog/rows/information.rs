@@ -8,7 +8,6 @@ use sql_context::Row;
 use sql_types::{Datum, format_type};
 
 use super::super::context::shown_columns;
-use super::super::define::view_definition;
 use super::super::{Context, ROLES, SystemTable, layout};
 use super::{Maker, Rows, optional, text};
 use crate::Table;
@@ -96,7 +95,7 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
         push(text(system.schema), system.name, None);
     }
     for view in context.tables().filter(|table| table.is_plain_view()) {
-        push(schema(context, view.schema_id), &view.name, view_definition(view));
+        push(schema(context, view.schema_id), &view.name, context.view_definition(view));
     }
     rows.finish()
 }

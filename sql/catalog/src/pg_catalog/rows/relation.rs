@@ -6,9 +6,8 @@ use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::super::context::{owner_id, shown_columns, shown_indexes, system_schema_id};
-use super::super::define::view_definition;
 use super::super::{Context, SUPERUSER_OID, SystemTable, layout};
-use super::{FALSE, Rows, char, int2, oid, optional, text};
+use super::{FALSE, Rows, TRUE, char, int2, oid, optional, text};
 use crate::{FIRST_INDEX_ID, Table};
 
 /// The access method of tables.
@@ -201,7 +200,7 @@ pub(super) fn pg_views(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["schemaname", "viewname", "viewowner", "definition"]);
     for view in context.tables().filter(|table| table.is_plain_view()) {
         let schema = optional(context.schema_name_of(view.schema_id));
-        rows.push([schema, text(&*view.name), text(&*view.owner), optional(view_definition(view))]);
+        rows.push([schema, text(&*view.name), text(&*view.owner), optional(context.view_definition(view))]);
     }
     rows.finish()
 }
@@ -217,8 +216,17 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
             text(&*user.owner),
             Datum::Bool(!user.indexes.is_empty()),
             Datum::Bool(view.is_populated),
-            optional(view_definition(user)),
+            optional(context.view_definition(user)),
         ]);
+    }
+    rows.finish()
+}
+
+/// PostgreSQL keeps the query of a view as a rule, which has the view's OID here. There are no other rules.
+pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead"]);
+    for view in context.tables().filter(|table| table.view.is_some()) {
+        rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE]);
     }
     rows.finish()
 }

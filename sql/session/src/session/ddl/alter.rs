@@ -5,23 +5,26 @@
 
 mod column;
 mod constraint;
+mod identity;
 
 use std::sync::Arc;
 
 use sql_bind::{find_relation, name_parts, normalize};
-use sql_catalog::Table;
+use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
-use sql_parser::{Statement, TableChange};
+use sql_parser::{IdentityChange, SequenceChange, Statement, TableChange};
 use sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation as Operation, DropBehavior, ObjectName, ObjectType,
     RenameTableNameKind,
 };
 
+pub(super) use constraint::named as constraint_named;
+
 use super::create::storage_parameters;
 use super::index_definition::IndexDefinition;
 use super::kept::renamed;
-use super::{exists_already, role_named};
+use super::{exists_already, resolve};
 use crate::session::{Outcome, Session, done};
 
 /// When a change is made.
@@ -43,6 +46,12 @@ impl Session {
         changes: &[TableChange],
     ) -> Result<Outcome, SqlError> {
         let (parts, tag) = (name_parts(name)?, format!("ALTER {kind}"));
+        let (_, catalog, view) = self.ddl();
+        if let (ObjectType::Table, Some(change)) = (kind, as_sequence_change(changes))
+            && let Ok((Some(RelationRef::Sequence(_)), _)) = resolve(&catalog, &view, name)
+        {
+            return self.alter_sequence(name, if_exists, &change).await.and(done(tag));
+        }
         let found = match self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await {
             Err(error) if if_exists && error.code == code::UNDEFINED_TABLE => {
                 self.notice(format!("relation \"{}\" does not exist, skipping", parts.join(".")));
@@ -58,6 +67,9 @@ impl Session {
                 first if pass_of(first) == Pass::Type => self.alter_types(statement, &table, changes).await?,
                 TableChange::AddExclusion(exclusion) => {
                     self.add_index(statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
+                }
+                TableChange::Identity(column, change) => {
+                    self.alter_identity(statement, &table, &normalize(column), change).await?
                 }
                 TableChange::Sql(operation) => self.alter_once(statement, table, operation).await?,
             };
@@ -129,18 +141,39 @@ impl Session {
 
     async fn set_owner(&mut self, table: &Arc<Table>, owner: &ast::Owner) -> Result<Arc<Table>, SqlError> {
         let mut descriptor = table.descriptor().clone();
-        descriptor.owner = match owner {
-            ast::Owner::Ident(role) => role_named(role)?,
-            _ => self.view().user.clone(),
-        };
+        descriptor.owner = self.new_owner(owner)?;
+        for sequence in self.context().catalog.owned_sequences(table.id, None) {
+            let owner = descriptor.owner.clone();
+            self.put_descriptor(Descriptor::Sequence(SequenceDescriptor {
+                owner,
+                ..SequenceDescriptor::clone(sequence)
+            }))
+            .await?;
+        }
         self.put_table(descriptor).await
+    }
+}
+
+/// The change of a sequence that ALTER TABLE can make, if that is what these are.
+fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
+    match changes {
+        [TableChange::Sql(Operation::OwnerTo { new_owner })] => Some(SequenceChange::SetOwner(new_owner.clone())),
+        [TableChange::Sql(Operation::RenameTable { table_name: RenameTableNameKind::To(name) })] => {
+            name.0.last()?.as_ident().cloned().map(SequenceChange::Rename)
+        }
+        _ => None,
     }
 }
 
 fn pass_of(change: &TableChange) -> Pass {
     use AlterColumnOperation::{DropDefault, DropNotNull, SetDataType};
     use ast::TableConstraint::{PrimaryKey, Unique};
-    let TableChange::Sql(operation) = change else { return Pass::Key };
+    let operation = match change {
+        TableChange::Sql(operation) => operation,
+        TableChange::AddExclusion(_) => return Pass::Key,
+        TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
+        TableChange::Identity(..) => return Pass::Rest,
+    };
     match operation {
         Operation::DropColumn { .. } | Operation::DropConstraint { .. } => Pass::Drop,
         Operation::AlterColumn { op: DropDefault | DropNotNull, .. } => Pass::Drop,

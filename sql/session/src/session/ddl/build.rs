@@ -8,21 +8,21 @@ use std::sync::Arc;
 use sql_bind::{Binder, Clause, check_collation, find_type, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, Identity, IndexColumn, IndexDescriptor,
+    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, IndexColumn, IndexDescriptor,
     SequenceDescriptor, TableDescriptor,
 };
-use sql_context::names::{generated_name, is_temporary_schema, quote_identifier};
+use sql_context::names::generated_name;
 use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
 use sql_parser::{Statement, TableElement, parse_expression};
 use sql_types::{PgType, Type};
-use sqlparser::ast::{self, ColumnOption, DataType, Expr, GeneratedAs, TableConstraint};
+use sqlparser::ast::{self, ColumnOption, DataType, Expr, TableConstraint};
 
 use super::free_name;
 use super::index_definition::{Element, IndexDefinition, refuse_unenforced};
-use super::kept::{as_condition, bare_draft, draft, for_each_part, functions, kept};
-use super::sequence::sequence_of_column;
+use super::kept::{as_condition, bare_draft, draft, for_each_part, functions, kept, without_parentheses};
+use super::sequence::{identity_of, sequence_of_column};
 use super::user_type::{check_indexable, is_pseudo_type};
 use crate::session::Session;
 
@@ -116,13 +116,9 @@ impl TableBuilder<'_> {
         let name = name_of_column(&definition.name)?;
         if let Some(ty) = serial_type(&definition.data_type) {
             self.add_plain_column(&name, &ty.into())?.nullable = false;
-            let sequence = self.add_sequence(&name, ty, &[]).await?;
-            // Not every search path leads to another schema than the one that all have.
-            let schema = self.context.catalog.schema_by_id(self.table.schema_id).map(|schema| &*schema.name);
-            let schema = schema.filter(|name| *name != "public" && !is_temporary_schema(name));
-            let schema = schema.map(|name| quote_identifier(name) + ".").unwrap_or_default();
-            self.column_mut(&name)?.default =
-                Some(format!("nextval('{schema}{}'::regclass)", quote_identifier(&sequence)));
+            let sequence = self.add_sequence(&name, None, ty, &[]).await?;
+            let sequence = self.context.name_in_schema(self.table.schema_id, &sequence).replace('\'', "''");
+            self.column_mut(&name)?.default = Some(format!("nextval('{sequence}'::regclass)"));
         } else {
             self.add_plain_column(
                 &name,
@@ -161,15 +157,13 @@ impl TableBuilder<'_> {
                 self.foreign_keys.push(ast::ForeignKeyConstraint { name: option.name.clone(), ..key.clone() });
             }
             ColumnOption::Generated { generation_expr: Some(expr), .. } => {
-                self.column_mut(column)?.generated = Some(kept(expr)?)
+                self.column_mut(column)?.generated = Some(kept(without_parentheses(expr))?)
             }
             ColumnOption::Generated { generated_as, sequence_options, .. } => {
-                let identity =
-                    if *generated_as == GeneratedAs::Always { Identity::Always } else { Identity::ByDefault };
                 let ty = self.column_mut(column)?.full_type().declared();
-                self.add_sequence(column, ty, sequence_options.as_deref().unwrap_or_default()).await?;
+                self.add_sequence(column, None, ty, sequence_options.as_deref().unwrap_or_default()).await?;
                 let place = self.column_mut(column)?;
-                (place.identity, place.nullable) = (Some(identity), false);
+                (place.identity, place.nullable) = (Some(identity_of(*generated_as)), false);
             }
             ColumnOption::Collation(collation) => check_collation(collation)?,
             other => return Err(SqlError::unsupported(other)),
@@ -325,17 +319,24 @@ impl TableBuilder<'_> {
         let column = named.first().filter(|_| named.len() == 1).map_or("", String::as_str);
         let name = constraint_name(&self.table, name, column, "check")?;
         let id = self.manager.allocate_id().await?;
-        self.table.checks.push(CheckDescriptor { id, name, expression: kept(expr)?, not_valid: false });
+        self.table.checks.push(CheckDescriptor {
+            id,
+            name,
+            expression: kept(without_parentheses(expr))?,
+            not_valid: false,
+        });
         Ok(())
     }
 
-    async fn add_sequence(
+    /// Gives a column a sequence, which gets a name unless one is given. Answers the name.
+    pub async fn add_sequence(
         &mut self,
         column: &str,
+        name: Option<String>,
         ty: PgType,
         options: &[ast::SequenceOptions],
     ) -> Result<String, SqlError> {
-        let name = self.relation_name(None, column, "seq")?;
+        let name = self.relation_name(name, column, "seq")?;
         let id = self.manager.allocate_id().await?;
         let column_id = self.column_mut(column)?.id;
         let sequence = sequence_of_column(id, &self.table, column_id, &name, ty, options)?;

@@ -65,7 +65,7 @@ pub(super) fn of_sequence(context: &Context, id: u32) -> Vec<Dependent> {
         sequence.name.to_lowercase().split(['"', '\'']).max_by_key(|word| word.len()).unwrap_or_default().to_owned();
     let spells = |text: &String| text.to_lowercase().contains(&word);
     let draws = |column: &&ColumnDescriptor| {
-        let mut draws = column.sequence_id == Some(id);
+        let mut draws = column.identity.and(column.sequence_id) == Some(id);
         if column.default.as_ref().is_some_and(spells)
             && let Ok(default) = default_of(column, &context.catalog, &context.session)
         {
@@ -98,20 +98,16 @@ pub(super) fn of_relation(context: &Context, table: &Table) -> Vec<Dependent> {
     let (catalog, on) = (&context.catalog, format!("{} {}", table.kind(), table.name));
     let mut all = foreign_keys(catalog, table, &on, |_| true);
     all.extend(views(catalog, table, None, &on));
-    all.extend(owned_sequences(catalog, table.id).flat_map(|id| of_sequence(context, id)));
+    all.extend(catalog.owned_sequences(table.id, None).flat_map(|owned| of_sequence(context, owned.id)));
     all.retain(|dependent| dependent.table != table.id);
     all
 }
 
-/// All else that depends on the sequence that goes with a column.
+/// All else that depends on the sequences that go with a column.
 pub(super) fn of_counter(context: &Context, table: &Table, column: &ColumnDescriptor) -> Vec<Dependent> {
-    let all = column.sequence_id.into_iter().flat_map(|id| of_sequence(context, id));
+    let all =
+        context.catalog.owned_sequences(table.id, Some(column.id)).flat_map(|owned| of_sequence(context, owned.id));
     all.filter(|dependent| (dependent.table, &dependent.part) != (table.id, &Part::Default(column.id))).collect()
-}
-
-fn owned_sequences(catalog: &Catalog, table: u32) -> impl Iterator<Item = u32> {
-    let owned = catalog.sequences().filter(move |sequence| sequence.owned_by.is_some_and(|(owner, _)| owner == table));
-    owned.map(|sequence| sequence.id)
 }
 
 /// 2BP01 for dropping `what`, with what depends on it.
@@ -159,8 +155,8 @@ impl Session {
                 todo.extend((dependent.part == Part::Whole).then_some(dependent.table));
                 self.drop_part(&dependent).await?;
             }
-            for sequence in Vec::from_iter(owned_sequences(&context.catalog, id)) {
-                self.delete_descriptor(sequence).await?;
+            for sequence in context.catalog.owned_sequences(id, None) {
+                self.delete_descriptor(sequence.id).await?;
             }
             for index in table.all_indexes().filter(|_| !table.is_plain_view()) {
                 self.mark_stale(id, index.index_id);

@@ -129,12 +129,17 @@ pub(super) fn for_each_part(expr: &mut Expr, mut visit: impl FnMut(&mut Expr)) {
     });
 }
 
+/// An expression without those around all of it. Whoever shows it adds some, so that each dump and restore would add a pair.
+pub(super) fn without_parentheses(mut expr: &Expr) -> &Expr {
+    while let Expr::Nested(inner) = expr {
+        expr = inner;
+    }
+    expr
+}
+
 /// A condition that is of the type boolean wherever it is bound: a bare NULL or string would be taken for text.
 pub(super) fn as_condition(condition: &Expr) -> Expr {
-    let mut bare = condition;
-    while let Expr::Nested(inner) = bare {
-        bare = inner;
-    }
+    let bare = without_parentheses(condition);
     match bare {
         Expr::Value(literal) if !matches!(literal.value, ast::Value::Boolean(_) | ast::Value::Number(..)) => {
             Expr::Cast {

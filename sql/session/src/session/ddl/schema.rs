@@ -1,4 +1,4 @@
-//! CREATE SCHEMA, CREATE DATABASE.
+//! CREATE SCHEMA, ALTER SCHEMA, CREATE DATABASE.
 
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, SchemaDescriptor};
@@ -35,9 +35,32 @@ impl Session {
         }
         let id = self.shared.manager.allocate_id().await?;
         let owner = owner.unwrap_or_else(|| view.user.clone());
-        let schema = SchemaDescriptor { id, database_id: view.database_id, name, owner };
+        let schema = SchemaDescriptor { id, database_id: view.database_id, name, owner, comment: None };
         self.put_descriptor(Descriptor::Schema(schema)).await?;
         done("CREATE SCHEMA")
+    }
+
+    /// The schema of a name, for a statement that is about to change it.
+    pub(super) async fn schema_to_change(&mut self, name: &ast::Ident) -> Result<SchemaDescriptor, SqlError> {
+        self.begin_ddl().await?;
+        let ((_, catalog, view), name) = (self.ddl(), normalize(name));
+        match catalog.schema(view.database_id, &name) {
+            Some(schema) => Ok(SchemaDescriptor::clone(schema)),
+            None if matches!(&*name, "pg_catalog" | "information_schema") => {
+                Err(SqlError::unsupported("changing a system schema"))
+            }
+            None => Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"))),
+        }
+    }
+
+    pub(super) async fn set_schema_owner(
+        &mut self,
+        name: &ast::Ident,
+        owner: &ast::Owner,
+    ) -> Result<Outcome, SqlError> {
+        let (schema, owner) = (self.schema_to_change(name).await?, self.new_owner(owner)?);
+        self.put_descriptor(Descriptor::Schema(SchemaDescriptor { owner, ..schema })).await?;
+        done("ALTER SCHEMA")
     }
 
     pub(super) async fn create_database(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
@@ -57,10 +80,9 @@ impl Session {
         let id = self.shared.manager.allocate_id().await?;
         let public = self.shared.manager.allocate_id().await?;
         self.begin_ddl_of(CatalogPart::Database(id)).await?;
-        let owner = view.user.clone();
-        let database = DatabaseDescriptor { id, name, owner: owner.clone(), zone: Default::default() };
+        let database = DatabaseDescriptor::new(id, &name, &view.user);
+        let schema = database.public_schema(public);
         self.put_descriptor(Descriptor::Database(database)).await?;
-        let schema = SchemaDescriptor { id: public, database_id: id, name: "public".into(), owner };
         self.put_descriptor(Descriptor::Schema(schema)).await?;
         done("CREATE DATABASE")
     }

@@ -1,12 +1,13 @@
-//! CREATE SEQUENCE, and the sequences of serial and identity columns.
+//! CREATE SEQUENCE, ALTER SEQUENCE, and the sequences of serial and identity columns.
 
-use sql_bind::name_parts;
-use sql_catalog::{Descriptor, SequenceDescriptor, TableDescriptor};
+use sql_bind::{name_parts, normalize};
+use sql_catalog::{Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
 use sql_error::{SqlError, code};
+use sql_parser::{SequenceChange, SequenceClauses};
 use sql_types::{PgType, from_sqlparser};
-use sqlparser::ast::{self, Expr, SequenceOptions};
+use sqlparser::ast::{self, Expr, GeneratedAs, SequenceOptions};
 
-use super::exists_already;
+use super::{dependents, exists_already, resolve};
 use crate::session::{Outcome, Session, done};
 
 impl Session {
@@ -30,26 +31,140 @@ impl Session {
             None => PgType::Int8,
         };
         let id = self.shared.manager.allocate_id().await?;
-        let mut sequence = with_options(plain(id, schema_id, &name, &view.user, ty)?, sequence_options)?;
+        let mut sequence = with_options(plain(id, schema_id, &name, &view.user, ty)?, sequence_options, true)?;
         if let Some(owner) = owned_by {
-            sequence.owned_by = owner_of(&catalog, &view, owner)?;
+            sequence.owned_by = owner_of(&catalog, &view, owner, schema_id)?;
         }
         self.put_descriptor(Descriptor::Sequence(sequence)).await?;
         done("CREATE SEQUENCE")
     }
+
+    /// The sequence of a name, for a statement that is about to change it.
+    pub(super) async fn sequence_to_change(&mut self, name: &ast::ObjectName) -> Result<SequenceDescriptor, SqlError> {
+        self.begin_ddl().await?;
+        let (_, catalog, view) = self.ddl();
+        match resolve(&catalog, &view, name)? {
+            (Some(RelationRef::Sequence(id)), _) if let Some(found) = catalog.sequence(id) => {
+                Ok(SequenceDescriptor::clone(found))
+            }
+            (Some(_), name) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence"))),
+            (None, name) => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))),
+        }
+    }
+
+    pub(super) async fn alter_sequence(
+        &mut self,
+        name: &ast::ObjectName,
+        if_exists: bool,
+        change: &SequenceChange,
+    ) -> Result<Outcome, SqlError> {
+        let mut sequence = match self.sequence_to_change(name).await {
+            Err(error) if if_exists && error.code == code::UNDEFINED_TABLE => {
+                self.notice(format!("{}, skipping", error.message));
+                return done("ALTER SEQUENCE");
+            }
+            found => found?,
+        };
+        match change {
+            SequenceChange::Clauses(clauses) => sequence = self.altered(sequence, clauses).await?,
+            SequenceChange::SetOwner(owner) => sequence.owner = self.new_owner(owner)?,
+            SequenceChange::Rename(name) => {
+                sequence.name = normalize(name);
+                self.follow_new_name(&sequence).await?;
+            }
+        }
+        self.put_descriptor(Descriptor::Sequence(sequence)).await?;
+        done("ALTER SEQUENCE")
+    }
+
+    /// Has the defaults that name a sequence call it what it is about to be called.
+    async fn follow_new_name(&mut self, sequence: &SequenceDescriptor) -> Result<(), SqlError> {
+        let context = self.context();
+        if context.catalog.relation(sequence.schema_id, &sequence.name).is_some() {
+            return Err(exists_already(&sequence.name));
+        }
+        let names_it = |text: &String| context.named_relations(text).iter().any(|(_, id)| *id == sequence.id);
+        let refusal = |what| Err(SqlError::unsupported(format!("renaming a sequence that {what} depends on")));
+        if context.catalog.types().filter_map(|ty| ty.domain()?.default.as_ref()).any(names_it) {
+            return refusal("a domain");
+        }
+        for dependent in dependents::of_sequence(&context, sequence.id) {
+            let mut table = self.table_to_change_by_id(dependent.table).await?.descriptor().clone();
+            if table.view.is_some() {
+                return refusal("a view");
+            }
+            for default in table.columns.iter_mut().filter_map(|column| column.default.as_mut()) {
+                *default = context.qualify_relations(default, Some((sequence.id, &sequence.name)));
+            }
+            self.put_table(table).await?;
+        }
+        Ok(())
+    }
+
+    /// What the clauses of ALTER make of a sequence.
+    pub(super) async fn altered(
+        &mut self,
+        old: SequenceDescriptor,
+        clauses: &SequenceClauses,
+    ) -> Result<SequenceDescriptor, SqlError> {
+        let ((_, catalog, view), counter) = (self.ddl(), old.counter());
+        let ty = clauses.data_type.as_ref().map(from_sqlparser).transpose()?.map_or(old.ty, |(ty, _)| ty);
+        let mut new = with_options(retyped(&old, ty)?, &clauses.options, false)?;
+        if let Some(owner) = &clauses.owned_by {
+            let column = old.owned_by.and_then(|(table, column)| catalog.table(table)?.column_by_id(column));
+            if column.is_some_and(|column| column.identity.and(column.sequence_id) == Some(old.id)) {
+                return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot change ownership of identity sequence"));
+            }
+            new.owned_by = owner_of(&catalog, &view, owner, old.schema_id)?;
+        }
+        let (value, is_called) = match &clauses.restart {
+            Some(value) => (value.as_ref().map_or(Ok(new.start), integer)?, false),
+            None => self.sequences.state(&old).await?,
+        };
+        check_within("RESTART", value, &new)?;
+        // Where one that cycles stands follows from its bounds and its increment.
+        let has_other_rounds =
+            old.cycle && (old.min, old.max, old.increment, true) != (new.min, new.max, new.increment, new.cycle);
+        let is_multiple =
+            new.increment.checked_rem(counter.step) == Some(0) && new.increment.signum() == counter.step.signum();
+        if clauses.restart.is_some() || (!is_called && (has_other_rounds || new.increment != old.increment)) {
+            new.restart(self.shared.manager.allocate_id().await?, value);
+        } else if is_multiple && !has_other_rounds {
+            new.altered_counter = Some(counter);
+        } else {
+            return Err(SqlError::unsupported("this change of a sequence that is in use, without RESTART,").hint(format!(
+                "Without RESTART its increment can become a multiple of {}, unless it cycles. Its last value is {value}.", counter.step
+            )));
+        }
+        Ok(new)
+    }
+}
+
+pub(super) fn identity_of(when: GeneratedAs) -> Identity {
+    if when == GeneratedAs::Always { Identity::Always } else { Identity::ByDefault }
 }
 
 fn owner_of(
     catalog: &sql_catalog::Catalog,
     view: &sql_context::SessionView,
     owner: &ast::ObjectName,
+    schema_id: u32,
 ) -> Result<Option<(u32, u32)>, SqlError> {
     let mut parts = name_parts(owner)?;
     let Some(column) = parts.pop() else { return Ok(None) };
     if parts.is_empty() && column == "none" {
         return Ok(None);
     }
+    if parts.is_empty() {
+        return Err(SqlError::syntax("invalid OWNED BY option").hint("Specify OWNED BY table.column or OWNED BY NONE."));
+    }
     let table = sql_bind::find_table(catalog, view, &parts)?;
+    if table.schema_id != schema_id {
+        return Err(SqlError::new(
+            code::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "sequence must be in same schema as table it is linked to",
+        ));
+    }
     let column = table.column(&column).ok_or_else(|| {
         SqlError::new(
             code::UNDEFINED_COLUMN,
@@ -68,12 +183,12 @@ pub(super) fn sequence_of_column(
     ty: PgType,
     options: &[SequenceOptions],
 ) -> Result<SequenceDescriptor, SqlError> {
-    let mut sequence = with_options(plain(id, table.schema_id, name, &table.owner, ty)?, options)?;
+    let mut sequence = with_options(plain(id, table.schema_id, name, &table.owner, ty)?, options, true)?;
     sequence.owned_by = Some((table.id, column_id));
     Ok(sequence)
 }
 
-/// The sequence of an identity column whose type changes. A bound that was its old type's is the new one's.
+/// A sequence whose type changes. A bound that was its old type's is the new one's.
 pub(super) fn retyped(sequence: &SequenceDescriptor, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
     let (old, new) = (largest(sequence.ty)?, largest(ty)?);
     let min = if sequence.min == -old - 1 { -new - 1 } else { sequence.min };
@@ -108,43 +223,66 @@ fn plain(id: u32, schema_id: u32, name: &str, owner: &str, ty: PgType) -> Result
         cycle: false,
         cache: 0,
         owned_by: None,
+        altered_counter: None,
+        comment: None,
     })
 }
 
-/// Takes in the options of CREATE SEQUENCE.
-fn with_options(mut sequence: SequenceDescriptor, options: &[SequenceOptions]) -> Result<SequenceDescriptor, SqlError> {
-    let (mut start, mut min, mut max) = (None, None, None);
+/// Takes in the options of CREATE or ALTER. What they do not say of a new sequence follows from its increment.
+fn with_options(
+    mut sequence: SequenceDescriptor,
+    options: &[SequenceOptions],
+    is_new: bool,
+) -> Result<SequenceDescriptor, SqlError> {
+    let [mut start, mut min, mut max] =
+        [sequence.start, sequence.min, sequence.max].map(|old| (!is_new).then_some(old));
     for option in options {
         match option {
             SequenceOptions::IncrementBy(value, _) => sequence.increment = integer(value)?,
             SequenceOptions::MinValue(value) => min = value.as_ref().map(integer).transpose()?,
             SequenceOptions::MaxValue(value) => max = value.as_ref().map(integer).transpose()?,
             SequenceOptions::StartWith(value, _) => start = Some(integer(value)?),
-            SequenceOptions::Cache(value) => sequence.cache = integer(value)?,
+            SequenceOptions::Cache(value) => match integer(value)? {
+                cache @ 1.. => sequence.cache = cache,
+                cache => return Err(invalid(format!("CACHE ({cache}) must be greater than zero"))),
+            },
             SequenceOptions::Cycle(no) => sequence.cycle = !no,
         }
     }
-    let invalid = |message: String| SqlError::new(code::INVALID_PARAMETER_VALUE, message);
     if sequence.increment == 0 {
         return Err(invalid("INCREMENT must not be zero".into()));
     }
-    let largest = sequence.max;
+    let largest = largest(sequence.ty)?;
     let (default_min, default_max) = if sequence.increment > 0 { (1, largest) } else { (-largest - 1, -1) };
-    sequence.min = min.unwrap_or(default_min);
-    sequence.max = max.unwrap_or(default_max);
+    (sequence.min, sequence.max) = (min.unwrap_or(default_min), max.unwrap_or(default_max));
+    for (name, bound) in [("MAXVALUE", sequence.max), ("MINVALUE", sequence.min)] {
+        if !(-largest - 1..=largest).contains(&bound) {
+            return Err(invalid(format!("{name} ({bound}) is out of range for sequence data type {}", sequence.ty)));
+        }
+    }
     if sequence.min >= sequence.max {
         return Err(invalid(format!("MINVALUE ({}) must be less than MAXVALUE ({})", sequence.min, sequence.max)));
     }
     sequence.start = start.unwrap_or(if sequence.increment > 0 { sequence.min } else { sequence.max });
-    if sequence.start < sequence.min || sequence.start > sequence.max {
-        return Err(invalid(format!("START value ({}) is out of bounds", sequence.start)));
+    check_within("START", sequence.start, &sequence).map(|()| sequence)
+}
+
+fn check_within(
+    what: &str,
+    value: i64,
+    SequenceDescriptor { min, max, .. }: &SequenceDescriptor,
+) -> Result<(), SqlError> {
+    match value {
+        _ if value < *min => Err(invalid(format!("{what} value ({value}) cannot be less than MINVALUE ({min})"))),
+        _ if value > *max => Err(invalid(format!("{what} value ({value}) cannot be greater than MAXVALUE ({max})"))),
+        _ => Ok(()),
     }
-    Ok(sequence)
+}
+
+fn invalid(message: String) -> SqlError {
+    SqlError::new(code::INVALID_PARAMETER_VALUE, message)
 }
 
 fn integer(value: &Expr) -> Result<i64, SqlError> {
-    value
-        .to_string()
-        .parse()
-        .map_err(|_| SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{value} is not a bigint")))
+    value.to_string().parse().map_err(|_| invalid(format!("{value} is not a bigint")))
 }

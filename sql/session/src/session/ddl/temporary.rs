@@ -41,8 +41,14 @@ impl Session {
         }
         let (id, name, owner) =
             (self.shared.manager.allocate_id().await?, view.temporary_schema.clone(), view.user.clone());
-        self.put_descriptor(Descriptor::Schema(SchemaDescriptor { id, database_id: view.database_id, name, owner }))
-            .await?;
+        self.put_descriptor(Descriptor::Schema(SchemaDescriptor {
+            id,
+            database_id: view.database_id,
+            name,
+            owner,
+            comment: None,
+        }))
+        .await?;
         Ok((id, own))
     }
 

@@ -1,5 +1,5 @@
-//! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY replaces sequences by new
-//! ones of the same names. Either is undone by a rollback.
+//! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY gives sequences new
+//! counters. Either is undone by a rollback.
 
 use sql_bind::name_parts;
 use sql_catalog::{Descriptor, SequenceDescriptor};
@@ -20,12 +20,12 @@ impl Session {
         }
         self.add_referencing(&mut tables, truncate.cascade == Some(ast::CascadeOption::Cascade))?;
         for id in tables {
-            let mut descriptor = self.table_to_change_by_id(id).await?.descriptor().clone();
+            let descriptor = self.table_to_change_by_id(id).await?.descriptor().clone();
             if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
-                for column in &mut descriptor.columns {
-                    if let Some(old) = column.sequence_id {
-                        column.sequence_id = Some(self.renew_sequence(old).await?);
-                    }
+                for owned in self.context().catalog.owned_sequences(id, None) {
+                    let mut sequence = SequenceDescriptor::clone(owned);
+                    sequence.restart(self.shared.manager.allocate_id().await?, owned.start);
+                    self.put_descriptor(Descriptor::Sequence(sequence)).await?;
                 }
             }
             self.put_emptied(descriptor).await?;
@@ -56,16 +56,5 @@ impl Session {
             at += 1;
         }
         Ok(())
-    }
-
-    /// Puts a sequence that was never drawn from in the place of another. Returns its ID.
-    async fn renew_sequence(&mut self, old: u32) -> Result<u32, SqlError> {
-        let (_, catalog, _) = self.ddl();
-        let Some(sequence) = catalog.sequence(old) else { return Ok(old) };
-        let id = self.shared.manager.allocate_id().await?;
-        let new = SequenceDescriptor { id, ..SequenceDescriptor::clone(sequence) };
-        self.delete_descriptor(old).await?;
-        self.put_descriptor(Descriptor::Sequence(new)).await?;
-        Ok(id)
     }
 }

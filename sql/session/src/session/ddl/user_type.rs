@@ -66,9 +66,36 @@ impl Session {
         let (_, catalog, view) = self.ddl();
         let (schema_id, name) = place(&catalog, &view, name)?;
         let id = self.shared.manager.allocate_ids(TypeDescriptor::OIDS).await?;
-        let ty = TypeDescriptor { id, schema_id, name, owner: view.user.clone(), definition, named_types: Vec::new() };
+        let ty = TypeDescriptor {
+            id,
+            schema_id,
+            name,
+            owner: view.user.clone(),
+            definition,
+            named_types: Vec::new(),
+            comment: None,
+        };
         check_name_is_free(&catalog, &ty)?;
         self.put_type(ty).await
+    }
+
+    /// COMMENT ON a type or a domain. The copies that tables have of it do without.
+    pub(super) async fn comment_on_type(
+        &mut self,
+        name: &ObjectName,
+        is_domain: bool,
+        comment: Option<String>,
+    ) -> Result<(), SqlError> {
+        let Some(named) = self.type_named(name, false).await? else { return Err(undefined_type(name)?) };
+        match self.context().catalog.type_by_id(named.oid()) {
+            Some(ty) if is_domain && ty.domain().is_none() => {
+                Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a domain", ty.name)))
+            }
+            Some(ty) => {
+                self.put_descriptor(Descriptor::Type(TypeDescriptor { comment, ..TypeDescriptor::clone(ty) })).await
+            }
+            None => Err(SqlError::unsupported("a comment on an array type")),
+        }
     }
 
     /// Writes a type, and refuses it if it makes types depend on each other too deeply.

@@ -123,8 +123,8 @@ impl Session {
         descriptor.checks.retain(|check| !needs_column(&table, &check.expression, id, &context));
         descriptor.foreign_keys.retain(|key| !key.columns.contains(&id));
         descriptor.columns.retain(|column| column.id != id);
-        if let Some(sequence) = column.sequence_id {
-            self.delete_descriptor(sequence).await?;
+        for sequence in catalog.owned_sequences(table.id, Some(id)) {
+            self.delete_descriptor(sequence.id).await?;
         }
         self.put_table(descriptor).await
     }
@@ -160,6 +160,16 @@ impl Session {
             {
                 return Err(SqlError::syntax(format!(
                     "column \"{name}\" of relation \"{}\" is a generated column",
+                    table.name
+                )));
+            }
+            AlterColumnOperation::SetDefault { .. }
+            | AlterColumnOperation::DropDefault
+            | AlterColumnOperation::DropNotNull
+                if column.identity.is_some() =>
+            {
+                return Err(SqlError::syntax(format!(
+                    "column \"{name}\" of relation \"{}\" is an identity column",
                     table.name
                 )));
             }

@@ -141,7 +141,7 @@ impl Session {
 }
 
 /// The OID of a table's constraint.
-pub(super) fn named(table: &Table, name: &str) -> Result<u32, SqlError> {
+pub(in crate::session::ddl) fn named(table: &Table, name: &str) -> Result<u32, SqlError> {
     let found = table.constraints().find(|(_, own, _)| is_named(own, name));
     let message = || format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
     found.map(|(id, ..)| id).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message()))

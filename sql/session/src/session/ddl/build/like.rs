@@ -1,7 +1,7 @@
-//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no comments, statistics or kinds of storage to include.
+//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no statistics or kinds of storage to include.
 
 use sql_bind::{find_relation, name_parts};
-use sql_catalog::{IndexDescriptor, SequenceDescriptor, Table};
+use sql_catalog::{IndexDescriptor, SequenceDescriptor, Table, TablePart};
 use sql_error::SqlError;
 use sql_parser::parse_expression;
 use sqlparser::ast::{Expr, Ident, ObjectName};
@@ -13,15 +13,18 @@ impl TableBuilder<'_> {
     /// Adds the columns of another table, and what else is included of it.
     pub(super) async fn add_like(&mut self, name: &ObjectName, included: &[&str]) -> Result<(), SqlError> {
         let model = find_relation(&self.context.catalog, &self.context.session, &name_parts(name)?)?;
+        // The parts of the model with those that are made like them.
+        let mut copies = Vec::new();
         for of_model in model.columns.iter().filter(|column| !column.hidden) {
             let column = self.add_plain_column(&of_model.name, &of_model.full_type())?;
+            copies.push([of_model.id, column.id].map(TablePart::Column));
             column.nullable = of_model.nullable;
             column.default = of_model.default.clone().filter(|_| included.contains(&"defaults"));
             column.generated = of_model.generated.clone().filter(|_| included.contains(&"generated"));
             column.identity = of_model.identity.filter(|_| included.contains(&"identity"));
             let counted_by = column.identity.and(of_model.sequence_id);
             if let Some(counter) = counted_by.and_then(|id| self.context.catalog.sequence(id)).cloned() {
-                self.add_sequence(&of_model.name, counter.ty, &[]).await?;
+                self.add_sequence(&of_model.name, None, counter.ty, &[]).await?;
                 let SequenceDescriptor { start, increment, min, max, cycle, cache, .. } = *counter;
                 let own = self.sequences.pop();
                 self.sequences.extend(own.map(|own| SequenceDescriptor {
@@ -37,14 +40,19 @@ impl TableBuilder<'_> {
         }
         for check in model.checks.iter().filter(|_| included.contains(&"constraints")) {
             self.add_check(Some(check.name.clone()), &parse_expression(&check.expression)?).await?;
+            copies.extend(self.table.checks.last().map(|own| [check.id, own.id].map(TablePart::Constraint)));
         }
         if included.contains(&"indexes") {
             if let Some(primary) = model.primary_key() {
                 self.set_primary(definition(&model, primary)?).await?;
+                copies.push([primary.id, self.table.primary.id].map(TablePart::Index));
             }
             for index in &model.indexes {
-                self.add_index(definition(&model, index)?).await?;
+                copies.push([index.id, self.add_index(definition(&model, index)?).await?.id].map(TablePart::Index));
             }
+        }
+        for [of_model, own] in copies.into_iter().filter(|_| included.contains(&"comments")) {
+            self.table.set_comment(own, model.comment(of_model));
         }
         Ok(())
     }

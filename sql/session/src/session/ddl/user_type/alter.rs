@@ -8,9 +8,8 @@ use sql_catalog::{Descriptor, Table, TableDescriptor, TypeDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{AttributeChange, TypeChange};
 use sql_types::{PgType, TypeSettings, to_text};
-use sqlparser::ast::{ObjectName, Owner};
+use sqlparser::ast::ObjectName;
 
-use super::super::role_named;
 use super::expressions::{respell_types, texts, verify};
 use super::{check_name_is_free, undefined_type};
 use crate::session::Session;
@@ -41,8 +40,7 @@ impl Session {
         match change {
             TypeChange::Rename(name) => alteration.rename(alteration.ty.schema_id, normalize(name))?,
             TypeChange::SetSchema(schema) => alteration.move_to(&normalize(schema))?,
-            TypeChange::SetOwner(Owner::Ident(role)) => alteration.ty.owner = role_named(role)?,
-            TypeChange::SetOwner(_) => alteration.ty.owner = self.view().user.clone(),
+            TypeChange::SetOwner(owner) => alteration.ty.owner = self.new_owner(owner)?,
             TypeChange::AddValue { if_not_exists, label, is_before, neighbor } => {
                 let id = self.shared.manager.allocate_id().await?;
                 match alteration.add_label(id, label, *is_before, neighbor.as_deref()) {

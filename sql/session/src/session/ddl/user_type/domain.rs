@@ -15,7 +15,7 @@ use super::alter::Alteration;
 use super::expressions::verify_domain;
 use super::is_pseudo_type;
 use crate::session::Session;
-use crate::session::ddl::kept::{for_each_part, kept};
+use crate::session::ddl::kept::{for_each_part, kept, without_parentheses};
 
 /// Bytes of rows that are verified at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -160,7 +160,7 @@ fn add_check<'d>(
             .expect("the numbers do not end"),
     };
     check_kept(condition)?;
-    let mut condition = condition.clone();
+    let mut condition = without_parentheses(condition).clone();
     // PostgreSQL shows the word in capitals, and tools that compare schemas expect that.
     for_each_part(&mut condition, |part| match part {
         ast::Expr::Identifier(word) if normalize(word) == "value" => *word = Ident::new("VALUE"),

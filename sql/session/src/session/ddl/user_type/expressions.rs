@@ -1,6 +1,6 @@
 //! The defaults and checks of tables and domains, which are kept as text, and the types that they name.
 //!
-//! A type's name is kept with its schema, so that it means the same under every search path.
+//! The name of a type or a sequence is kept with its schema, so that it means the same under every search path.
 
 use sql_bind::{Binder, Clause, find_type};
 use sql_catalog::pg_catalog::Context;
@@ -13,11 +13,12 @@ use sqlparser::ast::{self, DataType, Expr, Ident};
 
 use crate::session::ddl::kept::{draft, for_each_part};
 
-/// Qualifies the names of the types in an object's expressions, and notes in it what it depends on.
+/// Qualifies the names in an object's expressions, and notes in it what it depends on.
 pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, context: &Context) -> Result<(), SqlError> {
     let (catalog, mut named) = (&context.catalog, Vec::new());
-    if catalog.types().next().is_some() {
-        for text in texts(object) {
+    for text in texts(object) {
+        *text = context.qualify_relations(text, None);
+        if catalog.types().next().is_some() {
             named.extend(respell_types(text, context, None)?);
         }
     }
@@ -27,7 +28,11 @@ pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, contex
             named.extend(table.columns.iter().filter_map(|column| column.full_type().declared().user_oid()));
             named.extend(table.view.iter().flat_map(|view| &view.types));
             let all = catalog.with_dependencies(named);
-            table.types = all.iter().filter_map(|id| catalog.type_by_id(*id)).map(|ty| (**ty).clone()).collect();
+            table.types = all
+                .iter()
+                .filter_map(|id| catalog.type_by_id(*id))
+                .map(|ty| TypeDescriptor { comment: None, ..TypeDescriptor::clone(ty) })
+                .collect();
         }
         _ => {}
     }

@@ -1,0 +1,72 @@
+//! Sequences, and the counters that their values come from.
+
+use serde::{Deserialize, Serialize};
+use sql_types::PgType;
+
+/// A sequence.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SequenceDescriptor {
+    /// OID.
+    pub id: u32,
+    /// Its schema.
+    pub schema_id: u32,
+    /// Name, unique in the schema.
+    pub name: String,
+    /// The role that owns it.
+    pub owner: String,
+    /// smallint, integer or bigint, as an OID.
+    pub ty: PgType,
+    /// The first value.
+    pub start: i64,
+    /// The step; not 0.
+    pub increment: i64,
+    /// The smallest value.
+    pub min: i64,
+    /// The largest value.
+    pub max: i64,
+    /// Whether it starts again at the end.
+    pub cycle: bool,
+    /// Values a node takes at a time; 0 for the node's own choice.
+    #[serde(default)]
+    pub cache: i64,
+    /// The table and column it is dropped with.
+    #[serde(default)]
+    pub owned_by: Option<(u32, u32)>,
+    /// See [`SequenceDescriptor::counter`]; `None` until it is altered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub altered_counter: Option<Counter>,
+    /// What COMMENT ON has said of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
+}
+
+/// A number in the keyspace that is only added to, outside transactions, and what its positions stand for.
+///
+/// A sequence that is restarted gets a new one, so that a rollback finds the old as it was. One that gets another increment keeps
+/// its own and passes several positions a value, so that nodes which have not heard of that yet still draw no value twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counter {
+    /// Its place in the keyspace.
+    pub id: u32,
+    /// The value at position 0.
+    pub origin: i64,
+    /// What each position adds. The sequence's increment is a positive multiple of it.
+    pub step: i64,
+}
+
+impl SequenceDescriptor {
+    /// Where its values come from.
+    pub fn counter(&self) -> Counter {
+        self.altered_counter.unwrap_or(Counter { id: self.id, origin: self.start, step: self.increment })
+    }
+
+    /// How many positions of its counter a value takes.
+    pub fn stride(&self) -> i64 {
+        self.increment / self.counter().step
+    }
+
+    /// Has it go on at a value, from a counter that was never used.
+    pub fn restart(&mut self, counter_id: u32, value: i64) {
+        self.altered_counter = Some(Counter { id: counter_id, origin: value, step: self.increment });
+    }
+}

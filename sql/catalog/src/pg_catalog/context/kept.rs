@@ -1,0 +1,130 @@
+//! What the catalog keeps as text, written as the session's search path needs it.
+//!
+//! An expression is kept with the schemas of the types and relations that it names. The query of a view is kept as it was written.
+
+use std::ops::Range;
+
+use sql_types::Names;
+
+use super::{Context, quote_identifier, shown_columns};
+use crate::{Abbreviation, Table};
+
+/// The functions whose first argument names a sequence, with what follows their names.
+const SEQUENCE_CALLS: [&str; 3] = ["nextval(", "currval(", "setval("];
+const REGCLASS_CAST: &str = "::regclass";
+
+impl Context {
+    /// A kept expression as the session would write it: what the search path shows stands without its schema.
+    pub fn shown_expression(&self, expression: &str) -> String {
+        let visible = self.types().filter(|ty| expression.contains(&ty.name) && self.is_type_visible(ty));
+        visible.fold(self.respell_relations(expression, |oid| self.relation_name(oid)), |text, ty| {
+            text.replace(&format!("::{}", self.type_qualified_name(ty)), &format!("::{}", quote_identifier(&ty.name)))
+        })
+    }
+
+    /// An expression as it is kept, the relations that it names with their schemas. One of them may be about to get another name.
+    pub fn qualify_relations(&self, expression: &str, renamed: Option<(u32, &str)>) -> String {
+        self.respell_relations(expression, |oid| {
+            let relation = self.relation(oid)?;
+            let name = renamed.filter(|(id, _)| *id == oid).map_or(relation.name(), |(_, name)| name);
+            Some(self.name_in_schema(relation.schema_id(), name))
+        })
+    }
+
+    /// The relations that a kept expression names in strings: where each stands, with its cast, and its OID.
+    pub fn named_relations(&self, expression: &str) -> Vec<(Range<usize>, u32)> {
+        let lower = expression.to_ascii_lowercase();
+        let named = |Range { start, end }| {
+            let (before, behind) = (&lower[..start], &lower[end..]);
+            let is_cast = behind.strip_prefix(REGCLASS_CAST).is_some_and(|rest| !rest.starts_with('['));
+            let is_argument =
+                SEQUENCE_CALLS.iter().any(|call| before.ends_with(call)) && behind.starts_with([')', ',']);
+            if !is_cast && !is_argument {
+                return None;
+            }
+            let oid = self.relation_oid(&expression[start + 1..end - 1].replace("''", "'"))?;
+            Some((start..end + if is_cast { REGCLASS_CAST.len() } else { 0 }, oid))
+        };
+        strings(expression).into_iter().filter_map(named).collect()
+    }
+
+    fn respell_relations(&self, expression: &str, name_of: impl Fn(u32) -> Option<String>) -> String {
+        let mut text = expression.to_owned();
+        for (place, oid) in self.named_relations(expression).into_iter().rev() {
+            if let Some(name) = name_of(oid) {
+                text.replace_range(place, &format!("'{}'{REGCLASS_CAST}", name.replace('\'', "''")));
+            }
+        }
+        text
+    }
+
+    /// The query of a view, with what it takes to mean the same here and now.
+    pub(in crate::pg_catalog) fn view_query(&self, table: &Table) -> Option<String> {
+        let view = table.view.as_ref()?;
+        let mut text = view.query.clone();
+        for (at, abbreviation) in view.abbreviations.iter().rev() {
+            let schema = match abbreviation {
+                Abbreviation::Star(columns) => {
+                    text.replace_range(
+                        *at..=*at,
+                        &format!(
+                            "{}{columns}{}",
+                            gap(text[..*at].chars().next_back()),
+                            gap(text[at + 1..].chars().next())
+                        ),
+                    );
+                    continue;
+                }
+                Abbreviation::Relation(oid) => {
+                    self.relation(*oid).filter(|found| !self.is_visible(found)).map(|found| found.schema_id())
+                }
+                Abbreviation::Type(oid) => {
+                    self.catalog.type_by_id(*oid).filter(|ty| !self.is_type_visible(ty)).map(|ty| ty.schema_id)
+                }
+            };
+            if let Some(name) = schema.and_then(|schema| self.schema_name_of(schema)) {
+                text.insert_str(*at, &format!("{}{}.", gap(text[..*at].chars().next_back()), quote_identifier(name)));
+            }
+        }
+        Some(text)
+    }
+
+    /// The same as `pg_get_viewdef` has it: a statement whose columns have the view's names.
+    pub(in crate::pg_catalog) fn view_definition(&self, table: &Table) -> Option<String> {
+        let (query, view) = (self.view_query(table)?, table.view.as_ref()?);
+        if shown_columns(table).zip(&view.output_names).all(|(column, name)| column.name == *name) {
+            return Some(format!(" {query};"));
+        }
+        let names = shown_columns(table).map(|column| quote_identifier(&column.name)).collect::<Vec<_>>().join(", ");
+        Some(format!(" SELECT {names} FROM ({query}) AS {} ({names});", quote_identifier(&table.name)))
+    }
+}
+
+/// What keeps a name apart from its neighbour.
+fn gap(neighbour: Option<char>) -> &'static str {
+    if neighbour.is_some_and(|neighbour| neighbour.is_alphanumeric() || matches!(neighbour, '_' | '"')) {
+        " "
+    } else {
+        ""
+    }
+}
+
+/// Where the strings of a kept expression stand, with their quotes.
+fn strings(expression: &str) -> Vec<Range<usize>> {
+    let (mut all, mut open) = (Vec::<Range<usize>>::new(), None);
+    for (at, quote) in expression.match_indices(['\'', '"']) {
+        match open {
+            // Two quotes in a row stand for one.
+            None if quote == "'" => {
+                open = Some((all.pop_if(|last| last.end == at).map_or(at, |last| last.start), quote))
+            }
+            None => open = Some((at, quote)),
+            Some((start, opened)) if opened == quote => {
+                all.extend((quote == "'").then_some(start..at + 1));
+                open = None;
+            }
+            Some(_) => {}
+        }
+    }
+    all
+}

@@ -1,0 +1,58 @@
+//! What COMMENT ON has said.
+
+use sql_context::Row;
+
+use super::super::{Context, SystemTable};
+use super::{Rows, class_id, int4, oid, text};
+use crate::{Table, TablePart};
+
+/// The system table that has the object, its OID, the number of a column or 0, and the text.
+type Comment<'c> = (&'static str, u32, u32, &'c str);
+
+fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
+    table.comments.iter().map(|(part, text)| match *part {
+        TablePart::Whole => ("pg_class", table.id, 0, &**text),
+        TablePart::Column(id) => ("pg_class", table.id, id, &**text),
+        TablePart::Index(id) => ("pg_class", id, 0, &**text),
+        TablePart::Constraint(id) => ("pg_constraint", id, 0, &**text),
+    })
+}
+
+/// Those within the session's database.
+fn local(context: &Context) -> impl Iterator<Item = Comment<'_>> {
+    let schemas = context.schemas().map(|schema| ("pg_namespace", schema.id, &schema.comment));
+    let sequences = context.sequences().map(|sequence| ("pg_class", sequence.id, &sequence.comment));
+    let others = schemas.chain(sequences).chain(context.types().map(|ty| ("pg_type", ty.id, &ty.comment)));
+    let others = others.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)));
+    others.chain(context.tables().flat_map(|table| of_table(table)))
+}
+
+fn shared(context: &Context) -> impl Iterator<Item = Comment<'_>> {
+    context
+        .catalog
+        .databases()
+        .filter_map(|database| Some(("pg_database", database.id, 0, database.comment.as_deref()?)))
+}
+
+/// The comment on the object of an OID in a system table, or in any.
+pub(in crate::pg_catalog) fn comment_on<'c>(context: &'c Context, class: Option<&str>, id: u32) -> Option<&'c str> {
+    let is_it = |found: &Comment<'_>| (found.0, found.1, found.2) == (class.unwrap_or(found.0), id, 0);
+    let found = match context.catalog.table(id) {
+        Some(table) => of_table(table).find(is_it),
+        None => shared(context).chain(local(context)).find(is_it),
+    };
+    found.map(|(.., text)| text)
+}
+
+pub(super) fn pg_description(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["classoid", "objoid", "objsubid", "description"]);
+    local(context)
+        .for_each(|(class, id, column, said)| rows.push([class_id(class), oid(id), int4(column as usize), text(said)]));
+    rows.finish()
+}
+
+pub(super) fn pg_shdescription(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["classoid", "objoid", "description"]);
+    shared(context).for_each(|(class, id, _, said)| rows.push([class_id(class), oid(id), text(said)]));
+    rows.finish()
+}

@@ -1,0 +1,69 @@
+//! The statements that change an object of the catalog and that sqlparser has no fitting tree for.
+
+use sqlparser::ast::{DataType, Expr, GeneratedAs, Ident, ObjectName, ObjectType, Owner, SequenceOptions};
+
+/// COMMENT ON, ALTER SEQUENCE or ALTER SCHEMA.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum ObjectStatement {
+    /// `COMMENT ON target IS {'text' | NULL}`.
+    Comment { target: CommentTarget, text: Option<String> },
+    /// `ALTER SEQUENCE [IF EXISTS] name change`.
+    AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
+    /// `ALTER SCHEMA name OWNER TO owner`.
+    SetSchemaOwner { name: Ident, owner: Owner },
+}
+
+/// What a comment is on.
+#[derive(Clone, Debug)]
+pub enum CommentTarget {
+    /// A table, a view, a materialized view, an index or a sequence.
+    Relation(ObjectType, ObjectName),
+    /// A column, behind the name of its table.
+    Column(ObjectName),
+    /// A constraint, and its table.
+    Constraint(Ident, ObjectName),
+    /// A type, and whether it has to be a domain.
+    Type(ObjectName, bool),
+    /// A schema.
+    Schema(Ident),
+    /// A database.
+    Database(Ident),
+}
+
+/// What ALTER SEQUENCE does.
+#[derive(Clone, Debug)]
+pub enum SequenceChange {
+    /// Whatever CREATE SEQUENCE can say, and RESTART.
+    Clauses(Box<SequenceClauses>),
+    /// `RENAME TO name`.
+    Rename(Ident),
+    /// `OWNER TO role`.
+    SetOwner(Owner),
+}
+
+/// What may be said of a sequence, in any order.
+#[derive(Clone, Debug, Default)]
+pub struct SequenceClauses {
+    /// `AS type`.
+    pub data_type: Option<DataType>,
+    /// Those about its values.
+    pub options: Vec<SequenceOptions>,
+    /// `OWNED BY {table.column | NONE}`.
+    pub owned_by: Option<ObjectName>,
+    /// `RESTART [WITH value]`.
+    pub restart: Option<Option<Expr>>,
+    /// `SEQUENCE NAME name`.
+    pub name: Option<ObjectName>,
+}
+
+/// What ALTER COLUMN does about an identity.
+#[derive(Clone, Debug)]
+pub enum IdentityChange {
+    /// `ADD GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`.
+    Add(GeneratedAs, SequenceClauses),
+    /// `{SET GENERATED {ALWAYS | BY DEFAULT} | SET clause | RESTART [WITH value]} …`.
+    Set(Option<GeneratedAs>, SequenceClauses),
+    /// `DROP IDENTITY`, and whether IF EXISTS follows.
+    Drop(bool),
+}

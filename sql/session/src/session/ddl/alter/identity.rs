@@ -1,0 +1,67 @@
+//! ALTER TABLE, as far as it is about the identities of columns.
+
+use std::sync::Arc;
+
+use sql_bind::name_parts;
+use sql_catalog::{Descriptor, SequenceDescriptor, Table};
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_parser::{IdentityChange, Statement};
+
+use crate::session::Session;
+use crate::session::ddl::sequence::identity_of;
+use crate::session::ddl::{dependents, place};
+
+impl Session {
+    pub(super) async fn alter_identity(
+        &mut self,
+        statement: &Statement,
+        table: &Arc<Table>,
+        name: &str,
+        change: &IdentityChange,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (position, context) = (find_column(table, name)?, self.context());
+        let (column, mut builder) = (&table.columns[position], self.builder(table, statement));
+        let words = |what: &str| format!("column \"{name}\" of relation \"{}\" {what}", table.name);
+        let refusal = |what: &str| Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, words(what)));
+        match (change, column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id))) {
+            (IdentityChange::Add(..), Some(_)) => return refusal("is already an identity column"),
+            (IdentityChange::Add(..), None) if column.nullable => {
+                return refusal("must be declared NOT NULL before identity can be added");
+            }
+            (IdentityChange::Add(..), None) if column.default.is_some() || column.generated.is_some() => {
+                return refusal("already has a default value");
+            }
+            (IdentityChange::Add(when, clauses), None) => {
+                let given = match &clauses.name {
+                    Some(given)
+                        if given.0.len() > 1
+                            && place(&context.catalog, &context.session, given)?.0 != table.schema_id =>
+                    {
+                        return Err(SqlError::unsupported("an identity's sequence in another schema than its table"));
+                    }
+                    given => given.as_ref().map(name_parts).transpose()?.and_then(|mut parts| parts.pop()),
+                };
+                builder.add_sequence(name, given, column.full_type().declared(), &clauses.options).await?;
+                builder.table.columns[position].identity = Some(identity_of(*when));
+            }
+            (IdentityChange::Set(when, clauses), Some(sequence)) => {
+                builder.table.columns[position].identity = when.map(identity_of).or(column.identity);
+                builder.sequences.push(self.altered(SequenceDescriptor::clone(sequence), clauses).await?);
+            }
+            (IdentityChange::Drop(_), Some(sequence)) => {
+                let what = format!("sequence {}", sequence.name);
+                self.drop_dependents(&what, dependents::of_counter(&context, table, column), false).await?;
+                self.delete_descriptor(sequence.id).await?;
+                let own = &mut builder.table.columns[position];
+                (own.identity, own.sequence_id) = (None, None);
+            }
+            (IdentityChange::Drop(true), None) => self.notice(words("is not an identity column, skipping")),
+            (_, None) => return refusal("is not an identity column"),
+        }
+        for sequence in builder.sequences {
+            self.put_descriptor(Descriptor::Sequence(sequence)).await?;
+        }
+        self.put_table(builder.table).await
+    }
+}

@@ -1,0 +1,126 @@
+//! COMMENT ON. A comment is kept in the descriptor of its object, or in that of the object's table, and so goes with it.
+
+use sql_bind::{find_relation, name_parts, normalize};
+use sql_catalog::{
+    CatalogPart, DatabaseDescriptor, Descriptor, RelationRef, SchemaDescriptor, SequenceDescriptor, Table, TablePart,
+};
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_parser::CommentTarget;
+use sqlparser::ast::{ObjectName, ObjectType};
+
+use super::alter::constraint_named;
+use super::resolve;
+use crate::session::{Outcome, Session, done};
+
+impl Session {
+    pub(super) async fn comment(
+        &mut self,
+        target: &CommentTarget,
+        comment: Option<String>,
+    ) -> Result<Outcome, SqlError> {
+        match target {
+            CommentTarget::Relation(kind, name) => self.comment_on_relation(*kind, name, comment).await?,
+            CommentTarget::Column(name) => {
+                let mut parts = name_parts(name)?;
+                let column = parts
+                    .pop()
+                    .filter(|_| !parts.is_empty())
+                    .ok_or_else(|| SqlError::syntax("column name must be qualified"))?;
+                let id = self.commented_table(&parts).await?;
+                self.comment_on_part(id, comment, |table| {
+                    Ok(TablePart::Column(table.columns[find_column(table, &column)?].id))
+                })
+                .await?;
+            }
+            CommentTarget::Constraint(name, table) => {
+                let id = self.commented_table(&name_parts(table)?).await?;
+                self.comment_on_part(id, comment, |table| {
+                    constraint_named(table, &normalize(name)).map(TablePart::Constraint)
+                })
+                .await?;
+            }
+            CommentTarget::Type(name, is_domain) => self.comment_on_type(name, *is_domain, comment).await?,
+            CommentTarget::Schema(name) => {
+                let schema = self.schema_to_change(name).await?;
+                self.put_descriptor(Descriptor::Schema(SchemaDescriptor { comment, ..schema })).await?;
+            }
+            CommentTarget::Database(name) => self.comment_on_database(&normalize(name), comment).await?,
+        }
+        done("COMMENT")
+    }
+
+    async fn commented_table(&mut self, parts: &[String]) -> Result<u32, SqlError> {
+        self.find_to_change(|catalog, view| {
+            let names: Vec<&str> = parts.iter().map(String::as_str).collect();
+            match catalog.resolve(view.database_id, &view.search_path, &names)? {
+                Some(RelationRef::Composite(_)) => Err(SqlError::unsupported("a comment on an attribute of a type")),
+                _ => find_relation(catalog, view, parts).map(|table| table.id),
+            }
+        })
+        .await
+    }
+
+    async fn comment_on_relation(
+        &mut self,
+        kind: ObjectType,
+        name: &ObjectName,
+        comment: Option<String>,
+    ) -> Result<(), SqlError> {
+        let (asked, own) = (kind.to_string().to_lowercase(), name_parts(name)?.pop().unwrap_or_default());
+        let article = if kind == ObjectType::Index { "an" } else { "a" };
+        let other_kind = || SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{own}\" is not {article} {asked}"));
+        let found = self.find_to_change(|catalog, view| match resolve(catalog, view, name)? {
+            (Some(found), _) => Ok(found),
+            (None, name) => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))),
+        });
+        match (found.await?, kind) {
+            (RelationRef::Table(id), _) => {
+                self.comment_on_part(id, comment, |table| {
+                    (table.kind() == asked).then_some(TablePart::Whole).ok_or_else(other_kind)
+                })
+                .await
+            }
+            (RelationRef::Index { table, index }, ObjectType::Index) => {
+                self.comment_on_part(table, comment, |_| Ok(TablePart::Index(index))).await
+            }
+            (RelationRef::Sequence(_), ObjectType::Sequence) => {
+                let sequence = self.sequence_to_change(name).await?;
+                self.put_descriptor(Descriptor::Sequence(SequenceDescriptor { comment, ..sequence })).await
+            }
+            _ => Err(other_kind()),
+        }
+    }
+
+    async fn comment_on_part(
+        &mut self,
+        table_id: u32,
+        comment: Option<String>,
+        part: impl FnOnce(&Table) -> Result<TablePart, SqlError>,
+    ) -> Result<(), SqlError> {
+        let table = self.table_to_change_by_id(table_id).await?;
+        let mut descriptor = table.descriptor().clone();
+        descriptor.set_comment(part(&table)?, comment.as_deref());
+        self.put_table(descriptor).await.map(drop)
+    }
+
+    async fn comment_on_database(&mut self, name: &str, comment: Option<String>) -> Result<(), SqlError> {
+        let find = |session: &mut Session| {
+            let missing = || SqlError::new("3D000", format!("database \"{name}\" does not exist"));
+            session.context().catalog.database(name).map(|found| DatabaseDescriptor::clone(found)).ok_or_else(missing)
+        };
+        self.begin_ddl_of(CatalogPart::Databases).await?;
+        let id = match find(self) {
+            Ok(database) => database.id,
+            // Old dumps name the database that they were made of.
+            Err(missing) => {
+                self.warning(missing);
+                return Ok(());
+            }
+        };
+        // Its zone is changed by whoever has entered the database itself.
+        self.begin_ddl_of(CatalogPart::Database(id)).await?;
+        let database = find(self)?;
+        self.put_descriptor(Descriptor::Database(DatabaseDescriptor { comment, ..database })).await
+    }
+}
