@@ -30,7 +30,8 @@ CREATE TABLE orders (
     weight float8,
     size size DEFAULT 'small'
 );
-CREATE TABLE "Odd Name" (x int, "select" text, during int4range, EXCLUDE USING gist (during WITH &&));
+CREATE TABLE "Odd Name" (x int, gone int, "select" text, EXCLUDE USING gist (during WITH &&), during int4range);
+ALTER TABLE "Odd Name" DROP COLUMN gone, ADD COLUMN last int;
 CREATE INDEX recent ON orders (placed DESC) WHERE customer > 1;
 CREATE UNIQUE INDEX by_name ON app.customers (lower(name));
 
@@ -53,4 +54,4 @@ INSERT INTO app.customers (name, pair, seen, credit, tags, notes, photo, patienc
     (E'tab\there', ('sad', 'a "b"'), '2020-01-02 03:04:05.678+00', 2, '{x,"y z",NULL}', '{"a": [1, null]}', '\x00ff', '-1 day +2 hours'),
     ('Zoë', NULL, 'infinity', NULL, '{}', 'null', '', '0');
 INSERT INTO orders (customer, placed, weight, size) VALUES (1, '2020-01-02', 0.1, 'large'), (2, NULL, 'NaN', DEFAULT);
-INSERT INTO "Odd Name" VALUES (1, E'two\nlines\\', '[1,5)'), (NULL, NULL, NULL);
+INSERT INTO "Odd Name" (x, "select", during) VALUES (1, E'two\nlines\\', '[1,5)'), (NULL, NULL, NULL);

@@ -1,8 +1,8 @@
-//! The statements that change an object of the catalog and that sqlparser has no fitting tree for.
+//! The statements that make or change an object of the catalog and that sqlparser has no fitting tree for.
 
 use sqlparser::ast::{DataType, Expr, GeneratedAs, Ident, ObjectName, ObjectType, Owner, SequenceOptions};
 
-/// COMMENT ON, ALTER SEQUENCE or ALTER SCHEMA.
+/// COMMENT ON, ALTER SEQUENCE, CREATE DATABASE, or a new owner of a schema or a database.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum ObjectStatement {
@@ -10,8 +10,10 @@ pub enum ObjectStatement {
     Comment { target: CommentTarget, text: Option<String> },
     /// `ALTER SEQUENCE [IF EXISTS] name change`.
     AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
-    /// `ALTER SCHEMA name OWNER TO owner`.
-    SetSchemaOwner { name: Ident, owner: Owner },
+    /// `CREATE DATABASE [IF NOT EXISTS] name option = value …`, without the options that are DEFAULT.
+    CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)> },
+    /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.
+    SetOwner { kind: ObjectType, name: Ident, owner: Owner },
 }
 
 /// What a comment is on.

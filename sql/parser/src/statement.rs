@@ -58,7 +58,7 @@ pub enum StatementKind {
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
-    /// COMMENT ON, ALTER SEQUENCE or ALTER SCHEMA.
+    /// COMMENT ON, ALTER SEQUENCE, CREATE DATABASE, or a new owner of a schema or a database.
     Object(Box<crate::ObjectStatement>),
     /// DECLARE, FETCH, MOVE or CLOSE.
     Cursor(CursorStatement),

@@ -130,10 +130,11 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Sql(Statement::AlterIndex { name, operation }))
     }
 
-    /// `SCHEMA name OWNER TO role`.
-    pub(super) fn set_schema_owner(&mut self) -> Result<StatementKind> {
-        self.advance();
-        Ok(StatementKind::Object(Box::new(ObjectStatement::SetSchemaOwner {
+    /// `{SCHEMA | DATABASE} name OWNER TO role`.
+    pub(super) fn set_owner(&mut self) -> Result<StatementKind> {
+        let kind = if self.advance() == "schema" { ObjectType::Schema } else { ObjectType::Database };
+        Ok(StatementKind::Object(Box::new(ObjectStatement::SetOwner {
+            kind,
             name: self.name()?,
             owner: self.owner()?,
         })))
@@ -165,38 +166,19 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// `DATABASE [IF NOT EXISTS] name`.
-    pub(super) fn create_database(&mut self) -> Result<Statement> {
+    /// `DATABASE [IF NOT EXISTS] name [WITH] [option [=] value …]`.
+    pub(super) fn create_database(&mut self) -> Result<StatementKind> {
         self.advance();
-        let (if_not_exists, db_name) = (self.if_not_exists()?, vec![self.name()?].into());
+        let (if_not_exists, name, mut options) = (self.if_not_exists()?, self.name()?, Vec::new());
         self.take("with");
-        if self.at_name() {
-            return Err(SqlError::unsupported("CREATE DATABASE with options"));
+        while self.at_name() {
+            let option = if self.take("connection limit") { Ident::new("connection limit") } else { self.name()? };
+            self.take("=");
+            if !self.take("default") {
+                options.push((option, self.option_value()?));
+            }
         }
-        Ok(Statement::CreateDatabase {
-            db_name,
-            if_not_exists,
-            location: None,
-            managed_location: None,
-            or_replace: false,
-            transient: false,
-            clone: None,
-            data_retention_time_in_days: None,
-            max_data_extension_time_in_days: None,
-            external_volume: None,
-            catalog: None,
-            replace_invalid_characters: None,
-            default_ddl_collation: None,
-            storage_serialization_policy: None,
-            comment: None,
-            default_charset: None,
-            default_collation: None,
-            catalog_sync: None,
-            catalog_sync_namespace_mode: None,
-            catalog_sync_namespace_flatten_delimiter: None,
-            with_tags: None,
-            with_contacts: None,
-        })
+        Ok(StatementKind::Object(Box::new(ObjectStatement::CreateDatabase { if_not_exists, name, options })))
     }
 
     /// The kind of object behind DROP, if it is one that can be dropped.

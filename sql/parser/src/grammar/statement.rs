@@ -123,7 +123,7 @@ impl Grammar<'_, '_> {
             "materialized" => return self.create_materialized_view(),
             "index" | "unique" => self.create_index(),
             "schema" => self.create_schema(),
-            "database" => self.create_database(),
+            "database" => return self.create_database(),
             "type" | "domain" => return self.create_type(),
             _ => return self.absent_object("CREATE "),
         };
@@ -138,7 +138,7 @@ impl Grammar<'_, '_> {
             "index" => self.alter_index(),
             "type" | "domain" => self.alter_type(),
             "sequence" => self.alter_sequence(),
-            "schema" if self.peek_nth(2) == "owner" => self.set_schema_owner(),
+            "schema" | "database" if self.peek_nth(2) == "owner" => self.set_owner(),
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             _ => self.absent_object("ALTER "),

@@ -59,7 +59,6 @@ impl Session {
             }
             ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
             ast::Statement::CreateSchema { .. } => self.create_schema(sql).await,
-            ast::Statement::CreateDatabase { .. } => self.create_database(sql).await,
             ast::Statement::Drop { .. } => self.drop_objects(sql).await,
             ast::Statement::Truncate(truncate) => self.truncate(truncate).await,
             ast::Statement::AlterIndex { .. } => self.alter_index(sql).await,
@@ -93,14 +92,20 @@ impl Session {
         }
     }
 
-    /// Executes COMMENT ON, ALTER SEQUENCE or ALTER SCHEMA.
+    /// Executes COMMENT ON, ALTER SEQUENCE, CREATE DATABASE, or a new owner of a schema or a database.
     pub(crate) async fn run_object_statement(&mut self, statement: &ObjectStatement) -> Result<Outcome, SqlError> {
         match statement {
             ObjectStatement::Comment { target, text } => self.comment(target, text.clone()).await,
             ObjectStatement::AlterSequence { if_exists, name, change } => {
                 self.alter_sequence(name, *if_exists, change).await
             }
-            ObjectStatement::SetSchemaOwner { name, owner } => self.set_schema_owner(name, owner).await,
+            ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
+                self.create_database(normalize(name), *if_not_exists, options).await
+            }
+            ObjectStatement::SetOwner { kind: ast::ObjectType::Schema, name, owner } => {
+                self.set_schema_owner(name, owner).await
+            }
+            ObjectStatement::SetOwner { name, owner, .. } => self.set_database_owner(name, owner).await,
         }
     }
 

@@ -274,7 +274,7 @@ pub(super) fn plain(name: &ast::ObjectName) -> String {
 }
 
 /// A setting's value as text.
-fn setting_text(value: &Expr, name: &str) -> String {
+pub(super) fn setting_text(value: &Expr, name: &str) -> String {
     match value {
         Expr::Value(value) => match value.value.clone().into_string() {
             // The schemas of a search path are names, and stay quoted as such.

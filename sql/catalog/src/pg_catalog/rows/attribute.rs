@@ -111,6 +111,22 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(collation_id(attribute.ty.base)),
         ]);
     }
+    rows.finish().into_iter().chain(dropped(table, context)).collect()
+}
+
+/// A row for each number that a table's columns leave out: pg_dump wants none missing.
+fn dropped(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(
+        table,
+        ["attrelid", "attname", "attnum", "atttypmod", "attalign", "attstorage", "attisdropped", "attislocal"],
+    );
+    for user in context.tables() {
+        let last = shown_columns(user).map(|column| column.id).max().unwrap_or(0);
+        for id in (1..last).filter(|id| user.column_by_id(*id).is_none_or(|column| column.hidden)) {
+            let name = text(format!("........pg.dropped.{id}........"));
+            rows.push([oid(user.id), name, int2(id as usize), Datum::Int4(-1), char('i'), char('p'), TRUE, TRUE]);
+        }
+    }
     rows.finish()
 }
 

@@ -2,7 +2,7 @@
 
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{
-    CatalogPart, DatabaseDescriptor, Descriptor, RelationRef, SchemaDescriptor, SequenceDescriptor, Table, TablePart,
+    DatabaseDescriptor, Descriptor, RelationRef, SchemaDescriptor, SequenceDescriptor, Table, TablePart,
 };
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
@@ -45,7 +45,13 @@ impl Session {
                 let schema = self.schema_to_change(name).await?;
                 self.put_descriptor(Descriptor::Schema(SchemaDescriptor { comment, ..schema })).await?;
             }
-            CommentTarget::Database(name) => self.comment_on_database(&normalize(name), comment).await?,
+            CommentTarget::Database(name) => match self.database_to_change(name).await {
+                // Old dumps name the database that they were made of.
+                Err(missing) if missing.code == code::INVALID_CATALOG_NAME => self.warning(missing),
+                database => {
+                    self.put_descriptor(Descriptor::Database(DatabaseDescriptor { comment, ..database? })).await?
+                }
+            },
         }
         done("COMMENT")
     }
@@ -102,25 +108,5 @@ impl Session {
         let mut descriptor = table.descriptor().clone();
         descriptor.set_comment(part(&table)?, comment.as_deref());
         self.put_table(descriptor).await.map(drop)
-    }
-
-    async fn comment_on_database(&mut self, name: &str, comment: Option<String>) -> Result<(), SqlError> {
-        let find = |session: &mut Session| {
-            let missing = || SqlError::new("3D000", format!("database \"{name}\" does not exist"));
-            session.context().catalog.database(name).map(|found| DatabaseDescriptor::clone(found)).ok_or_else(missing)
-        };
-        self.begin_ddl_of(CatalogPart::Databases).await?;
-        let id = match find(self) {
-            Ok(database) => database.id,
-            // Old dumps name the database that they were made of.
-            Err(missing) => {
-                self.warning(missing);
-                return Ok(());
-            }
-        };
-        // Its zone is changed by whoever has entered the database itself.
-        self.begin_ddl_of(CatalogPart::Database(id)).await?;
-        let database = find(self)?;
-        self.put_descriptor(Descriptor::Database(DatabaseDescriptor { comment, ..database })).await
     }
 }

@@ -1,4 +1,4 @@
-//! CREATE SCHEMA, ALTER SCHEMA, CREATE DATABASE.
+//! CREATE and ALTER of schemas and databases.
 
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, SchemaDescriptor};
@@ -6,6 +6,7 @@ use sql_error::{SqlError, code};
 use sqlparser::ast::{self, SchemaName};
 
 use super::role_named;
+use crate::session::utility::setting_text;
 use crate::session::{Outcome, Session, done};
 
 impl Session {
@@ -63,15 +64,45 @@ impl Session {
         done("ALTER SCHEMA")
     }
 
-    pub(super) async fn create_database(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::CreateDatabase { db_name, if_not_exists, .. } = sql else {
-            return Err(SqlError::internal("not CREATE DATABASE"));
+    /// The database of a name, likewise.
+    pub(super) async fn database_to_change(&mut self, name: &ast::Ident) -> Result<DatabaseDescriptor, SqlError> {
+        let find = |session: &mut Session, name: String| {
+            let missing = || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
+            session.context().catalog.database(&name).map(|found| DatabaseDescriptor::clone(found)).ok_or_else(missing)
         };
-        let name = name_parts(db_name)?.pop().unwrap_or_default();
         self.begin_ddl_of(CatalogPart::Databases).await?;
-        let (_, catalog, view) = self.ddl();
-        if catalog.database(&name).is_some() {
-            if *if_not_exists {
+        let id = find(self, normalize(name))?.id;
+        // Its zone is changed by whoever has entered the database itself.
+        self.begin_ddl_of(CatalogPart::Database(id)).await?;
+        find(self, normalize(name))
+    }
+
+    pub(super) async fn set_database_owner(
+        &mut self,
+        name: &ast::Ident,
+        owner: &ast::Owner,
+    ) -> Result<Outcome, SqlError> {
+        let (database, owner) = (self.database_to_change(name).await?, self.new_owner(owner)?);
+        self.put_descriptor(Descriptor::Database(DatabaseDescriptor { owner, ..database })).await?;
+        done("ALTER DATABASE")
+    }
+
+    pub(super) async fn create_database(
+        &mut self,
+        name: String,
+        if_not_exists: bool,
+        options: &[(ast::Ident, ast::Expr)],
+    ) -> Result<Outcome, SqlError> {
+        let mut owner = self.view().user.clone();
+        for (option, value) in options {
+            match (&*normalize(option), setting_text(value, "")) {
+                ("owner", role) => owner = role_named(&ast::Ident::with_quote('"', role))?,
+                (option, value) => check_database_option(option, &value)?,
+            }
+        }
+        self.begin_ddl_of(CatalogPart::Databases).await?;
+        if self.context().catalog.database(&name).is_some() {
+            if if_not_exists {
                 self.notice(format!("database \"{name}\" already exists, skipping"));
                 return done("CREATE DATABASE");
             }
@@ -80,10 +111,31 @@ impl Session {
         let id = self.shared.manager.allocate_id().await?;
         let public = self.shared.manager.allocate_id().await?;
         self.begin_ddl_of(CatalogPart::Database(id)).await?;
-        let database = DatabaseDescriptor::new(id, &name, &view.user);
+        let database = DatabaseDescriptor::new(id, &name, &owner);
         let schema = database.public_schema(public);
         self.put_descriptor(Descriptor::Database(database)).await?;
         self.put_descriptor(Descriptor::Schema(schema)).await?;
         done("CREATE DATABASE")
+    }
+}
+
+/// Refuses an option of CREATE DATABASE unless it says what all databases are.
+fn check_database_option(option: &str, value: &str) -> Result<(), SqlError> {
+    let taken: &[&str] = match option {
+        "template" => &["template0", "template1"],
+        "encoding" => &["utf8", "utf-8", "unicode", "6"],
+        "locale" | "lc_collate" | "lc_ctype" => &["c", "posix", "c.utf-8", "c.utf8"],
+        "locale_provider" => &["libc"],
+        "tablespace" => &["pg_default"],
+        "connection limit" => &["-1"],
+        "allow_connections" => &["true", "on"],
+        "is_template" => &["false", "off"],
+        "strategy" => &["wal_log", "file_copy"],
+        "icu_locale" | "collation_version" | "oid" => &[],
+        _ => return Err(SqlError::syntax(format!("option \"{option}\" not recognized"))),
+    };
+    match taken.iter().any(|known| known.eq_ignore_ascii_case(value)) {
+        true => Ok(()),
+        false => Err(SqlError::unsupported(format!("CREATE DATABASE with {} {value}", option.to_uppercase()))),
     }
 }
