@@ -16,4 +16,4 @@ mod view;
 pub use cancel::CancelToken;
 pub use column::{Column, Row};
 pub use timeouts::{Deadline, Timeouts};
-pub use view::{AskedSettings, RowIds, SERVER_VERSION, SessionBase, SessionView, VERSION};
+pub use view::{AskedSettings, RowIds, SessionBase, SessionView, VERSION};

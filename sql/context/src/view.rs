@@ -9,8 +9,6 @@ use sql_types::{TextStyle, TypeSettings};
 
 /// What `version()` answers.
 pub const VERSION: &str = concat!("PostgreSQL 15.0 (Meridian ", env!("CARGO_PKG_VERSION"), ")");
-/// `server_version`.
-pub const SERVER_VERSION: &str = "15.0";
 
 /// A session as one of its transactions sees it. The settings are reached through [`std::ops::Deref`].
 #[derive(Clone, Debug)]

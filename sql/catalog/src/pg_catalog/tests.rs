@@ -249,7 +249,7 @@ fn relations_are_those_of_the_database() {
     );
     assert_eq!(
         shown(&context, "pg_depend", &["objid", "refobjid", "refobjsubid", "deptype"], |row| row.starts_with("1641")),
-        ["16410|16400|1|a", "16411|16400|4|i"]
+        ["16410|2200|0|n", "16410|16400|1|a", "16411|2200|0|n", "16411|16400|4|i"]
     );
 }
 

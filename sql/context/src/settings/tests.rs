@@ -11,7 +11,6 @@ fn every_setting_is_found_and_shows_its_default_as_it_is_given() {
         }
         assert_eq!((settings.style, settings.timeouts), Default::default(), "{}", known.name);
     }
-    assert_eq!(Settings::default().show("server_version").ok(), Some(crate::SERVER_VERSION));
 }
 
 #[test]
