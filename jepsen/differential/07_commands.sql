@@ -77,7 +77,6 @@ DROP INDEX CONCURRENTLY ic;
 ALTER TABLE rt ALTER COLUMN n SET STATISTICS 100;
 -- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt ALTER COLUMN n SET STORAGE plain;
--- refused: not written yet
 ALTER TABLE rt ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY;
 ALTER TABLE rt ADD CONSTRAINT c1 CHECK (n > 0) NOT VALID;
 ALTER TABLE rt VALIDATE CONSTRAINT c1;
@@ -99,15 +98,11 @@ ALTER TABLE rt REPLICA IDENTITY FULL;
 -- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt SET LOGGED;
 ALTER INDEX rt_pkey RENAME TO rt_pk;
--- refused: not written yet
 ALTER SEQUENCE sq RESTART WITH 5;
--- refused: not written yet
 ALTER SEQUENCE sq INCREMENT BY 2;
--- refused: not written yet
 ALTER SEQUENCE sq OWNED BY NONE;
 ALTER VIEW v RENAME TO v2;
 ALTER TYPE comp ADD ATTRIBUTE c int;
--- refused: every role may do everything, and nothing is noted beside tables
 COMMENT ON COLUMN rt.n IS 'x';
 SET CONSTRAINTS ALL DEFERRED;
 SHOW TIME ZONE;
@@ -129,9 +124,9 @@ VACUUM (ANALYZE) rt;
 ANALYZE rt (n);
 REINDEX TABLE rt;
 CHECKPOINT;
--- refused: every role may do everything, and nothing is noted beside tables
+-- refused: every role may do everything
 GRANT ALL ON SCHEMA public TO public;
--- refused: every role may do everything, and nothing is noted beside tables
+-- refused: every role may do everything
 REVOKE ALL ON rt FROM public;
 TRUNCATE rt CASCADE;
 SELECT * FROM rt FOR NO KEY UPDATE;
