@@ -55,6 +55,12 @@ pub(super) fn give_up(look: &Look<'_>) -> Option<Decision> {
     if learners.is_empty() {
         return None;
     }
+    // No patience for these: it begins anew on the right side of each split, and so would never end in a range that grows at its end.
+    let has_no_room = |id: &u64| !look.is_ready(*id) && look.view_of(*id).is_some_and(|node| node.disk_full);
+    let without_room: Vec<u64> = learners.iter().copied().filter(has_no_room).collect();
+    if !without_room.is_empty() {
+        return Some(Decision::new(Action::DropLearners { replicas: without_room }, "the learner's disk is full"));
+    }
     let candidates = choose::candidates(look);
     let stuck: Vec<u64> = learners.iter().copied().filter(|id| look.is_stuck(*id)).collect();
     let is_hopeless = |id: &u64| !look.view_of(*id).is_some_and(choose::takes_copies);

@@ -346,6 +346,20 @@ fn a_full_disk_gets_no_copies() {
 }
 
 #[test]
+fn a_learner_on_a_full_disk_is_not_handed_down_by_a_split() {
+    let mut nodes = live(&[1, 2, 3, 4, 5]);
+    let mut view = range(&[1, 2, 3], &[4, 5]);
+    (view.target, view.bytes) = (5, 101);
+    view.caught_up.insert(5);
+    assert_eq!(action(&view, &nodes), Action::Split);
+    nodes[3].disk_full = true;
+    assert_eq!(action(&view, &nodes), Action::DropLearners { replicas: vec![4] });
+    // One that has its copy needs no more room than a voter does.
+    view.caught_up.insert(4);
+    assert_eq!(action(&view, &nodes), Action::ChangeVoters { voters: vec![1, 2, 3, 4, 5] });
+}
+
+#[test]
 fn copies_leave_a_node_that_is_being_decommissioned() {
     let mut nodes = live(&[1, 2, 3, 4]);
     nodes[1].is_leaving = true;
