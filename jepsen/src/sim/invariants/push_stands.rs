@@ -11,6 +11,9 @@
 //! Records are forgotten, of commits too, once their intents are resolved. Who asks long after that hears that W is presumed
 //! aborted: this must be so where W ended since whatever may be forgotten by then, and is no harm where it committed before. Or it hears
 //! that W goes on, since its coordinator says so, which has not heard of its end: no harm either, as long as it never commits.
+//!
+//! A former leaseholder that was cut off may answer late a push that it took under its lease. That it tells of a move after another
+//! node has told of the end is in order, if the end has that move in it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -59,6 +62,7 @@ impl PushStands {
             (Told::Moved, Told::Moved | Told::Aborted | Told::Presumed) => true,
             (Told::Moved, Told::Committed) => heard.at >= former.at,
             (Told::Aborted | Told::Presumed, Told::Aborted | Told::Presumed) => true,
+            (Told::Aborted | Told::Committed, Told::Moved) if heard.by != former.by && heard.at <= former.at => true,
             (Told::Aborted, Told::Moved) => may_be_forgotten,
             // Its record is kept from when it was presumed, a retention after `at`. That may be long before a quorum lets it be told.
             (Told::Presumed, Told::Moved) => {
