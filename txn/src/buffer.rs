@@ -3,13 +3,14 @@
 //! ```text
 //!   entries      a=1  b=2  c=⌫       what the transaction sees
 //!   undo         b→(none)  c→3       what the statement in hand has changed, and from what
+//!   enclosing    d→(none)            the same of the statements that it is nested in, up to where the next one began
 //!   savepoints   a→(none)            what was changed since each savepoint, up to the next one or the statement in hand
 //! ```
 //!
 //! Every write has a number. What is spilled becomes an intent, which remembers each write by its number, so that going back is
 //! then a matter of ignoring numbers. For that, a spill takes along what `undo` and `savepoints` keep.
 //!
-//! Invariant: restoring `undo`, then layers of `savepoints` from the last one down, gives the buffer as it was at the mark or the
+//! Invariant: restoring `undo`, then layers of `enclosing` and `savepoints` from the last one down, gives the buffer as it was at the mark or the
 //! savepoint, but for what has become an intent since: there the intents' writes of that time are what the transaction sees.
 
 use std::cmp::Ordering;
@@ -26,6 +27,7 @@ use kv::api::{Delete, KeyValue, Put, Request, RequestKind};
 pub(crate) struct WriteBuffer {
     entries: BTreeMap<Bytes, Write>,
     undo: Layer,
+    enclosing: Vec<Layer>,
     savepoints: Vec<Layer>,
     bytes: usize,
     /// What the layers of savepoints hold.
@@ -115,6 +117,7 @@ impl WriteBuffer {
 
     /// Starts a statement: what was written so far will not be undone by a rewind.
     pub fn mark(&mut self) {
+        self.unnest(0);
         let undo = std::mem::take(&mut self.undo);
         if let Some(layer) = self.savepoints.last_mut() {
             for (key, former) in undo {
@@ -128,6 +131,27 @@ impl WriteBuffer {
 
     /// Undoes what was written since the mark.
     pub fn rewind(&mut self) {
+        self.undo_from(0);
+    }
+
+    /// Starts a statement within the one in hand.
+    pub fn nest(&mut self) {
+        self.enclosing.push(std::mem::take(&mut self.undo));
+    }
+
+    /// Ends nested statements until so many are left. What they have written counts as written by the one around them.
+    pub fn unnest(&mut self, depth: usize) {
+        while self.enclosing.len() > depth {
+            let outer = self.enclosing.pop().expect("there are more than that");
+            for (key, former) in std::mem::replace(&mut self.undo, outer) {
+                self.undo.entry(key).or_insert(former);
+            }
+        }
+    }
+
+    /// Undoes what was written since the statement began that is nested so deep, which is the one in hand then.
+    pub fn undo_from(&mut self, depth: usize) {
+        self.unnest(depth);
         let undo = std::mem::take(&mut self.undo);
         self.restore(undo);
     }
@@ -179,7 +203,7 @@ impl WriteBuffer {
 
     /// All that a rewind or a savepoint may need, as requests in key order, cut into batches of about `batch_bytes`.
     pub fn to_spill(&self, batch_bytes: usize) -> Vec<Vec<Request>> {
-        let kept = self.savepoints.iter().chain([&self.undo]).flatten();
+        let kept = self.savepoints.iter().chain(&self.enclosing).chain([&self.undo]).flatten();
         let mut writes: Vec<(&Bytes, &Write)> =
             kept.filter_map(|(key, former)| Some((key, former.as_ref()?))).chain(&self.entries).collect();
         writes.sort_by_key(|(key, write)| (*key, write.sequence));
@@ -203,7 +227,7 @@ impl WriteBuffer {
         let entries = &mut self.entries;
         entries.retain(|_, write| write.sequence > sequence);
         self.bytes = entries.iter().map(|(key, write)| cost(key, write)).sum();
-        for layer in self.savepoints.iter_mut().chain([&mut self.undo]) {
+        for layer in self.savepoints.iter_mut().chain(&mut self.enclosing).chain([&mut self.undo]) {
             layer.retain(|key, former| {
                 former.take_if(|write| write.sequence <= sequence);
                 entries.contains_key(key)

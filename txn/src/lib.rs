@@ -5,6 +5,7 @@
 //!                                   ├─ put, delete ─▶ write buffer ──(over 4 MiB)──▶ intents
 //!                                   ├─ lock ─▶ replicated locks
 //!                                   ├─ statement / rewind      re-execute one statement
+//!                                   ├─ nest                    the statements of functions and triggers
 //!                                   └─ commit ─▶ one phase, or intents beside the record ─▶ commit wait
 //! ```
 //!
@@ -34,8 +35,8 @@ pub use database::Database;
 pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
-    COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeasedReads, OwnWrites, Page, ReadKind, ReadOn,
-    Savepoint, ScanRequest, StatementMark, StillHeld, Transaction, TxnOptions, WaitPolicy,
+    COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeasedReads, NestedStatement, OwnWrites, Page,
+    ReadKind, ReadOn, Savepoint, ScanRequest, StatementMark, StillHeld, Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

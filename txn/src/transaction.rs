@@ -28,6 +28,7 @@ mod commit;
 mod isolation;
 mod leased;
 mod lock;
+mod nested;
 mod read;
 mod refresh;
 mod rollback;
@@ -46,6 +47,7 @@ use parking_lot::Mutex;
 pub use commit::CommitOutcome;
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
+pub use nested::NestedStatement;
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
@@ -125,7 +127,9 @@ struct State {
     statement: u64,
     /// The newest sequence number before the statement in hand.
     statement_sequence: u32,
-    /// The statement in hand has written intents, which a rewind must ignore.
+    /// The same of the statements that it is nested in, the innermost last.
+    enclosing_sequences: Vec<u32>,
+    /// The statement in hand, or one around it or within it, has written intents, which a rewind must ignore.
     statement_spilled: bool,
     /// The statement in hand has loaded rows in bulk, which a rewind cannot undo.
     statement_loaded: bool,
@@ -204,6 +208,7 @@ impl Transaction {
             reading_on: 0,
             statement: 0,
             statement_sequence: 0,
+            enclosing_sequences: Vec::new(),
             statement_spilled: false,
             statement_loaded: false,
             locks: LockSpans::default(),
@@ -356,6 +361,7 @@ impl Transaction {
         if let Some(conflict) = conflict {
             *self.gateway.counts.lock().statement_retries.entry(conflict.reason.word()).or_default() += 1;
         }
+        state.unnest(0);
         state.buffer.rewind();
         if std::mem::take(&mut state.statement_spilled) {
             let before = state.statement_sequence;
@@ -452,6 +458,7 @@ impl State {
     fn begin_statement(&mut self, read_span_bytes: usize) -> StatementMark {
         self.reads.take_from(&mut self.statement_reads, read_span_bytes);
         self.statement += 1;
+        self.enclosing_sequences.clear();
         self.statement_sequence = self.meta.sequence;
         self.statement_spilled = false;
         self.statement_loaded = false;
