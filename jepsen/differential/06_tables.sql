@@ -113,9 +113,7 @@ INSERT INTO types (s) VALUES ('maybe');
 SELECT f, length(f), f || '|' FROM types;
 SELECT * FROM types WHERE f = 'ab' AND f = 'ab  ' AND c = 3.5 AND e = 5.123 AND r = '{1,2}' AND q = '{"a":1}' AND o = 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11';
 CREATE TYPE mood AS ENUM ('sad', 'ok');
--- refused: there are no functions of users' own
 CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1';
--- refused: there are no extensions
 CREATE EXTENSION pgcrypto;
 LISTEN x;
 DECLARE c CURSOR FOR SELECT 1;
@@ -125,5 +123,4 @@ EXPLAIN (FORMAT json) SELECT 1;
 VACUUM types;
 ANALYZE types;
 COMMENT ON TABLE types IS 'x';
--- refused: every role may do everything
 GRANT SELECT ON types TO postgres;

@@ -4,43 +4,37 @@ CREATE SEQUENCE sq;
 ALTER TABLE rt ADD COLUMN z1 int, ADD COLUMN z2 text DEFAULT 'q';
 ALTER TABLE IF EXISTS ONLY rt ADD COLUMN IF NOT EXISTS z3 int;
 ALTER TABLE rt DROP COLUMN z1, DROP COLUMN z2, DROP COLUMN z3;
--- refused: users define tables, indexes and sequences only
 DO $$ BEGIN NULL; END $$;
--- refused: users define tables, indexes and sequences only
 CREATE OR REPLACE FUNCTION fx(int) RETURNS int AS 'SELECT $1' LANGUAGE sql;
--- refused: users define tables, indexes and sequences only
 CREATE PROCEDURE px() LANGUAGE sql AS 'SELECT 1';
--- refused: users define tables, indexes and sequences only
 CALL px();
--- refused: users define tables, indexes and sequences only
+-- differs: no trigger function is built in
 CREATE TRIGGER tr BEFORE INSERT ON rt FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE RULE ru AS ON INSERT TO rt DO NOTHING;
 CREATE DOMAIN dom AS int CHECK (VALUE > 0);
 CREATE TYPE comp AS (a int, b text);
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE AGGREGATE agg (int) (sfunc = int4pl, stype = int);
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE CAST (text AS date) WITH INOUT;
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE COLLATION coll FROM "C";
 CREATE MATERIALIZED VIEW mv AS SELECT 1 AS x;
 REFRESH MATERIALIZED VIEW mv;
--- refused: users define tables, indexes and sequences only
 CREATE POLICY pol ON rt USING (true);
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE PUBLICATION pub;
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE STATISTICS st ON id, n FROM rt;
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE OPERATOR === (leftarg = int, rightarg = int, procedure = int4eq);
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE TEXT SEARCH CONFIGURATION tsc (COPY = simple);
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 CREATE ACCESS METHOD am TYPE INDEX HANDLER bthandler;
--- refused: users define tables, indexes and sequences only
 ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO public;
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 SECURITY LABEL ON TABLE rt IS 'x';
 NOTIFY chan;
 UNLISTEN *;
@@ -73,7 +67,7 @@ CREATE INDEX ie ON rt ((n + 1));
 CREATE INDEX ii ON rt (n) INCLUDE (id);
 CREATE INDEX iw ON rt (n) WITH (fillfactor = 70);
 DROP INDEX CONCURRENTLY ic;
--- refused: users define tables, indexes and sequences only
+-- refused: users cannot define such objects
 ALTER TABLE rt ALTER COLUMN n SET STATISTICS 100;
 -- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt ALTER COLUMN n SET STORAGE plain;
@@ -83,9 +77,7 @@ ALTER TABLE rt VALIDATE CONSTRAINT c1;
 ALTER TABLE rt ADD FOREIGN KEY (n) REFERENCES rt (id);
 ALTER TABLE rt DROP CONSTRAINT rt_n_fkey;
 ALTER TABLE rt RENAME CONSTRAINT c1 TO c2;
--- refused: users define tables, indexes and sequences only
 ALTER TABLE rt ENABLE ROW LEVEL SECURITY;
--- refused: users define tables, indexes and sequences only
 ALTER TABLE rt DISABLE TRIGGER ALL;
 ALTER TABLE rt OWNER TO postgres;
 -- refused: rows are kept otherwise than PostgreSQL keeps them
@@ -124,9 +116,7 @@ VACUUM (ANALYZE) rt;
 ANALYZE rt (n);
 REINDEX TABLE rt;
 CHECKPOINT;
--- refused: every role may do everything
 GRANT ALL ON SCHEMA public TO public;
--- refused: every role may do everything
 REVOKE ALL ON rt FROM public;
 TRUNCATE rt CASCADE;
 SELECT * FROM rt FOR NO KEY UPDATE;

@@ -55,3 +55,26 @@ INSERT INTO app.customers (name, pair, seen, credit, tags, notes, photo, patienc
     ('Zoë', NULL, 'infinity', NULL, '{}', 'null', '', '0');
 INSERT INTO orders (customer, placed, weight, size) VALUES (1, '2020-01-02', 0.1, 'large'), (2, NULL, 'NaN', DEFAULT);
 INSERT INTO "Odd Name" (x, "select", during) VALUES (1, E'two\nlines\\', '[1,5)'), (NULL, NULL, NULL);
+
+-- Routines, triggers, policies, privileges and extensions. Roles are not in a dump, so these are some that every cluster has.
+CREATE EXTENSION pgcrypto;
+CREATE EXTENSION "uuid-ossp";
+CREATE SCHEMA guarded AUTHORIZATION pg_monitor;
+CREATE FUNCTION guarded.touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.at = now(); RETURN NEW; END $$;
+CREATE FUNCTION guarded.pair(a int, b text DEFAULT 'x', OUT c int, OUT d text) LANGUAGE sql STABLE SECURITY DEFINER
+    SET search_path = guarded, public AS 'SELECT a, b';
+CREATE PROCEDURE guarded.one(INOUT n int) LANGUAGE plpgsql AS 'BEGIN n := 1; END';
+CREATE TABLE guarded.notes (id uuid PRIMARY KEY DEFAULT uuid_generate_v1(), n serial, who name, at timestamptz);
+CREATE FUNCTION guarded.all_notes() RETURNS SETOF guarded.notes LANGUAGE sql AS 'SELECT * FROM guarded.notes';
+CREATE TRIGGER touch BEFORE INSERT OR UPDATE OF who ON guarded.notes FOR EACH ROW WHEN (NEW.who IS NOT NULL) EXECUTE FUNCTION guarded.touch('a');
+ALTER TABLE guarded.notes ENABLE ROW LEVEL SECURITY;
+CREATE POLICY mine ON guarded.notes TO pg_monitor USING (who = current_user);
+GRANT SELECT, INSERT (who) ON guarded.notes TO pg_monitor WITH GRANT OPTION;
+GRANT USAGE ON SEQUENCE guarded.notes_n_seq TO pg_monitor;
+REVOKE EXECUTE ON FUNCTION guarded.pair FROM PUBLIC;
+ALTER DEFAULT PRIVILEGES IN SCHEMA guarded GRANT SELECT ON TABLES TO pg_monitor;
+CREATE VIEW guarded.digests WITH (security_barrier) AS SELECT (guarded.pair(1)).c, digest('a', 'md5');
+COMMENT ON FUNCTION guarded.pair IS 'Both.';
+COMMENT ON TRIGGER touch ON guarded.notes IS 'When.';
+COMMENT ON POLICY mine ON guarded.notes IS 'Whose.';
+INSERT INTO guarded.notes (id) VALUES (uuid_nil());

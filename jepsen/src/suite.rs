@@ -25,6 +25,7 @@ mod notifications;
 mod rebalance;
 mod recovery;
 mod rust_driver;
+mod secure;
 mod sequential_keys;
 mod snapshots;
 mod splits;
@@ -80,6 +81,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("differential against PostgreSQL", |cluster, _| Box::pin(differential::check(cluster))),
     ("isolation levels beside PostgreSQL's", |cluster, _| Box::pin(differential::isolation(cluster))),
     ("pg_dump and its restore", |cluster, _| Box::pin(dump::check(cluster))),
+    ("certificates and passwords", |cluster, _| Box::pin(secure::check(cluster))),
     ("the corpus of SQL", |cluster, _| Box::pin(corpus::check(cluster))),
     ("garbage on the ports", |cluster, _| Box::pin(hostile::garbage(cluster))),
     ("oversized messages", |cluster, _| Box::pin(hostile::oversized(cluster))),

@@ -6,6 +6,7 @@
 //!   meridian start --join …        one node of a cluster, a process each
 //!   meridian init                  makes nodes that were started with --join into a cluster
 //!   meridian node …                status, drain, decommission, recommission
+//!   meridian cert …                makes certificates for nodes and clients
 //!   meridian debug recover …       goes on after most replicas of a range were lost for good
 //! ```
 //!
@@ -27,7 +28,9 @@ use clap::Parser;
 pub use args::parse_duration;
 pub use files::raise_file_limit;
 
-use args::{Arguments, Command, DebugCommand};
+use args::{Arguments, CertCommand, Command, DebugCommand};
+
+use crate::access::certificates::{create_authority, create_client, create_node};
 
 /// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
@@ -41,6 +44,13 @@ pub fn main() -> ExitCode {
         Command::Start(start) => start::run(start),
         Command::Init(init) => init::run(&init),
         Command::Node(command) => node::run(command),
+        Command::Cert(CertCommand::Authority(authority)) => create_authority(&authority.certs_dir, &authority.ca_key),
+        Command::Cert(CertCommand::Node { hosts, authority }) => {
+            create_node(&authority.certs_dir, &authority.ca_key, &hosts)
+        }
+        Command::Cert(CertCommand::Client { user, authority }) => {
+            create_client(&authority.certs_dir, &authority.ca_key, &user)
+        }
         Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
     };
     match result {

@@ -17,6 +17,7 @@
 //!
 //! Knows nothing of what statements mean. Source: the PostgreSQL manual, "Message Flow".
 
+mod authentication;
 mod copy;
 mod extended;
 mod rows;
@@ -28,6 +29,7 @@ mod testing;
 
 use std::collections::HashMap;
 use std::future::Future;
+use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -38,6 +40,7 @@ use pgwire::messages::startup::ParameterStatus;
 use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::access::Access;
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
@@ -49,6 +52,8 @@ use shutdown::ShutdownListener;
 pub struct Shared {
     /// Where sessions are opened.
     pub sql: SqlNode,
+    /// Who comes in.
+    pub access: Access,
     /// Where connections run.
     pub tasks: Tasks,
     /// What is counted.
@@ -112,23 +117,11 @@ struct Connection<S> {
     is_ready: bool,
 }
 
-/// Serves a client until it leaves.
-pub async fn serve<S>(socket: S, shared: Arc<Shared>)
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
-{
-    let mut framed = Framed::new(socket, &shared.sql.client_memory());
+/// Serves the client at an address until it leaves.
+pub async fn serve(socket: impl startup::Socket, address: IpAddr, shared: Arc<Shared>) {
     let mut shutdown_listener = shared.shutdown.listen();
-    let session = tokio::select! {
-        biased;
-        session = startup::start(&mut framed, Arc::clone(&shared)) => session,
-        () = shutdown_listener.announced() => {
-            framed.send(&backend::error("FATAL", &shutdown::shutting_down()));
-            let _ = framed.flush().await;
-            None
-        }
-    };
-    let Some(session) = session else { return };
+    let started = Box::pin(startup::start(Box::new(socket), address, &shared, &mut shutdown_listener)).await;
+    let Some((mut framed, session)) = started else { return };
     framed.give_up_at(session.termination().clone());
     let mut connection = Connection {
         framed,

@@ -5,8 +5,9 @@
 //!                      └─ http: /health, /metrics
 //! ```
 //!
-//! [`node`] assembles a node from all the crates; [`connection`] serves one client; [`wire`] is the protocol.
+//! [`node`] assembles a node from all the crates; [`connection`] serves one client; [`wire`] is the protocol; [`access`] says who comes in.
 
+pub mod access;
 pub mod allocator;
 pub mod cli;
 pub mod connection;

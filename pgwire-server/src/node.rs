@@ -30,12 +30,13 @@ use kv::node::{Begin, Node, NodeConfig, Waiting};
 use parking_lot::Mutex;
 use prost::Message;
 use raft_groups::disk::Dir;
-use raft_groups::network::{GrpcConfig, GrpcTransport};
+use raft_groups::network::{GrpcConfig, GrpcTransport, NodeTls};
 use raft_groups::{Class, GroupConfig, Handler, NodeId, Transport, WalOptions};
 use sql::{SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
+use crate::access::Access;
 use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState};
@@ -67,6 +68,10 @@ pub struct NodeOptions {
     pub advertise_addr: Option<String>,
     /// Where health and metrics are asked for.
     pub http_addr: SocketAddr,
+    /// What it shows to other nodes and demands of them; without, it speaks to anybody in the clear.
+    pub certificates: Option<NodeTls>,
+    /// What it demands of clients.
+    pub access: Access,
     /// Where it stands.
     pub locality: Locality,
     /// Its clock.
@@ -134,7 +139,8 @@ impl StartingNode {
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
         let (path, error, cache_bytes) = (options.data.clone(), options.time.max_error(), options.cache_bytes);
         let mut storage = raft.blocking(move || Storage::open(&path, time, error, cache_bytes)).await?;
-        let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), GrpcConfig::default());
+        let config = GrpcConfig { tls: options.certificates.clone(), ..GrpcConfig::default() };
+        let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
         let bound = transport.serve(options.rpc_addr).await;
         let bound = bound.with_context(|| format!("cannot listen for other nodes on {}", options.rpc_addr))?;
         let rpc_address = options.advertise_addr.clone().unwrap_or_else(|| bound.to_string());
@@ -208,12 +214,8 @@ impl StartingNode {
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
         let (time, memory_bytes) = (self.options.time, self.options.sql_memory_bytes);
         let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory_bytes).await?;
-        let shared = Arc::new(Shared {
-            sql,
-            tasks: connections.clone(),
-            metrics: Arc::clone(&metrics),
-            shutdown: Shutdown::default(),
-        });
+        let (access, tasks) = (self.options.access, connections.clone());
+        let shared = Arc::new(Shared { sql, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
         let _ = transactions.set(counts);
         let _ = admin.set(Arc::downgrade(&kv.admin()));

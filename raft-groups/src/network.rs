@@ -27,7 +27,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-pub use grpc::{GrpcConfig, GrpcTransport};
+pub use grpc::{GrpcConfig, GrpcTransport, NODE_NAME, NodeTls};
 pub use sim::{LinkFaults, Observer, Passage, SimNetwork, SimTransport, Stage};
 
 use crate::NodeId;

@@ -37,6 +37,7 @@ pub use sql_parser::Statement;
 pub use sql_session::cluster::{
     CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView,
 };
+pub use sql_session::password;
 pub use sql_session::{
     DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
     SessionParams, SqlNodeConfig, SqlSettings, TransactionStatus,

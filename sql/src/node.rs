@@ -52,6 +52,16 @@ impl SqlNode {
         self.shared.sessions.all().iter().for_each(|session| session.cancel());
     }
 
+    /// What is kept of the password of a role, if it has one that is still valid.
+    pub fn password_of(&self, user: &str) -> Option<sql_session::password::Verifier> {
+        self.shared.password_of(user)
+    }
+
+    /// Whether a role is another, or is a member of it.
+    pub fn is_member(&self, user: &str, of: &str) -> bool {
+        self.shared.is_member(user, of)
+    }
+
     /// Opens a session.
     ///
     /// # Errors

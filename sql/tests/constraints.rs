@@ -151,3 +151,43 @@ fn a_row_that_is_locked_for_update_makes_its_writers_wait() {
         run(&mut b, "UPDATE t SET n = 1 WHERE id = 1").await.expect("the lock is gone");
     });
 }
+
+/// The handler must see neither the conflicts nor the deadlocks, and what a statement's triggers wrote must go when it is executed again.
+#[test]
+fn a_total_that_a_trigger_keeps_is_right_at_every_level() {
+    let tables = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0), (3, 0);
+        CREATE TABLE total AS SELECT 0 AS n; CREATE TABLE log (id int);
+        CREATE FUNCTION add_up() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            INSERT INTO log VALUES (NEW.id);
+            BEGIN UPDATE total SET n = n + 1000; RAISE 'undone'; EXCEPTION WHEN others THEN NULL; END;
+            BEGIN PERFORM pg_sleep(0.002); UPDATE total SET n = n + NEW.n - OLD.n; EXCEPTION WHEN others THEN NULL; END;
+            RETURN NEW;
+        END $$;
+        CREATE TRIGGER add_up BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION add_up()";
+    for level in ["serializable", "repeatable read", "read committed"] {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let mut judge = session(&nodes[0]).await;
+            run(&mut judge, tables).await.expect("created");
+            let client = async |number: usize| {
+                let (mut session, mut committed) = (session(&nodes[number % 2]).await, 0);
+                run(&mut session, &format!("SET default_transaction_isolation = '{level}'")).await.expect("set");
+                for round in 0..10 {
+                    let statements =
+                        [number, round].map(|id| format!("UPDATE t SET n = n + 1 WHERE id = {}", id % 3 + 1));
+                    match transact(&mut session, &statements, Duration::from_millis(1)).await {
+                        Ok(()) => committed += 2,
+                        Err(error) => assert!(["40001", "40P01"].contains(&error.code), "{error}"),
+                    }
+                }
+                committed
+            };
+            let committed: i64 = futures::future::join_all((0..4).map(client)).await.into_iter().sum();
+            let sums =
+                run(&mut judge, "SELECT sum(n), (SELECT n::bigint FROM total), (SELECT count(*) FROM log) FROM t")
+                    .await;
+            assert!(committed > 0);
+            assert_eq!(sums.expect("read"), [vec![sql::types::Datum::Int8(committed); 3]], "{level}");
+        });
+    }
+}

@@ -60,9 +60,48 @@ pub(super) enum Command {
     /// See the nodes of a running cluster, and take one out.
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Make the certificates that nodes and clients show each other.
+    #[command(subcommand)]
+    Cert(CertCommand),
     /// Repair what a cluster cannot repair by itself.
     #[command(subcommand)]
     Debug(DebugCommand),
+}
+
+/// `meridian cert …`
+#[derive(Debug, Subcommand)]
+pub(super) enum CertCommand {
+    /// Make the cluster's authority: ca.crt, valid for ten years, and its key.
+    #[command(name = "create-ca")]
+    Authority(Authority),
+    /// Make node.crt and node.key, valid for five years. Several nodes may share them.
+    #[command(name = "create-node")]
+    Node {
+        /// The names and addresses by which clients reach the node.
+        #[arg(required = true)]
+        hosts: Vec<String>,
+        #[command(flatten)]
+        authority: Authority,
+    },
+    /// Make client.USER.crt and client.USER.key, with which a role logs in without a password, valid for five years.
+    #[command(name = "create-client")]
+    Client {
+        /// The role.
+        user: String,
+        #[command(flatten)]
+        authority: Authority,
+    },
+}
+
+/// Where the cluster's authority is.
+#[derive(Debug, Args)]
+pub(super) struct Authority {
+    /// The directory of the certificates; made when it is not there.
+    #[arg(long, env = "MERIDIAN_CERTS_DIR")]
+    pub certs_dir: PathBuf,
+    /// The file of the authority's key. Keep it away from the nodes: whoever has it can come in as anybody.
+    #[arg(long)]
+    pub ca_key: PathBuf,
 }
 
 /// `meridian debug …`
@@ -128,6 +167,9 @@ pub(super) struct Host {
     /// RPC address of a node.
     #[arg(long, default_value = "127.0.0.1:7433")]
     pub host: String,
+    /// The directory with ca.crt, node.crt and node.key, unless the nodes run with --insecure.
+    #[arg(long, env = "MERIDIAN_CERTS_DIR")]
+    pub certs_dir: Option<PathBuf>,
 }
 
 /// `meridian node recommission`
@@ -215,9 +257,16 @@ pub(super) struct Start {
     /// The clock is maintained by a daemon such as chrony, and the kernel knows its error: use that, up to --clock-error.
     #[arg(long)]
     pub maintained_clock: bool,
-    /// Trust every connection, without passwords or encryption, also from other machines.
-    #[arg(long)]
+    /// The directory with ca.crt, node.crt and node.key, as `meridian cert` makes them. Other nodes need a certificate then, and
+    /// clients need TLS and a password or a certificate.
+    #[arg(long, env = "MERIDIAN_CERTS_DIR")]
+    pub certs_dir: Option<PathBuf>,
+    /// Run without certificates: nothing is encrypted, anybody may pose as a node, and clients are trusted unless --hba-file says otherwise.
+    #[arg(long, conflicts_with = "certs_dir")]
     pub insecure: bool,
+    /// Rules that say which client has to show what, written as in pg_hba.conf. Read when the node starts.
+    #[arg(long)]
+    pub hba_file: Option<PathBuf>,
     /// How many nodes keep a copy of each range in a cluster that this node founds: an odd number. Of three copies one may be lost
     /// at a time, of five two. The range that all others are found by has five in any case, where there are five nodes. On other
     /// nodes it means nothing; later, SET CLUSTER SETTING cluster.replication_factor changes it for all.
@@ -240,7 +289,7 @@ pub(super) struct Start {
     #[arg(long, default_value = "5m", value_parser = parse_duration)]
     pub node_dead_after: Duration,
     /// Let tests break this node's links, clock and disk through its HTTP port.
-    #[arg(long, hide = true)]
+    #[arg(long, hide = true, conflicts_with = "certs_dir")]
     pub fault_hooks: bool,
 }
 

@@ -13,6 +13,7 @@ use raft_groups::NodeId;
 
 use super::args::Demo;
 use super::start::stop_signal;
+use crate::access::Access;
 use crate::faults::LinkFault;
 use crate::node::{Beginning, NodeOptions, NodeTime, RunningNode, Runtimes, StartingNode};
 
@@ -76,6 +77,8 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         rpc_addr: local(0),
         advertise_addr: None,
         http_addr: local(demo.http_port + index),
+        certificates: None,
+        access: Access::new(None, None)?,
         locality,
         // One process has one clock.
         time: Arc::new(NodeTime::configured(Duration::ZERO)),
@@ -132,10 +135,8 @@ fn welcome(demo: &Demo, nodes: &[RunningNode], temporary: bool) -> String {
         Duration::ZERO => "\n  The regions are next to each other; --latency 60ms puts them apart.".to_owned(),
         latency => format!("\n  Round trip between regions: {} ms.", latency.as_millis()),
     });
-    lines.push(
-        "  INSECURE: every connection from this machine is trusted, as postgres or root, without a password."
-            .to_owned(),
-    );
+    lines
+        .push("  INSECURE: every connection from this machine is trusted, as any role, without a password.".to_owned());
     if temporary {
         lines.push("  The data is gone when this ends. Ctrl-C ends it.".to_owned());
     }

@@ -17,12 +17,12 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(command: NodeCommand) -> Result<()> {
     match command {
-        NodeCommand::Status(host) => Remote::run(&host.host, status),
-        NodeCommand::Drain(host) => Remote::run(&host.host, drain),
+        NodeCommand::Status(host) => Remote::run(&host, status),
+        NodeCommand::Drain(host) => Remote::run(&host, drain),
         NodeCommand::Decommission(decommission) => {
-            Remote::run(&decommission.nodes.host.host, async |remote| remove(remote, &decommission).await)
+            Remote::run(&decommission.nodes.host, async |remote| remove(remote, &decommission).await)
         }
-        NodeCommand::Recommission(nodes) => Remote::run(&nodes.host.host, async |remote| {
+        NodeCommand::Recommission(nodes) => Remote::run(&nodes.host, async |remote| {
             for node in &nodes.ids {
                 set(remote, *node, Membership::Active).await?;
                 println!("n{node} is active");

@@ -10,6 +10,9 @@ use prost::Message;
 use raft_groups::network::{GrpcConfig, GrpcTransport};
 use raft_groups::{Class, NodeId, Transport};
 
+use super::args::Host;
+use crate::access::certificates;
+
 /// How long the node may take to answer: longer than its own requests may.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// A clock that refuses no node's timestamps: this process issues none that matter.
@@ -23,13 +26,14 @@ pub(super) struct Remote {
 
 impl Remote {
     /// Runs a command that asks the node at an address.
-    pub fn run<T>(address: &str, command: impl AsyncFnOnce(&Remote) -> Result<T>) -> Result<T> {
+    pub fn run<T>(host: &Host, command: impl AsyncFnOnce(&Remote) -> Result<T>) -> Result<T> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let tasks = Tasks::on(runtime.handle().clone());
         let time = Arc::new(SystemTime::with_error(Duration::ZERO));
         let hlc = Arc::new(Hlc::new(time, ANY_CLOCK_ERROR, Arc::new(VolatileCeiling), Timestamp::MIN));
-        let transport = GrpcTransport::new(NodeId(0), 0, hlc, tasks, GrpcConfig::default());
-        let remote = Remote { address: address.to_owned(), transport };
+        let tls = host.certs_dir.as_deref().map(certificates::load).transpose()?;
+        let transport = GrpcTransport::new(NodeId(0), 0, hlc, tasks, GrpcConfig { tls, ..GrpcConfig::default() });
+        let remote = Remote { address: host.host.clone(), transport };
         runtime.block_on(command(&remote))
     }
 

@@ -1,14 +1,15 @@
 //! `meridian start` and `meridian start-single-node`.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clock::{Adjtimex, KernelClock, TimeSource};
 use kv::node::error_bound;
+use raft_groups::network::NodeTls;
 
 use super::args::{ClockError, Start};
+use crate::access::{Access, Rules, certificates};
 use crate::node::{Beginning, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR};
 
 pub(super) fn run_single(start: Start) -> Result<()> {
@@ -27,7 +28,6 @@ pub(super) fn run(start: Start) -> Result<()> {
 }
 
 fn run_node(start: Start, beginning: Beginning) -> Result<()> {
-    check_exposure(&start)?;
     let options = options(start, beginning)?;
     let time = Arc::clone(&options.time);
     let runtimes = Runtimes::start()?;
@@ -81,21 +81,22 @@ pub(super) async fn stop_signal() -> Result<()> {
     Ok(())
 }
 
-/// Without passwords and encryption, only this machine may connect, unless the operator says otherwise.
-fn check_exposure(start: &Start) -> Result<()> {
-    let exposed = |address: &SocketAddr| !address.ip().is_loopback();
-    let addresses = [start.sql_addr, start.rpc_addr, start.http_addr];
-    match addresses.iter().find(|address| exposed(address)) {
-        Some(address) if !start.insecure => bail!(
-            "{address} can be reached from other machines, and connections are neither encrypted nor asked for a password yet: \
-             listen on 127.0.0.1, or accept that with --insecure"
-        ),
-        Some(address) => {
-            tracing::warn!(%address, "INSECURE: anyone who reaches this address may read and change everything")
-        }
-        None => tracing::warn!("connections from this machine are trusted without a password"),
+/// The node's certificates, and what it demands of clients. Without any it starts only if the operator says so.
+fn security(start: &Start) -> Result<(Option<NodeTls>, Access)> {
+    if start.certs_dir.is_none() && !start.insecure {
+        bail!(
+            "say how connections are secured: --certs-dir with what `meridian cert` makes, or --insecure for no encryption and no passwords"
+        );
     }
-    Ok(())
+    let rules = start.hba_file.as_ref().map(|path| {
+        let read = || Rules::parse(&std::fs::read_to_string(path)?);
+        read().with_context(|| format!("--hba-file {}", path.display()))
+    });
+    let certificates = start.certs_dir.as_deref().map(certificates::load).transpose()?;
+    if start.insecure {
+        tracing::warn!(sql = %start.sql_addr, rpc = %start.rpc_addr, "INSECURE: anyone who reaches these addresses may read and change everything");
+    }
+    Ok((certificates.clone(), Access::new(certificates.as_ref(), rules.transpose()?)?))
 }
 
 /// Each commit waits for about as long as the clock's interval is wide, unless all nodes read that one clock.
@@ -115,6 +116,7 @@ fn announce_clock_error(time: &NodeTime, is_shared: bool) {
 }
 
 fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
+    let (certificates, access) = security(&start)?;
     let locality = start.locality.parse().with_context(|| format!("--locality {}", start.locality))?;
     let settings = kv::Settings {
         replication_target: start.replication_factor,
@@ -130,6 +132,8 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         rpc_addr: start.rpc_addr,
         advertise_addr: start.advertise_addr,
         http_addr: start.http_addr,
+        certificates,
+        access,
         locality,
         time: Arc::new(time_source(start.clock_error, maintained, matches!(beginning, Beginning::Bootstrap))?),
         settings,

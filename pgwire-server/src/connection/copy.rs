@@ -26,8 +26,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
             };
             match message {
-                Frontend::CopyData(data) => copy.write(data).await?,
-                Frontend::CopyDone => return Ok(copy.finish().await?),
+                Frontend::CopyData(data) => self.session.serve_copy(copy.routines(), cancel, copy.write(data)).await?,
+                Frontend::CopyDone => {
+                    return Ok(self.session.serve_copy(copy.routines(), cancel, copy.finish()).await?);
+                }
                 Frontend::CopyFail(reason) => {
                     return Err(SqlError::new("57014", format!("COPY from stdin failed: {reason}")).into());
                 }

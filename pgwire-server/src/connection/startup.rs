@@ -1,46 +1,89 @@
-//! The start of a connection: encryption refused, cancellation served, session opened, parameters told.
+//! The start of a connection: TLS begun, cancellation served, the client authenticated, session opened, parameters told.
 
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use pgwire::messages::startup::{Authentication, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey};
 use sql::{Session, SessionParams, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::{Instant, timeout_at};
 
+use super::authentication::{Channel, authenticate};
+use super::shutdown::{ShutdownListener, shutting_down};
 use super::{PROTOCOL_VIOLATION, Shared};
+use crate::access::user_of;
 use crate::wire::{Framed, StartupPacket, WireError, backend};
 
 /// A client that has not started its session within this time is let go.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Opens the session that the client asks for. `None`: there is nothing more to do on this connection.
-pub(super) async fn start<S>(framed: &mut Framed<S>, shared: Arc<Shared>) -> Option<Session>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let result = match tokio::time::timeout(STARTUP_TIMEOUT, negotiate(framed, shared)).await {
-        Ok(result) => result,
-        Err(_) => return None,
-    };
-    let error = match result {
-        Ok(session) => return session,
-        Err(error) => error,
-    };
-    framed.send(&backend::error("FATAL", &error));
-    let _ = framed.flush().await;
-    None
+/// What a client is connected by: a socket, or TLS over one.
+pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static> Socket for S {}
+
+type Client = Framed<Box<dyn Socket>>;
+
+/// What a client has come for.
+enum Wish {
+    Nothing,
+    Tls,
+    Session(Box<Session>),
 }
 
-async fn negotiate<S>(framed: &mut Framed<S>, shared: Arc<Shared>) -> Result<Option<Session>, SqlError>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
+/// Opens the session that the client asks for. `None`: there is nothing more to do on this connection.
+pub(super) async fn start(
+    mut socket: Box<dyn Socket>,
+    address: IpAddr,
+    shared: &Shared,
+    listener: &mut ShutdownListener,
+) -> Option<(Client, Session)> {
+    let (mut channel, deadline) =
+        (Channel { address, is_encrypted: false, certified: None }, Instant::now() + STARTUP_TIMEOUT);
+    loop {
+        let mut framed = Framed::new(socket, &shared.sql.client_memory());
+        let wish = tokio::select! {
+            biased;
+            wish = timeout_at(deadline, negotiate(&mut framed, shared, &channel)) => wish.ok()?,
+            () = listener.announced() => Err(shutting_down()),
+        };
+        match wish {
+            Ok(Wish::Nothing) => return None,
+            Ok(Wish::Session(session)) => return Some((framed, *session)),
+            Ok(Wish::Tls) => {
+                let handshake =
+                    timeout_at(deadline, shared.access.tls.as_ref()?.acceptor.accept(framed.into_socket()?))
+                        .await
+                        .ok()?;
+                let stream = handshake
+                    .inspect_err(|error| tracing::info!(%error, %address, "a client's TLS handshake failed"))
+                    .ok()?;
+                let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+                channel = Channel { address, is_encrypted: true, certified: certificate.and_then(user_of) };
+                socket = Box::new(stream);
+            }
+            Err(error) => {
+                if error.code.starts_with("28") {
+                    tracing::info!(%error, %address, "a client was not let in");
+                }
+                framed.send(&backend::error("FATAL", &error));
+                let _ = timeout_at(deadline, framed.flush()).await;
+                return None;
+            }
+        }
+    }
+}
+
+async fn negotiate(framed: &mut Client, shared: &Shared, channel: &Channel) -> Result<Wish, SqlError> {
     loop {
         match framed.read_startup().await {
-            Ok(Some(StartupPacket::Tls | StartupPacket::Gss)) => {
-                framed.send_byte(b'N');
+            Ok(Some(request @ (StartupPacket::Tls | StartupPacket::Gss))) => {
+                let is_granted = request == StartupPacket::Tls && shared.access.tls.is_some() && !channel.is_encrypted;
+                framed.send_byte(if is_granted { b'S' } else { b'N' });
                 if framed.flush().await.is_err() {
-                    return Ok(None);
+                    return Ok(Wish::Nothing);
+                } else if is_granted {
+                    return Ok(Wish::Tls);
                 }
             }
             Ok(Some(StartupPacket::Cancel { process_id, secret })) => {
@@ -48,13 +91,17 @@ where
                 if let Err(error) = shared.sql.cancel(process_id.cast_unsigned(), secret).await {
                     tracing::warn!(%error, process_id, "a request to cancel a statement may not have arrived");
                 }
-                return Ok(None);
+                return Ok(Wish::Nothing);
             }
             Ok(Some(StartupPacket::Start { minor, parameters })) => {
                 negotiate_version(framed, minor, &parameters);
-                return open(shared, parameters).await.map(Some);
+                let params = SessionParams { has_tls: shared.access.tls.is_some(), ..session_params(parameters)? };
+                if !authenticate(framed, shared, channel, &params).await? {
+                    return Ok(Wish::Nothing);
+                }
+                return shared.sql.open_session(params).await.map(|session| Wish::Session(Box::new(session)));
             }
-            Ok(None) | Err(WireError::Io(_)) => return Ok(None),
+            Ok(None) | Err(WireError::Io(_)) => return Ok(Wish::Nothing),
             Err(error @ WireError::UnsupportedProtocol { .. }) => {
                 return Err(SqlError::new("0A000", error.to_string()));
             }
@@ -75,7 +122,7 @@ where
     }
 }
 
-async fn open(shared: Arc<Shared>, parameters: Vec<(String, String)>) -> Result<Session, SqlError> {
+fn session_params(parameters: Vec<(String, String)>) -> Result<SessionParams, SqlError> {
     let mut params = SessionParams::default();
     for (name, value) in parameters {
         match name.as_str() {
@@ -100,7 +147,7 @@ async fn open(shared: Arc<Shared>, parameters: Vec<(String, String)>) -> Result<
             params.database = "postgres".to_owned();
         }
     }
-    shared.sql.open_session(params).await
+    Ok(params)
 }
 
 /// The settings in a startup packet's `options`: `-c name=value` and `--name=value`.

@@ -8,6 +8,7 @@ use sql::SqlSettings;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use super::{Shared, Shutdown, serve};
+use crate::access::Access;
 use crate::metrics::Metrics;
 
 #[path = "../../../sql/tests/support/mod.rs"]
@@ -21,6 +22,7 @@ pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
     let sql = support::nodes(1, 7, settings).await.remove(0);
     Arc::new(Shared {
         sql,
+        access: Access::new(None, None).expect("it trusts everybody"),
         tasks: Tasks::deterministic(tokio::runtime::Handle::current()),
         metrics: Metrics::new(),
         shutdown: Shutdown::default(),
@@ -46,7 +48,7 @@ impl Client {
     /// Connects, and says nothing.
     pub fn knock(shared: &Arc<Shared>) -> Client {
         let (near, far) = tokio::io::duplex(64 << 10);
-        drop(shared.tasks.spawn("connection", serve(far, Arc::clone(shared))));
+        drop(shared.tasks.spawn("connection", serve(far, [127, 0, 0, 1].into(), Arc::clone(shared))));
         Client(near)
     }
 

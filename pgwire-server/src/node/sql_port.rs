@@ -36,9 +36,9 @@ pub(super) fn serve(listener: TcpListener, shared: Arc<Shared>) -> JoinHandle<()
             };
             tokio::select! {
                 arrived = arrival => match arrived {
-                    Some(Ok((socket, _))) => {
+                    Some(Ok((socket, peer))) => {
                         let shared = Arc::clone(&shared);
-                        let serving = serve_one(socket, Arc::clone(&shared));
+                        let serving = serve_one(socket, peer, Arc::clone(&shared));
                         connections.push(shared.tasks.spawn("connection", serving));
                     }
                     Some(Err(error)) => {
@@ -61,13 +61,13 @@ pub(super) fn serve(listener: TcpListener, shared: Arc<Shared>) -> JoinHandle<()
     })
 }
 
-async fn serve_one(socket: tokio::net::TcpStream, shared: Arc<Shared>) {
+async fn serve_one(socket: tokio::net::TcpStream, peer: SocketAddr, shared: Arc<Shared>) {
     if let Err(error) = socket.set_nodelay(true) {
         tracing::debug!(%error, "a client left at once");
         return;
     }
     let metrics = Arc::clone(&shared.metrics);
     metrics.connection_opened();
-    connection::serve(socket, shared).await;
+    connection::serve(socket, peer.ip(), shared).await;
     metrics.connection_closed();
 }

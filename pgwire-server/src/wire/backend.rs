@@ -22,7 +22,7 @@ pub fn error(severity: &str, error: &SqlError) -> ErrorResponse {
     ErrorResponse::new(fields(severity, error))
 }
 
-/// A notice as the protocol's fields. `severity` is `NOTICE` or `WARNING`.
+/// A notice as the protocol's fields. `severity` is `NOTICE`, `WARNING` or another level of RAISE.
 pub fn notice(severity: &str, notice: &SqlError) -> NoticeResponse {
     NoticeResponse::new(fields(severity, notice))
 }
@@ -31,7 +31,7 @@ fn fields(severity: &str, error: &SqlError) -> Vec<(u8, String)> {
     let mut fields = vec![
         (b'S', severity.to_owned()),
         (b'V', severity.to_owned()),
-        (b'C', error.code.to_string()),
+        (b'C', error.sqlstate().to_owned()),
         (b'M', shorten(&error.message)),
     ];
     let optional = [

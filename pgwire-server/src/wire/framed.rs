@@ -103,6 +103,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         }
     }
 
+    /// The socket, to speak TLS on; `None` if the client has sent something ahead, which somebody in between may have put there.
+    pub fn into_socket(self) -> Option<S> {
+        self.incoming.is_empty().then_some(self.socket)
+    }
+
+    /// The next message of a client that has not logged in yet, and gets no room for a large one.
+    pub async fn read_small(&mut self) -> Result<Option<Frontend>, WireError> {
+        loop {
+            if let Some(whole) = self.next_length()?.filter(|whole| *whole > MAX_STARTUP_BYTES) {
+                return Err(WireError::Length(whole as i64));
+            }
+            if let Some(message) = self.take_buffered()? {
+                return Ok(Some(message));
+            }
+            if !self.fill().await? {
+                return Ok(None);
+            }
+        }
+    }
+
     /// The next message; `None` when the client left. The one before is done with. Cancel safe.
     pub async fn read(&mut self) -> Result<Option<Frontend>, WireError> {
         loop {

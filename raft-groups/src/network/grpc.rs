@@ -12,6 +12,7 @@
 
 mod link;
 mod server;
+mod tls;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,6 +27,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use self::link::Link;
+pub use self::tls::{NODE_NAME, NodeTls};
 use super::endpoint::{Endpoint, Identity};
 use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport};
 use crate::NodeId;
@@ -50,11 +52,19 @@ pub struct GrpcConfig {
     pub backoff_ms_max: u64,
     /// A silent connection is probed this often, and dropped when a probe is not answered for as long again.
     pub keep_alive_ms: u64,
+    /// With it, connections are encrypted, and only nodes are called and answered. Without it, whoever reaches the port is a node.
+    pub tls: Option<NodeTls>,
 }
 
 impl Default for GrpcConfig {
     fn default() -> Self {
-        GrpcConfig { connect_timeout_ms: 3_000, backoff_ms_min: 50, backoff_ms_max: 1_000, keep_alive_ms: 2_000 }
+        GrpcConfig {
+            connect_timeout_ms: 3_000,
+            backoff_ms_min: 50,
+            backoff_ms_max: 1_000,
+            keep_alive_ms: 2_000,
+            tls: None,
+        }
     }
 }
 
@@ -92,13 +102,13 @@ impl GrpcTransport {
     /// Listens for peers and answers them until [`GrpcTransport::close`]; returns where it listens.
     ///
     /// # Errors
-    /// When the address cannot be bound.
+    /// When the address cannot be bound, or the certificates cannot be used.
     pub async fn serve(&self, listen: SocketAddr) -> std::io::Result<SocketAddr> {
         // Bound on the runtime of the tasks, so that its reactor drives the sockets.
         let bound = self.inner.tasks.spawn("bind rpc port", TcpListener::bind(listen)).await;
         let listener = bound.map_err(std::io::Error::other)??;
         let address = listener.local_addr()?;
-        server::start(self.inner.clone(), listener);
+        server::start(self.inner.clone(), listener).map_err(std::io::Error::other)?;
         Ok(address)
     }
 

@@ -20,18 +20,24 @@ mod operator;
 mod order;
 mod params;
 mod query;
+mod rights;
+mod routine;
 mod scope;
 mod select;
 mod subquery;
 mod type_name;
+mod variable;
 mod view;
 mod window;
 mod with;
 
+pub use call::is_built_in;
 pub use names::{check_collation, find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
+pub use routine::ProcedureCall;
 pub use scope::{Clause, ColumnInfo};
 pub use type_name::{find_type, find_type_named};
+pub use variable::{VariableName, Variables};
 pub use with::Steps;
 
 use std::collections::BTreeSet;
@@ -67,11 +73,19 @@ pub struct Binder<'a> {
     pub locks_rows: Option<&'static str>,
     /// Whether it takes advisory locks, or gives them up.
     pub uses_advisory_locks: bool,
+    /// The routines that were named, by ID.
+    pub routines: BTreeSet<u32>,
+    /// Whether one of them is left to be called when it is executed.
+    pub calls_routines: bool,
+    /// The variable that each parameter stands for, where it is part of a routine.
+    pub used_variables: Vec<usize>,
     /// Whether a WITH query changes rows.
     pub has_steps: bool,
     /// How many levels the views that were read may add to the statement's own.
     pub view_levels: usize,
     views: view::Views<'a>,
+    rights: rights::Rights,
+    variables: variable::Known<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
     scopes: Vec<Scope>,
     /// The WITH queries that can be named, the innermost last.
@@ -96,7 +110,12 @@ impl<'a> Binder<'a> {
             sequences: BTreeSet::new(),
             locks_rows: None,
             uses_advisory_locks: false,
+            routines: BTreeSet::new(),
+            calls_routines: false,
+            used_variables: Vec::new(),
             has_steps: false,
+            rights: rights::Rights::of_session(context),
+            variables: variable::Known::None,
             view_levels: 0,
             views: Default::default(),
             scopes: vec![Scope::default()],
@@ -107,9 +126,11 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// The same for the whole tree of a statement, whose annotations belong to it.
+    /// The same for the whole tree of a statement, whose annotations belong to it. Its names lead only into schemas that may be used.
     pub fn of_statement(context: FunctionContext<'a>, statement: &'a Statement, given: &[Option<PgType>]) -> Self {
-        Binder { annotations: &statement.annotations, ..Binder::new(context, &statement.text, given) }
+        let mut binder = Binder { annotations: &statement.annotations, ..Binder::new(context, &statement.text, given) };
+        binder.rights.checks_names = true;
+        binder
     }
 
     /// Gives an error a place in the text, unless it has one.

@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!   query ─▶ with ─▶ select ─▶ from ─▶ scope          expression ─▶ operator, call, conditional, subquery ─▶ coerce
-//!                       │       └▶ view
+//!                       │       └▶ view, rights                          └▶ routine, variable
 //!                       └▶ grouping, window, order, lock
 //! ```
 //!
 //! A string literal, a NULL and a parameter have the type `unknown` until they meet something, so parameters are typed in the one pass
 //! there is. What follows from constants is computed at once, and fails at once, unless constants say that it is never reached.
+//!
+//! Privileges on relations and columns are checked here, and policies applied: a plan is good for one user and one catalog.
 //!
 //! It is a pure function of the statement, the catalog and the session's settings. What it does not know it refuses by name (0A000).
 //!
@@ -17,6 +19,6 @@ mod binder;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, Output, Query, Steps, check_collation, find_relation, find_table, find_type,
-    find_type_named, is_bare, name_parts, normalize,
+    Binder, Clause, ColumnInfo, Output, ProcedureCall, Query, Steps, VariableName, Variables, check_collation,
+    find_relation, find_table, find_type, find_type_named, is_bare, is_built_in, name_parts, normalize,
 };

@@ -5,13 +5,28 @@ use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
 use sql_types::{Domain, PgType, Type};
 
+mod acl;
 mod constraint;
+mod ownership;
+mod role;
+mod routine;
 mod sequence;
+mod trigger;
 mod user_type;
 mod view;
 
+pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use role::{
+    DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
+    SUPERUSER_OID, WRITE_ALL_DATA_OID,
+};
+pub use routine::{
+    EXTENSIONS, Extension, ExtensionDescriptor, Language, PLPGSQL, Parameter, ParameterMode, PlannerHints,
+    RoutineDescriptor, RoutineType, RoutineVolatility,
+};
 pub use sequence::{Counter, SequenceDescriptor};
+pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, Dependency, ViewDefinition};
 
@@ -29,6 +44,12 @@ pub enum Descriptor {
     Sequence(SequenceDescriptor),
     /// An enum, a composite type or a domain.
     Type(TypeDescriptor),
+    /// A role.
+    Role(RoleDescriptor),
+    /// A function or a procedure.
+    Routine(RoutineDescriptor),
+    /// An extension.
+    Extension(ExtensionDescriptor),
 }
 
 /// A database.
@@ -39,10 +60,20 @@ pub struct DatabaseDescriptor {
     /// Name, unique.
     pub name: String,
     /// The role that owns it.
-    pub owner: String,
+    #[serde(deserialize_with = "role::owner")]
+    pub owner: u32,
+    /// What was granted on it.
+    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
     /// What its zone sets.
     #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
+    /// What its sessions begin with: settings and their values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<(String, String)>,
+    /// What is granted on the objects that are made in it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub default_privileges: Vec<DefaultPrivileges>,
     /// What COMMENT ON has said of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
@@ -58,7 +89,11 @@ pub struct SchemaDescriptor {
     /// Name, unique in the database.
     pub name: String,
     /// The role that owns it.
-    pub owner: String,
+    #[serde(deserialize_with = "role::owner")]
+    pub owner: u32,
+    /// What was granted on it.
+    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
     /// What COMMENT ON has said of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
@@ -76,7 +111,11 @@ pub struct TableDescriptor {
     /// Name, unique in the schema among tables, indexes and sequences.
     pub name: String,
     /// The role that owns it.
-    pub owner: String,
+    #[serde(deserialize_with = "role::owner")]
+    pub owner: u32,
+    /// What was granted on it.
+    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
     /// The columns in order of declaration, hidden ones included.
     pub columns: Vec<ColumnDescriptor>,
     /// The ID the next column gets.
@@ -92,13 +131,25 @@ pub struct TableDescriptor {
     /// FOREIGN KEY constraints. Whoever adds one locks the table that it refers to as well.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_keys: Vec<ForeignKeyDescriptor>,
+    /// Its triggers, in the order of their names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub triggers: Vec<TriggerDescriptor>,
+    /// DISABLE TRIGGER ALL: what is written to it is not checked against foreign keys, nor acted on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_foreign_keys: bool,
+    /// Which of its rows are there for whom.
+    #[serde(default, skip_serializing_if = "RowSecurity::is_unused")]
+    pub row_security: RowSecurity,
+    /// Whether a default or a check of it, or of one of its domains, names a function that a user has made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub names_routines: bool,
     /// Its query, if it is a view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<ViewDefinition>,
     /// What becomes of a temporary table when a transaction commits; nothing if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_commit: Option<OnCommit>,
-    /// Storage parameters, kept and shown, without effect.
+    /// Storage parameters, kept and shown, without effect; or the options of a view.
     #[serde(default)]
     pub options: Vec<(String, String)>,
     /// What its zone sets.
@@ -128,6 +179,10 @@ pub enum TablePart {
     Index(u32),
     /// The constraint of this OID.
     Constraint(u32),
+    /// The trigger of this OID.
+    Trigger(u32),
+    /// The policy of this OID.
+    Policy(u32),
 }
 
 /// What a commit does to a temporary table.
@@ -186,6 +241,9 @@ pub struct ColumnDescriptor {
     /// Not named by `*`, not shown: the hidden row ID, or a virtual column.
     #[serde(default)]
     pub hidden: bool,
+    /// What was granted on it alone.
+    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
 }
 
 /// How an identity column takes values from users.
@@ -276,26 +334,43 @@ impl Descriptor {
             Descriptor::Table(table) => table.id,
             Descriptor::Sequence(sequence) => sequence.id,
             Descriptor::Type(ty) => ty.id,
+            Descriptor::Role(role) => role.id,
+            Descriptor::Routine(routine) => routine.id,
+            Descriptor::Extension(extension) => extension.id,
         }
     }
 }
 
 impl DatabaseDescriptor {
     /// One of which nothing else is said.
-    pub fn new(id: u32, name: &str, owner: &str) -> Self {
+    pub fn new(id: u32, name: &str, owner: u32) -> Self {
         DatabaseDescriptor {
             id,
             name: name.to_owned(),
-            owner: owner.to_owned(),
+            owner,
+            acl: Acl::default(),
+            settings: Vec::new(),
+            default_privileges: Vec::new(),
             zone: ZoneOptions::default(),
             comment: None,
         }
     }
 
-    /// The schema that it begins with, under this OID. pg_dump takes it for unchanged by its comment.
+    /// The schema that it begins with, under this OID: all may use it, and its owner may create in it. pg_dump takes it for unchanged
+    /// by its comment.
     pub fn public_schema(&self, id: u32) -> SchemaDescriptor {
         let comment = Some("standard public schema".to_owned());
-        SchemaDescriptor { id, database_id: self.id, name: "public".to_owned(), owner: self.owner.clone(), comment }
+        let mut items = ObjectKind::Schema.default_acl(DATABASE_OWNER_OID);
+        items.push(AclItem::new(PUBLIC, DATABASE_OWNER_OID, Privileges::USAGE));
+        let schema = SchemaDescriptor::new(id, self.id, "public", DATABASE_OWNER_OID);
+        SchemaDescriptor { acl: Acl(Some(items)), comment, ..schema }
+    }
+}
+
+impl SchemaDescriptor {
+    /// One of which nothing else is said.
+    pub fn new(id: u32, database_id: u32, name: &str, owner: u32) -> Self {
+        SchemaDescriptor { id, database_id, name: name.to_owned(), owner, acl: Acl::default(), comment: None }
     }
 }
 
@@ -381,8 +456,36 @@ impl TableDescriptor {
             TablePart::Column(id) => self.column_by_id(id).is_some(),
             TablePart::Index(id) => self.all_indexes().any(|index| index.id == id),
             TablePart::Constraint(id) => self.constraints().any(|(own, ..)| own == id),
+            TablePart::Trigger(id) => self.triggers.iter().any(|trigger| trigger.id == id),
+            TablePart::Policy(id) => self.row_security.policies.iter().any(|policy| policy.id == id),
         });
         self.comments = comments;
+    }
+
+    /// Its query, and the conditions of its triggers and policies, each with the part that has it.
+    pub fn definitions(&self) -> impl Iterator<Item = (TablePart, &ViewDefinition)> {
+        let of_triggers =
+            self.triggers.iter().filter_map(|one| Some((TablePart::Trigger(one.id), one.condition.as_ref()?)));
+        let policies = self.row_security.policies.iter();
+        let of_policies = policies.flat_map(|one| one.expressions().map(|text| (TablePart::Policy(one.id), text)));
+        self.view.iter().map(|view| (TablePart::Whole, view)).chain(of_triggers).chain(of_policies)
+    }
+
+    /// Takes away one of its triggers or policies.
+    pub fn remove_part(&mut self, part: TablePart) {
+        self.triggers.retain(|trigger| part != TablePart::Trigger(trigger.id));
+        self.row_security.policies.retain(|policy| part != TablePart::Policy(policy.id));
+    }
+
+    /// Whether writing its rows may call functions that users have made.
+    pub fn calls_routines(&self) -> bool {
+        self.names_routines || !self.triggers.is_empty()
+    }
+
+    /// Whether this option of a view is on.
+    pub fn has_option(&self, name: &str) -> bool {
+        let is_on = |value: &str| sql_context::settings::boolean(name, value.trim_matches('\'')) == Ok(true);
+        self.options.iter().any(|(own, value)| own == name && is_on(value))
     }
 
     /// Whether it depends on the type of this OID, however indirectly.
@@ -424,6 +527,7 @@ impl ColumnDescriptor {
             sequence_id: None,
             generated: None,
             hidden: false,
+            acl: Acl::default(),
         }
     }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 /// What of the catalog is changed by one transaction at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CatalogPart {
-    /// Which databases there are, and the zones that belong to none.
+    /// Which databases and roles there are, and the zones that belong to no database.
     Databases,
     /// What is in the database with this OID.
     Database(u32),

@@ -1,8 +1,8 @@
 //! What tables there are, and how every node agrees on it.
 //!
 //! ```text
-//!   \x03q  d <id>              a descriptor: database, schema, table, sequence or type
-//!          g <id>              what transactions that change this database take turns by; 0: which databases there are
+//!   \x03q  d <id>              a descriptor: role, database, schema, table, sequence, type, routine or extension
+//!          g <id>              what transactions that change this database take turns by; 0: which databases and roles there are
 //!          v                   the catalog version: rises with every committed change
 //!          w                   the counter of IDs
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
@@ -24,6 +24,8 @@
 //!   tables are unchanged ([`txn::LeasedReads`]). A change waits for the lease of a silent node to run out, and no longer.
 //! - `alter_sees_all`: a change reads the table at a snapshot taken after all who used it have ended.
 //! - A type changes together with all tables that depend on it, under their locks: no node meets a stored value that it does not know.
+//! - What has no lock (a role, a routine, the privileges on a schema) is changed by a commit that is acknowledged only once every node has
+//!   heard of it, or has lost its lease. A transaction that is open by then keeps what it began with.
 //! - A transaction never uses a table that is newer than its snapshot.
 //! - `parts_change_alone`: a transaction that changes a database depends on nothing of the catalog but that database, so that what
 //!   happens in another one neither waits for it nor aborts it.
@@ -53,10 +55,19 @@ pub use descriptor::{
     OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
     TablePart, TypeDefinition, TypeDescriptor, ViewDefinition,
 };
+pub use descriptor::{
+    Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,
+    PolicyDescriptor, Privileges, READ_ALL_STATS_OID, RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable,
+    TriggerDescriptor, grant, revoke,
+};
+pub use descriptor::{
+    Extension, ExtensionDescriptor, Language, PLPGSQL, Parameter, ParameterMode, PlannerHints, RoutineDescriptor,
+    RoutineType, RoutineVolatility,
+};
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use readable::{readable_end, readable_key};
-pub use snapshot::{Catalog, RelationRef};
+pub use snapshot::{Catalog, EnabledRoles, RelationRef};
 pub use table::{Table, index_span};
 
 pub use descriptor::FIRST_INDEX_ID;

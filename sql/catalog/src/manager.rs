@@ -4,14 +4,14 @@ mod locks;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use sql_context::activity::Activity;
 use sql_error::{RetryScope, SqlError, code};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::lease::Lease;
@@ -43,7 +43,14 @@ pub struct CatalogManager {
     written: tokio::sync::Mutex<Lease>,
     /// What the last attempt to read the catalog or to renew the lease met, unless it went well.
     obstacle: Mutex<Option<String>>,
+    /// Has it look for a newer catalog before its time.
+    wake: Arc<Notify>,
+    /// Wakes the other nodes so.
+    announcer: OnceLock<Announcer>,
 }
+
+/// Tells the other nodes that there is a newer catalog, without waiting for them. Nothing relies on that they hear it.
+pub type Announcer = Box<dyn Fn() + Send + Sync>;
 
 #[derive(Default)]
 struct Pins {
@@ -129,7 +136,11 @@ impl Pin {
 
 impl Drop for Pin {
     fn drop(&mut self) {
-        self.manager.pins.lock().open.remove(&self.id);
+        let used = self.manager.pins.lock().open.remove(&self.id);
+        if used.is_some_and(|used| !used.tables.is_empty() && used.version < self.manager.version()) {
+            // Its node's lease may say that it uses these tables, and somebody may wait for that to change.
+            self.manager.wake();
+        }
     }
 }
 
@@ -152,14 +163,16 @@ impl CatalogManager {
             pins: Mutex::default(),
             written: tokio::sync::Mutex::default(),
             obstacle: Mutex::default(),
+            wake: Arc::default(),
+            announcer: OnceLock::new(),
         });
         manager.bootstrap().await?;
         manager.refresh().await?;
-        let weak = Arc::downgrade(&manager);
+        let (weak, wake) = (Arc::downgrade(&manager), manager.wake.clone());
         let pause = Duration::from_millis(manager.settings.catalog_poll_ms);
         tasks.spawn("catalog lease", async move {
             loop {
-                tokio::time::sleep(pause).await;
+                let _ = tokio::time::timeout(pause, wake.notified()).await;
                 let Some(manager) = weak.upgrade() else { return };
                 if let Err(error) = manager.refresh().await {
                     tracing::debug!(%error, "the catalog could not be refreshed");
@@ -167,6 +180,21 @@ impl CatalogManager {
             }
         });
         Ok(manager)
+    }
+
+    /// Says how the other nodes are told of changes. Only the first call counts.
+    pub fn set_announcer(&self, announcer: Announcer) {
+        let _ = self.announcer.set(announcer);
+    }
+
+    /// Tells the other nodes that the catalog has changed.
+    pub fn announce(&self) {
+        self.announcer.get().iter().for_each(|announce| announce());
+    }
+
+    /// Looks for a newer catalog at once, in the background.
+    pub fn wake(&self) {
+        self.wake.notify_one();
     }
 
     /// The catalog in force.
@@ -207,7 +235,8 @@ impl CatalogManager {
         pins.open.values().map(|used| &used.by).find(|by| by.state.lock().transaction == Some(transaction)).cloned()
     }
 
-    /// The catalog as a transaction of the past sees it, but for indexes that were dropped since: nothing may be left in them.
+    /// The catalog as a transaction of the past sees it, but for indexes that were dropped since, in which nothing may be left, and
+    /// for who may do what.
     ///
     /// # Errors
     /// What reading it meets; 55000 when there was none yet.
@@ -220,6 +249,9 @@ impl CatalogManager {
             SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "the cluster did not exist at that time")
         })?;
         loaded.forget_dropped_indexes(&known);
+        loaded.adopt_privileges(&known);
+        // It is no version that there ever was.
+        loaded.version = 0;
         Ok(Arc::new(loaded))
     }
 

@@ -23,6 +23,8 @@ pub enum Question {
     Signal(u32, Signal),
     /// There are new notifications in the queue.
     Nudge,
+    /// There is a newer catalog.
+    Refresh,
     /// Which locks are there at your leaseholders?
     Locks {
         /// Only those at keys where somebody waits.
@@ -65,8 +67,11 @@ pub struct SessionReport {
     pub node_id: u64,
     /// `pg_backend_pid()`.
     pub backend_pid: u32,
-    /// The user's name.
+    /// The name of who has logged in.
     pub user: String,
+    /// Its OID.
+    #[serde(default)]
+    pub user_id: u32,
     /// The database's OID.
     pub database_id: u32,
     /// `application_name`.
@@ -92,7 +97,8 @@ impl SessionReport {
         SessionReport {
             node_id,
             backend_pid: session.backend_pid,
-            user: session.user.clone(),
+            user: session.user.name.clone(),
+            user_id: session.user.id,
             database_id: session.database_id,
             application_name: state.application_name.clone(),
             state: state.phase.in_words().to_owned(),

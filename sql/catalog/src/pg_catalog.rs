@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Every table that PostgreSQL has is here with PostgreSQL's columns. Those that Meridian has nothing to say about
-//! (triggers, policies, publications) are empty, which is the truth. OIDs are the catalog's own IDs, and PostgreSQL's for
+//! (rules, publications, foreign tables) are empty, which is the truth. OIDs are the catalog's own IDs, and PostgreSQL's for
 //! what is built in.
 //!
 //! Invariants: a row has exactly its table's columns, each datum NULL or of its column's type (checked in tests); the same
@@ -23,9 +23,10 @@ mod functions;
 mod layout;
 mod rows;
 
-pub use context::{Context, ROLES, SUPERUSER_OID, role_id};
-pub use functions::functions;
+pub use context::Context;
+pub use functions::{Definition, functions};
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
+pub use rows::acl_item_in;
 pub use rows::{pg_locks, pg_stat_activity};
 
 #[cfg(test)]

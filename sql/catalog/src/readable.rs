@@ -79,7 +79,7 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
         }
         keys::Kind::Notifications => "the queue of notifications".to_owned(),
         keys::Kind::Version => "the version of the catalog".to_owned(),
-        keys::Kind::Guard(0) => "the list of databases".to_owned(),
+        keys::Kind::Guard(0) => "the list of databases and roles".to_owned(),
         keys::Kind::Guard(id) => format!("the definitions in database \"{}\"", catalog.database_by_id(id)?.name),
         keys::Kind::Descriptor(id) => match (catalog.table(id), catalog.sequence(id)) {
             (Some(table), _) => format!("the definition of relation \"{}\"", table.name),

@@ -1,6 +1,10 @@
 //! The whole catalog as of one version, in memory.
 
+mod roles;
+mod routines;
 mod user_types;
+
+pub use roles::EnabledRoles;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -12,10 +16,11 @@ use sql_error::{SqlError, code};
 use sql_types::UserTypes;
 
 use super::{
-    DatabaseDescriptor, Descriptor, ForeignKeyDescriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
+    DatabaseDescriptor, Descriptor, ExtensionDescriptor, ForeignKeyDescriptor, RoleDescriptor, RoutineDescriptor,
+    SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
 };
 
-/// Every database, schema, table, sequence and type, as of one catalog version. Never changes; a transaction that alters the
+/// Every role, every database and all that is in it, as of one catalog version. Never changes; a transaction that alters the
 /// catalog works on a copy of its own.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
@@ -31,6 +36,11 @@ pub struct Catalog {
     /// The OIDs of `types`, by schema and name.
     type_names: BTreeMap<u32, BTreeMap<String, u32>>,
     user_types: Arc<UserTypes>,
+    roles: BTreeMap<u32, Arc<RoleDescriptor>>,
+    routines: BTreeMap<u32, Arc<RoutineDescriptor>>,
+    /// The OIDs of `routines`, by name.
+    routine_names: BTreeMap<String, BTreeSet<u32>>,
+    extensions: BTreeMap<u32, Arc<ExtensionDescriptor>>,
     /// By schema and name.
     relations: BTreeMap<u32, BTreeMap<String, RelationRef>>,
     /// For each foreign key: the table that it refers to, and the one that has it.
@@ -56,9 +66,35 @@ pub enum RelationRef {
 }
 
 impl Catalog {
-    /// A catalog with nothing in it.
+    /// A catalog with nothing in it but the built-in roles.
     pub fn empty(version: u64, read_timestamp: Timestamp) -> Self {
-        Catalog { version, read_timestamp, ..Catalog::default() }
+        let roles = RoleDescriptor::built_in().map(|role| (role.id, Arc::new(role))).collect();
+        Catalog { version, read_timestamp, roles, ..Catalog::default() }
+    }
+
+    /// A copy of the object with that OID, to be changed.
+    pub fn descriptor(&self, id: u32) -> Option<Descriptor> {
+        fn copy<T: Clone>(all: &BTreeMap<u32, Arc<T>>, id: u32, wrap: fn(T) -> Descriptor) -> Option<Descriptor> {
+            all.get(&id).map(|found| wrap(T::clone(found)))
+        }
+        (self.table(id).map(|table| Descriptor::Table(Box::new(table.descriptor().clone()))))
+            .or_else(|| copy(&self.sequences, id, Descriptor::Sequence))
+            .or_else(|| copy(&self.types, id, Descriptor::Type))
+            .or_else(|| copy(&self.routines, id, Descriptor::Routine))
+            .or_else(|| copy(&self.extensions, id, Descriptor::Extension))
+            .or_else(|| copy(&self.schemas, id, Descriptor::Schema))
+            .or_else(|| copy(&self.databases, id, Descriptor::Database))
+            .or_else(|| copy(&self.roles, id, Descriptor::Role))
+    }
+
+    /// The OIDs of all that is in a schema.
+    pub fn contents_of(&self, schema_id: u32) -> impl Iterator<Item = u32> {
+        let tables = self.tables().map(|table| (table.id, table.schema_id));
+        let all = (tables.chain(self.sequences().map(|sequence| (sequence.id, sequence.schema_id))))
+            .chain(self.types().map(|ty| (ty.id, ty.schema_id)))
+            .chain(self.routines().map(|routine| (routine.id, routine.schema_id)))
+            .chain(self.extensions().map(|extension| (extension.id, extension.schema_id)));
+        all.filter(move |(_, own)| *own == schema_id).map(|(id, _)| id)
     }
 
     /// The databases, by OID.
@@ -115,11 +151,6 @@ impl Catalog {
         tables.flat_map(move |table| {
             table.foreign_keys.iter().filter(move |key| key.referenced_table == id).map(move |key| (table, key))
         })
-    }
-
-    /// The views that name a table or a view.
-    pub fn views_on(&self, id: u32) -> impl Iterator<Item = &Arc<Table>> {
-        self.tables().filter(move |table| table.view.as_ref().is_some_and(|view| view.dependency_on(id).is_some()))
     }
 
     /// Whether a schema is one that a session keeps its temporary objects in.
@@ -252,6 +283,13 @@ impl Catalog {
                 self.sequences.insert(sequence.id, Arc::new(sequence));
             }
             Descriptor::Type(ty) => self.insert_type(ty),
+            Descriptor::Role(role) => {
+                self.roles.insert(role.id, Arc::new(role));
+            }
+            Descriptor::Routine(routine) => self.insert_routine(routine),
+            Descriptor::Extension(extension) => {
+                self.extensions.insert(extension.id, Arc::new(extension));
+            }
             Descriptor::Table(table) => self.insert_table(Arc::new(Table::new(*table, self.read_timestamp))),
         }
     }
@@ -293,6 +331,9 @@ impl Catalog {
     pub fn remove(&mut self, id: u32) {
         self.databases.remove(&id);
         self.schemas.remove(&id);
+        self.roles.remove(&id);
+        self.extensions.remove(&id);
+        self.remove_routine(id);
         self.remove_type(id);
         if let Some(table) = self.tables.remove(&id)
             && let Some(names) = self.relations.get_mut(&table.schema_id)

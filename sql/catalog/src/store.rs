@@ -8,7 +8,9 @@ use clock::mutation::{self, Mutant};
 use sql_error::SqlError;
 use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
-use super::{Catalog, CatalogPart, DatabaseDescriptor, Descriptor, FIRST_USER_ID, TableLock, keys, zones};
+use super::{
+    Catalog, CatalogPart, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SUPERUSER_OID, TableLock, keys, zones,
+};
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
 const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defaultdb", 2201)];
@@ -49,7 +51,7 @@ pub(super) async fn load(transaction: &Transaction, known: &Catalog) -> Result<O
 /// Writes the catalog of a new cluster.
 pub(super) async fn bootstrap(transaction: &Transaction) -> Result<(), SqlError> {
     for (id, name, public_id) in FIRST_DATABASES {
-        let database = DatabaseDescriptor::new(id, name, "postgres");
+        let database = DatabaseDescriptor::new(id, name, SUPERUSER_OID);
         let public = database.public_schema(public_id);
         put(transaction, &Descriptor::Database(database)).await?;
         put(transaction, &Descriptor::Schema(public)).await?;

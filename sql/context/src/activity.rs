@@ -15,7 +15,7 @@ use sql_error::{SqlError, code};
 use sql_types::PgType;
 use txn::TxnId;
 
-use crate::CancelToken;
+use crate::{CancelToken, User};
 
 /// As much of a statement as others are told: PostgreSQL's `track_activity_query_size`.
 const KEPT_STATEMENT_BYTES: usize = 1 << 10;
@@ -43,8 +43,8 @@ pub struct Activity {
     pub backend_pid: u32,
     /// What a client must show with it to cancel a statement.
     pub secret: i32,
-    /// The user's name.
-    pub user: String,
+    /// Who has logged in.
+    pub user: User,
     /// The database's OID.
     pub database_id: u32,
     /// What changes.
@@ -85,6 +85,8 @@ pub struct State {
     pub termination_reason: Option<SqlError>,
     /// What its statement warns of, until the session takes it.
     pub warnings: Vec<SqlError>,
+    /// How many functions of triggers run, one within the other.
+    pub trigger_depth: u16,
 }
 
 /// `pg_stat_activity.state`.
@@ -178,7 +180,7 @@ impl Activity {
         sessions: &Arc<Sessions>,
         node_id: u64,
         secret: i32,
-        user: &str,
+        user: User,
         database_id: u32,
     ) -> Result<Arc<Activity>, SqlError> {
         let mut open = sessions.0.lock();
@@ -187,7 +189,7 @@ impl Activity {
         let activity = Arc::new(Activity {
             backend_pid: (node_id % NODES * NUMBERS + id % NUMBERS) as u32,
             secret,
-            user: user.to_owned(),
+            user,
             database_id,
             state: Mutex::default(),
             id,

@@ -11,9 +11,11 @@ pub mod memory;
 pub mod names;
 pub mod settings;
 pub mod timeouts;
+mod user;
 mod view;
 
 pub use cancel::CancelToken;
 pub use column::{Column, Row};
 pub use timeouts::{Deadline, Timeouts};
+pub use user::{User, Users};
 pub use view::{AskedSettings, RowIds, SessionBase, SessionView, VERSION};

@@ -55,6 +55,11 @@ pub fn shown_name(name: &str) -> String {
     definition(name).map_or_else(|| name.to_lowercase(), |known| known.name.to_owned())
 }
 
+/// Whether a setting says who the session acts as. The session itself changes those.
+pub fn names_user(name: &str) -> bool {
+    name.eq_ignore_ascii_case("role") || name.eq_ignore_ascii_case("session_authorization")
+}
+
 fn unrecognized(name: &str) -> SqlError {
     SqlError::new(code::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
@@ -89,7 +94,7 @@ impl Settings {
     pub fn to_reset(&self) -> Vec<String> {
         let names = self.changed.keys().chain(self.initial.iter().flat_map(|initial| initial.keys()));
         let differs = |name: &&String| self.show(name).is_ok_and(|value| value != self.reset_value(name));
-        names.filter(differs).filter(|name| !special::is_told(name)).cloned().collect()
+        names.filter(differs).filter(|name| !special::is_told(name) && *name != "is_superuser").cloned().collect()
     }
 
     /// Changes a setting. One with a dot in its name is the client's own, and takes anything.

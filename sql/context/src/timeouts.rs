@@ -69,6 +69,12 @@ impl Deadline {
         Deadline { end: end.map(|end| Box::pin(tokio::time::sleep_until(end))), is_of_transaction }
     }
 
+    /// Another one at the same time.
+    #[must_use]
+    pub fn again(&self) -> Self {
+        Deadline::at(self.end.as_ref().map(|end| end.deadline()), self.is_of_transaction)
+    }
+
     /// The same, or when its transaction has to be over if that is no later.
     #[must_use]
     pub fn within(self, transaction_end: Option<Instant>) -> Self {

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use sql_types::{TextStyle, TypeSettings};
 
+use crate::user::{User, Users};
+
 /// What `version()` answers.
 pub const VERSION: &str = concat!("PostgreSQL 15.0 (Meridian ", env!("CARGO_PKG_VERSION"), ")");
 
@@ -22,8 +24,8 @@ pub struct SessionView {
 /// A session's settings; replaced as a whole when one changes.
 #[derive(Clone, Debug)]
 pub struct SessionBase {
-    /// The user's name.
-    pub user: String,
+    /// Who it acts as.
+    pub users: Users,
     /// The database's name.
     pub database: String,
     /// The database's OID.
@@ -45,6 +47,19 @@ pub struct SessionBase {
     pub row_ids: Arc<RowIds>,
     /// How far back a read must lie for followers to serve it.
     pub follower_read_delay: std::time::Duration,
+}
+
+impl SessionBase {
+    /// `current_user`, whose privileges count.
+    pub fn user(&self) -> &User {
+        let Users { session, role, definer, .. } = &self.users;
+        definer.as_ref().or(role.as_ref()).unwrap_or(session)
+    }
+
+    /// Whether it applies what was done elsewhere: `session_replication_role`.
+    pub fn is_replica(&self) -> bool {
+        self.settings.changed("session_replication_role") == Some("replica")
+    }
 }
 
 /// Settings that functions of a query ask to be changed: name, value, and whether only until the transaction ends.

@@ -11,11 +11,17 @@ use std::fmt;
 pub mod code {
     #![allow(missing_docs, reason = "the names are PostgreSQL's own")]
     pub const WARNING: &str = "01000";
+    pub const PRIVILEGE_NOT_REVOKED: &str = "01006";
+    pub const PRIVILEGE_NOT_GRANTED: &str = "01007";
+    pub const INVALID_GRANT_OPERATION: &str = "0LP01";
     pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
+    pub const STACKED_DIAGNOSTICS_WITHOUT_HANDLER: &str = "0Z002";
+    pub const CASE_NOT_FOUND: &str = "20000";
     pub const CARDINALITY_VIOLATION: &str = "21000";
     pub const DATA_EXCEPTION: &str = "22000";
     pub const STRING_DATA_RIGHT_TRUNCATION: &str = "22001";
     pub const NUMERIC_VALUE_OUT_OF_RANGE: &str = "22003";
+    pub const ERROR_IN_ASSIGNMENT: &str = "22005";
     pub const INVALID_PARAMETER_VALUE: &str = "22023";
     pub const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
     pub const INVALID_REGULAR_EXPRESSION: &str = "2201B";
@@ -36,15 +42,22 @@ pub mod code {
     pub const IN_FAILED_SQL_TRANSACTION: &str = "25P02";
     pub const TRANSACTION_TIMEOUT: &str = "25P04";
     pub const INVALID_SQL_STATEMENT_NAME: &str = "26000";
+    pub const TRIGGERED_DATA_CHANGE_VIOLATION: &str = "27000";
+    pub const INVALID_PASSWORD: &str = "28P01";
     pub const DEPENDENT_OBJECTS_STILL_EXIST: &str = "2BP01";
     pub const INVALID_AUTHORIZATION_SPECIFICATION: &str = "28000";
     pub const INVALID_CURSOR_NAME: &str = "34000";
+    pub const FUNCTION_EXECUTED_NO_RETURN_STATEMENT: &str = "2F005";
     pub const INVALID_CATALOG_NAME: &str = "3D000";
     pub const INVALID_SCHEMA_NAME: &str = "3F000";
     pub const INVALID_SAVEPOINT_SPECIFICATION: &str = "3B001";
     pub const SERIALIZATION_FAILURE: &str = "40001";
     pub const STATEMENT_COMPLETION_UNKNOWN: &str = "40003";
     pub const DEADLOCK_DETECTED: &str = "40P01";
+    pub const INSUFFICIENT_PRIVILEGE: &str = "42501";
+    pub const RESERVED_NAME: &str = "42939";
+    pub const DUPLICATE_FUNCTION: &str = "42723";
+    pub const INVALID_FUNCTION_DEFINITION: &str = "42P13";
     pub const SYNTAX_ERROR: &str = "42601";
     pub const NAME_TOO_LONG: &str = "42622";
     pub const AMBIGUOUS_COLUMN: &str = "42702";
@@ -87,11 +100,16 @@ pub mod code {
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
     pub const STATEMENT_TOO_COMPLEX: &str = "54001";
     pub const OBJECT_NOT_IN_PREREQUISITE_STATE: &str = "55000";
+    pub const OBJECT_IN_USE: &str = "55006";
     pub const LOCK_NOT_AVAILABLE: &str = "55P03";
     pub const OUT_OF_MEMORY: &str = "53200";
     pub const QUERY_CANCELED: &str = "57014";
     pub const ADMIN_SHUTDOWN: &str = "57P01";
     pub const SYSTEM_ERROR: &str = "58000";
+    pub const RAISE_EXCEPTION: &str = "P0001";
+    pub const NO_DATA_FOUND: &str = "P0002";
+    pub const TOO_MANY_ROWS: &str = "P0003";
+    pub const ASSERT_FAILURE: &str = "P0004";
     pub const INTERNAL_ERROR: &str = "XX000";
 }
 
@@ -105,8 +123,10 @@ pub struct SqlError(Box<ErrorFields>);
 /// The fields of a [`SqlError`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ErrorFields {
-    /// SQLSTATE, five characters.
+    /// SQLSTATE, five characters: what has happened, as far as this system acts on it.
     pub code: &'static str,
+    /// The SQLSTATE that a routine has raised it with. Only handlers and the client go by that; see [`SqlError::sqlstate`].
+    raised_as: Option<String>,
     /// What was expected and what was found, one sentence.
     pub message: String,
     /// More about this occurrence.
@@ -149,6 +169,23 @@ impl SqlError {
     /// An error with the given SQLSTATE and message.
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
         SqlError(Box::new(ErrorFields { code, message: message.into(), ..ErrorFields::default() }))
+    }
+
+    /// What RAISE makes, with any SQLSTATE.
+    pub fn raised(sqlstate: &str, message: impl Into<String>) -> Self {
+        let mut error = SqlError::new(code::RAISE_EXCEPTION, message);
+        error.0.raised_as = Some(sqlstate.to_owned());
+        error
+    }
+
+    /// The SQLSTATE that the client is told.
+    pub fn sqlstate(&self) -> &str {
+        self.raised_as.as_deref().unwrap_or(self.code)
+    }
+
+    /// 42501.
+    pub fn denied(message: impl Into<String>) -> Self {
+        SqlError::new(code::INSUFFICIENT_PRIVILEGE, message)
     }
 
     /// Something this system refuses by name.
@@ -238,10 +275,17 @@ impl SqlError {
         self
     }
 
-    /// Adds where in the data it was met.
+    /// Without its detail, for whoever may not see the values in it.
+    #[must_use]
+    pub fn without_detail(mut self) -> Self {
+        self.0.detail = None;
+        self
+    }
+
+    /// Adds a line on where it was met, below those that are there.
     #[must_use]
     pub fn context(mut self, context: impl Into<String>) -> Self {
-        self.0.context = Some(context.into());
+        self.0.context = Some(self.0.context.take().into_iter().chain([context.into()]).collect::<Vec<_>>().join("\n"));
         self
     }
 

@@ -2,7 +2,9 @@
 //!
 //! Every other room of `sql` sees this one.
 
+mod conditions;
 mod error;
 pub mod stack;
 
+pub use conditions::{is_sqlstate, sqlstates_of};
 pub use error::{ErrorFields, RetryScope, SqlError, code, shortened};

@@ -5,9 +5,10 @@
 //!   UPDATE  access | query ─▶ locked rows ─▶ assignments ─┼▶ rules ─▶ writer ─▶ pending ─▶ deferred
 //!   DELETE  access | query ─▶ locked rows ────────────────┘
 //!
-//!   rules      of a row by itself: generated columns, NOT NULL, CHECK
+//!   rules      of a row by itself: BEFORE triggers, generated columns, NOT NULL, CHECK, policies
 //!   writer     unique keys read, row and entries written
-//!   pending    at the end of the statement: the actions of foreign keys, then their checks and those of exclusion constraints
+//!   pending    at the end of the statement: the actions of foreign keys, then their checks and those of exclusion constraints,
+//!              then AFTER triggers
 //!   deferred   at the commit: the checks that were put off
 //! ```
 //!
@@ -27,9 +28,11 @@ pub mod insert;
 pub mod merge;
 pub mod modification;
 pub mod pending;
+mod policies;
 mod referential_action;
 mod row_change;
 pub mod rules;
 mod search;
+pub mod triggers;
 mod upsert;
 pub mod writer;

@@ -21,6 +21,7 @@ mod index_scan;
 pub mod outbox;
 pub mod peers;
 pub mod report;
+pub mod routines;
 mod rows;
 mod running;
 mod sequences;

@@ -4,7 +4,8 @@
 //!   pg_stat_activity, SHOW SESSIONS ─▶ all nodes at once ──────────────▶ what they answer in time, and a WARNING for each other one
 //!   pg_cancel_backend(pid), …       ─▶ the node that the process ID names
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
-//!   a commit that has notified      ─▶ all that live, whose answers do not matter
+//!   a commit that has notified, or has changed the catalog
+//!                                   ─▶ all that live, whose answers do not matter
 //! ```
 //!
 //! A node that is not known to live is asked too, with less patience: where no range has a quorum none is known to live, and that is
@@ -27,6 +28,7 @@ use sql_catalog::locks::NodeLocks;
 use sql_catalog::peer_message::{Answer, Question, SessionReport, Signal, decode, encode};
 use sql_context::activity::{Activity, Sessions, is_process_of};
 use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
 use tokio::sync::Notify;
 use txn::TxnId;
 
@@ -84,13 +86,45 @@ impl Peers {
         network: Arc<dyn PeerNetwork>,
         sessions: Arc<Sessions>,
         manager: Arc<CatalogManager>,
+        tasks: clock::Tasks,
     ) -> Arc<Self> {
         let peers = Arc::new(Peers { node_id, network, sessions, manager, nudge: Notify::new() });
         let answering = Arc::downgrade(&peers);
         peers.network.set_peer_handler(Box::new(move |question| {
             Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(&decode(&question)?)))
         }));
+        let announcing = Arc::downgrade(&peers);
+        peers.manager.set_announcer(Box::new(move || {
+            if let Some(peers) = announcing.upgrade().filter(|peers| peers.others().next().is_some()) {
+                tasks.spawn("announce a catalog", async move { peers.tell(peers.others(), &Question::Refresh).await });
+            }
+        }));
         peers
+    }
+
+    /// Refuses unless the user of a session may give this signal to another session, if there is such.
+    ///
+    /// # Errors
+    /// 42501.
+    pub async fn check_signal(
+        &self,
+        asker: FunctionContext<'_>,
+        backend_pid: u32,
+        signal: Signal,
+    ) -> Result<(), SqlError> {
+        let roles = asker.catalog.enabled_in(asker.session);
+        let (verb, what) = if signal == Signal::Terminate { ("terminate", "process") } else { ("cancel", "query") };
+        for peer in
+            self.all().into_iter().filter(|peer| !roles.is_superuser && is_process_of(backend_pid, peer.node_id))
+        {
+            for session in into_sessions(self.ask(peer, &Question::Sessions).await?)
+                .iter()
+                .filter(|found| found.backend_pid == backend_pid)
+            {
+                roles.require_to_signal(asker.catalog.role(session.user_id).map(|role| &**role), verb, what)?;
+            }
+        }
+        Ok(())
     }
 
     /// The sessions of all nodes, by node and age. `asker` is warned of each node that does not answer.
@@ -166,8 +200,12 @@ impl Peers {
 
     /// Tells all nodes that live that there are new notifications. One that does not hear it finds them later by itself.
     pub async fn nudge(&self) {
-        let live = self.all().into_iter().filter(|peer| peer.is_live);
-        join_all(live.map(|peer| self.ask_within(peer.node_id, &Question::Nudge, SHORT_TIMEOUT))).await;
+        self.tell(self.all().into_iter(), &Question::Nudge).await;
+    }
+
+    async fn tell(&self, peers: impl Iterator<Item = Peer>, news: &Question) {
+        join_all(peers.filter(|peer| peer.is_live).map(|peer| self.ask_within(peer.node_id, news, SHORT_TIMEOUT)))
+            .await;
     }
 
     /// Returns once this node was nudged since it last returned. For one caller at a time.
@@ -222,6 +260,10 @@ impl Peers {
             }
             Question::Locks { only_contended } => self.own_locks(only_contended),
             Question::Processes(ref wanted) => self.own_processes(wanted),
+            Question::Refresh => {
+                self.manager.wake();
+                Answer::Told(true)
+            }
             Question::Nudge => {
                 self.nudge.notify_one();
                 Answer::Told(true)

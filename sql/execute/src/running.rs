@@ -17,6 +17,7 @@ use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
+use crate::routines::{Invocation, Routines};
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// What the statements of a node share.
@@ -80,8 +81,12 @@ pub struct Running {
     pub cursors: Vec<Arc<CursorPosition>>,
     /// Its transaction may change nothing but temporary objects.
     pub is_read_only: bool,
+    /// It is no statement of a routine.
+    pub is_outermost: bool,
     /// The rows of its WITH queries that were executed before it.
     pub steps: Vec<Arc<KeptRows>>,
+    /// Who executes the routines that it calls; none unless it calls any.
+    pub routines: Option<Arc<Routines>>,
     /// What all statements of the node share.
     pub resources: Arc<Resources>,
     /// What the session holds.
@@ -99,6 +104,14 @@ impl Running {
     /// What functions know of where they are called.
     pub fn functions(&self) -> FunctionContext<'_> {
         FunctionContext { catalog: &self.catalog, session: &self.view }
+    }
+
+    /// Has the session execute a routine.
+    pub(crate) async fn invoke(&self, invocation: Invocation) -> Result<KeptRows, SqlError> {
+        match &self.routines {
+            Some(routines) => routines.invoke(invocation).await,
+            None => Err(SqlError::unsupported("a function that a user has made in this place")),
+        }
     }
 
     /// Takes ahead the values of sequences that are certain to be drawn when expressions are evaluated so many times.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use super::registry::Registry;
 use super::{
     arrays, bits, digest, enums, extract, format, json, json_build, json_parts, json_path, json_records, like, make,
-    math, moments, networks, ordered_set, ranges, regexp, series, strings, system, template, tsvectors,
+    math, moments, networks, ordered_set, ranges, regexp, series, strings, system, template, tsvectors, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -18,6 +18,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         system::register,
         ranges::register,
         networks::register,
+        uuids::register,
     ];
     cheap.iter().for_each(|register| register(&mut registry));
     registry.mark_all_cheap();

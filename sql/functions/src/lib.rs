@@ -40,11 +40,12 @@ mod strings;
 mod system;
 mod template;
 mod tsvectors;
+mod uuids;
 
 pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
 pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows, Volatility};
-pub use resolve::{exists, is_absent, no_function, not_unique, resolve};
+pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, resolve};
 
 #[cfg(test)]
 mod tests;

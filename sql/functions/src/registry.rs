@@ -55,7 +55,7 @@ pub(super) type Body<T = Datum> = fn(&Call<'_>, &[Datum]) -> Result<T, SqlError>
 enum Implementation {
     Value(Body),
     Rows(Body<Rows>),
-    Catalog(fn(&pg_catalog::Context, &[Datum]) -> Datum),
+    Catalog(&'static pg_catalog::Definition),
 }
 
 /// What a function takes in one place.
@@ -159,7 +159,7 @@ impl Registry {
     pub fn add_catalog_functions(&mut self) {
         for function in pg_catalog::functions() {
             for count in function.arguments.0..=function.arguments.1 {
-                let body = Implementation::Catalog(function.compute);
+                let body = Implementation::Catalog(function);
                 let overload = self.add(function.name, vec![Arg::Any; count], Ret::Is(function.result), body);
                 overload.stable().is_strict = !function.takes_null;
             }
@@ -178,6 +178,13 @@ impl Registry {
 }
 
 impl Overload {
+    /// One that only stands in for a routine while a call is resolved.
+    pub fn taking(args: Vec<Arg>) -> Overload {
+        let mut registry = Registry::default();
+        registry.polymorphic("", &args, Ret::Is(PgType::Void), |_, _| Ok(Datum::Null));
+        registry.0.into_values().flatten().next().expect("one was just added")
+    }
+
     /// The last argument repeats.
     pub fn variadic(&mut self) -> &mut Overload {
         self.is_variadic = true;
@@ -274,7 +281,7 @@ impl Resolved {
         match (self.begin(context, arguments)?, self.overload.implementation) {
             (None, _) => Ok(Datum::Null),
             (Some(call), Implementation::Value(body)) => body(&call, arguments),
-            (_, Implementation::Catalog(body)) => Ok(body(&context.to_owned(), arguments)),
+            (_, Implementation::Catalog(function)) => function.call(&context.to_owned(), arguments),
             (_, Implementation::Rows(_)) => Err(SqlError::internal("a set is taken for a value")),
         }
     }

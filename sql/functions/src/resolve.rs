@@ -15,7 +15,7 @@ use super::registry::{Arg, Overload, Resolved, Ret, fields_of};
 const ABSENT: &str = include_str!("absent.txt");
 
 /// An overload that fits, and what it casts the arguments to.
-type Candidate = (&'static Overload, Vec<PgType>);
+type Candidate<'o> = (&'o Overload, Vec<PgType>);
 
 /// Whether there is a function or an operator of this name.
 pub fn exists(name: &str) -> bool {
@@ -34,7 +34,7 @@ pub fn is_absent(name: &str) -> bool {
 pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
     let given: Vec<PgType> = args.iter().map(|ty| ty.base).collect();
     let (name, overloads) = TABLE.0.get_key_value(name).ok_or_else(|| no_function(name, &given))?;
-    let mut candidates: Vec<Candidate> =
+    let mut candidates: Vec<Candidate<'_>> =
         overloads.iter().filter_map(|overload| Some((overload, fit(overload, &given)?))).collect();
     narrow(&mut candidates, &given, is_operator(name));
     // Where all types are known, the narrowest overload comes first and stands for one that PostgreSQL has of these very types.
@@ -64,6 +64,35 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
     Ok(Resolved { name, overload, types, typmods, result })
+}
+
+/// Chooses among routines that take these types, and the built-in functions of the name if `with_built_in`. Answers the place of the
+/// routine and what the arguments must be cast to; `None` where a built-in function fits best, or nothing fits.
+///
+/// # Errors
+/// 42725 when there is no best one.
+pub fn choose_routine(
+    name: &str,
+    given: &[PgType],
+    routines: &[Vec<PgType>],
+    with_built_in: bool,
+) -> Result<Option<(usize, Vec<PgType>)>, SqlError> {
+    let arg = |ty: &PgType| match ty {
+        PgType::AnyElement => Arg::Element,
+        PgType::AnyArray => Arg::AnyArray,
+        ty => Arg::Is(*ty),
+    };
+    let routines: Vec<Overload> =
+        routines.iter().map(|types| Overload::taking(types.iter().map(arg).collect())).collect();
+    let built_in = TABLE.0.get(name).filter(|_| with_built_in).into_iter().flatten();
+    let mut candidates: Vec<Candidate<'_>> =
+        built_in.chain(&routines).filter_map(|overload| Some((overload, fit(overload, given)?))).collect();
+    narrow(&mut candidates, given, false);
+    let place = |candidate: &Candidate<'_>| routines.iter().position(|routine| std::ptr::eq(routine, candidate.0));
+    match &candidates[..] {
+        [first, _, ..] if place(first).is_some() => Err(not_unique(name, given)),
+        best => Ok(best.first().and_then(|first| Some((place(first)?, first.1.clone())))),
+    }
 }
 
 fn declared(overload: &Overload, place: usize) -> Arg {
@@ -98,7 +127,7 @@ fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
     args.map(wanted).collect()
 }
 
-fn narrow(candidates: &mut Vec<Candidate>, given: &[PgType], is_operator: bool) {
+fn narrow(candidates: &mut Vec<Candidate<'_>>, given: &[PgType], is_operator: bool) {
     let wanted = |overload: &Overload, place| if let Arg::Is(ty) = declared(overload, place) { Some(ty) } else { None };
     let count = |overload: &Overload, is_good: &dyn Fn(PgType, PgType) -> bool| {
         (0..given.len()).filter(|place| wanted(overload, *place).is_some_and(|ty| is_good(given[*place], ty))).count()
@@ -124,7 +153,7 @@ fn narrow(candidates: &mut Vec<Candidate>, given: &[PgType], is_operator: bool) 
     }
 }
 
-fn keep_best<T: Ord>(candidates: &mut Vec<Candidate>, score: impl Fn(&Overload) -> T) {
+fn keep_best<T: Ord>(candidates: &mut Vec<Candidate<'_>>, score: impl Fn(&Overload) -> T) {
     if candidates.len() > 1 {
         let best = candidates.iter().map(|(overload, _)| score(overload)).max();
         candidates.retain(|(overload, _)| Some(score(overload)) == best);

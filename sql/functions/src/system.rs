@@ -1,12 +1,16 @@
 //! Functions on the session, on types and on relations.
 
-use PgType::{Bool, Int4, Name, Regclass, Regtype, Text, Uuid};
-use sql_error::SqlError;
+use PgType::{Bool, Int4, Name, Regclass, Regtype, Text};
+use sql_catalog::pg_catalog::acl_item_in;
+use sql_context::settings::names_user;
+use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
 use super::registry::{Arg, Registry, Ret, fields_of, text};
 
 const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
+const GRANT: &[(&str, PgType)] =
+    &[("grantor", PgType::Oid), ("grantee", PgType::Oid), ("privilege_type", Text), ("is_grantable", Bool)];
 
 fn name(value: &str) -> Result<Datum, SqlError> {
     Ok(Datum::from(value))
@@ -14,17 +18,43 @@ fn name(value: &str) -> Result<Datum, SqlError> {
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("version", &[], Text, |_, _| name(sql_context::VERSION)).stable();
-    for function in ["current_user", "session_user", "user", "current_role"] {
-        r.strict(function, &[], Name, |call, _| name(&call.context.session.user)).stable();
+    for function in ["current_user", "user", "current_role"] {
+        r.strict(function, &[], Name, |call, _| name(&call.context.session.user().name)).stable();
     }
+    r.strict("session_user", &[], Name, |call, _| name(&call.context.session.users.session.name)).stable();
+    r.strict("pg_trigger_depth", &[], Int4, |call, _| {
+        Ok(Datum::Int4(call.context.session.activity.state.lock().trigger_depth.into()))
+    })
+    .stable();
+    r.set("aclexplode", &[Arg::Is(PgType::TextArray)], Ret::Columns(GRANT), |call, a| {
+        let (fields, mut rows) = (fields_of(GRANT), Vec::new());
+        for item in a[0].elements().iter().map(text) {
+            let invalid = || {
+                SqlError::new(
+                    code::INVALID_TEXT_REPRESENTATION,
+                    format!("invalid input syntax for type aclitem: \"{item}\""),
+                )
+            };
+            let item = acl_item_in(call.context.catalog, item).ok_or_else(invalid)?;
+            rows.extend(item.privileges.each().map(|(one, _, word)| {
+                let passes = Datum::Bool(item.grantable.has_any(one));
+                Datum::record(
+                    fields.clone(),
+                    vec![Datum::Oid(item.grantor), Datum::Oid(item.grantee), word.into(), passes],
+                )
+            }));
+        }
+        Ok(Box::new(rows.into_iter()))
+    })
+    .stable();
     for function in ["current_database", "current_catalog"] {
         r.strict(function, &[], Name, |call, _| name(&call.context.session.database)).stable();
     }
     r.strict("current_schema", &[], Name, |call, _| {
         let (catalog, session) = (call.context.catalog, call.context.session);
         let exists = |name: &&String| *name == "pg_catalog" || catalog.schema(session.database_id, name).is_some();
-        Ok(session
-            .search_path
+        Ok(catalog
+            .usable_path(session)
             .iter()
             .filter(|name| **name != session.temporary_schema)
             .find(exists)
@@ -43,13 +73,6 @@ pub(super) fn register(r: &mut Registry) {
     // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
     r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
     settings(r);
-    for function in ["gen_random_uuid", "uuid_generate_v4"] {
-        r.strict(function, &[], Uuid, |call, _| {
-            let bytes = call.context.session.random.next_u128().to_be_bytes();
-            Ok(Datum::Uuid(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes()))
-        })
-        .volatile();
-    }
     r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
         .volatile();
     r.polymorphic("num_nulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, true)))
@@ -75,6 +98,17 @@ fn settings(r: &mut Registry) {
             (call.context.session, a[0].as_str().ok_or_else(|| SqlError::new("22004", "SET requires parameter name"))?);
         let (value, mut changed) =
             (a[1].as_str().unwrap_or_else(|| session.settings.reset_value(key)), session.settings.clone());
+        if names_user(key) {
+            let value = a[1].as_str().unwrap_or(if key.eq_ignore_ascii_case("role") {
+                "none"
+            } else {
+                &session.users.authenticated.name
+            });
+            call.context.catalog.check_setting(session, key, value)?;
+            session.asked_settings.ask(key, value, a[2] == Datum::Bool(true));
+            return name(value);
+        }
+        call.context.catalog.check_setting(session, key, value)?;
         changed.put(key, value)?;
         session.asked_settings.ask(key, value, a[2] == Datum::Bool(true));
         changed.show(key).and_then(name)

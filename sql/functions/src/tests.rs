@@ -12,7 +12,7 @@ mod golden;
 fn functions_give_what_postgres_gives() {
     let catalog = Arc::new(sql_catalog::Catalog::default());
     let base = sql_context::SessionBase {
-        user: "root".into(),
+        users: Default::default(),
         database: "postgres".into(),
         database_id: 5,
         search_path: Vec::new(),

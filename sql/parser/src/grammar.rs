@@ -8,6 +8,7 @@
 //! - Every recursion goes through `nested`, and every node that is put above a finished tree through `deepen`: no tree gets more levels
 //!   than there is room for to drop it.
 
+mod access;
 mod call;
 mod cluster;
 mod comment;
@@ -24,12 +25,15 @@ mod merge;
 mod names;
 mod operand;
 mod peers;
+mod plpgsql;
 mod query;
 mod ranges;
+mod routine;
 mod sequence;
 mod session;
 mod statement;
 mod table;
+mod trigger;
 mod types;
 mod user_types;
 mod view;
@@ -204,6 +208,26 @@ impl<'g> Grammar<'g, '_> {
     /// `[(item, …)]`.
     fn optional_tuple<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         if self.at("(") { self.tuple(item) } else { Ok(Vec::new()) }
+    }
+
+    /// The same as [`Self::choose`], where one of them has to come next.
+    fn one_of<T, const N: usize>(&mut self, choices: [(&str, T); N]) -> Result<T> {
+        self.choose(choices).map_or_else(|| self.unexpected(), Ok)
+    }
+
+    /// The text from the token of this number up to the next one.
+    fn text_since(&self, first: usize) -> &'g str {
+        let Postgres { text, lexemes, .. } = self.dialect;
+        let bytes = lexemes.bytes(first).zip(lexemes.bytes(self.parser.index().saturating_sub(1)));
+        bytes.and_then(|(first, last)| text.get(first.start..last.end)).unwrap_or_default()
+    }
+
+    /// `(condition)`, as it is written there.
+    fn kept_condition(&mut self) -> Result<String> {
+        self.parenthesized(|grammar| {
+            let first = grammar.parser.index();
+            grammar.expression().map(|_| grammar.text_since(first).to_owned())
+        })
     }
 
     /// 42601 for the next token.

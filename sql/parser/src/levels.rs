@@ -56,7 +56,7 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
             .map(|change| match change {
                 TableChange::Sql(operation) => measured(operation),
                 TableChange::AddExclusion(exclusion) => of_exclusion(exclusion),
-                TableChange::Identity(..) => Ok(0),
+                _ => Ok(0),
             })
             .collect(),
         TableStatement::CreateAs { query, .. } => return measured(query),

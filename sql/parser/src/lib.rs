@@ -31,6 +31,7 @@
 //!
 //! Sources: PostgreSQL 15 manual, "SQL Syntax" and "SQL Commands".
 
+mod access_statement;
 mod annotations;
 mod cursor_statement;
 mod grammar;
@@ -38,19 +39,28 @@ mod levels;
 mod lexer;
 mod object_statement;
 mod parse;
+pub mod plpgsql;
+mod routine_statement;
 mod statement;
 mod table_statement;
 #[cfg(test)]
 mod tests;
 mod type_statement;
 
+pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, Inference, ROWS_FROM, subscripted_target};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of};
 pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;
-pub use object_statement::{CommentTarget, IdentityChange, ObjectStatement, SequenceChange, SequenceClauses};
-pub use parse::{parse, parse_counted, parse_expression, parse_view, position_of, string_literals};
+pub use object_statement::{
+    CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses,
+};
+pub use parse::{parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals};
+pub use routine_statement::{
+    NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
+    SettingChange, TypeSyntax,
+};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,
 };

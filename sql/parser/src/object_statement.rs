@@ -2,7 +2,10 @@
 
 use sqlparser::ast::{DataType, Expr, GeneratedAs, Ident, ObjectName, ObjectType, Owner, SequenceOptions};
 
-/// COMMENT ON, ALTER SEQUENCE, CREATE DATABASE, or a new owner of a schema or a database.
+use crate::access_statement::AccessStatement;
+use crate::routine_statement::{RoutineName, RoutineStatement};
+
+/// One of them.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum ObjectStatement {
@@ -14,6 +17,25 @@ pub enum ObjectStatement {
     CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)> },
     /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.
     SetOwner { kind: ObjectType, name: Ident, owner: Owner },
+    /// About roles, privileges and policies.
+    Access(AccessStatement),
+    /// About routines, triggers and extensions.
+    Routine(RoutineStatement),
+    /// `DROP {TRIGGER | POLICY} [IF EXISTS] name ON table`.
+    DropPart { part: NamedPart, if_exists: bool },
+    /// `ALTER {TRIGGER | POLICY} name ON table RENAME TO name`.
+    RenamePart { part: NamedPart, name: Ident },
+}
+
+/// A trigger or a policy: `name ON table`.
+#[derive(Clone, Debug)]
+pub struct NamedPart {
+    /// It is a trigger.
+    pub is_trigger: bool,
+    /// Its name.
+    pub name: Ident,
+    /// Its table.
+    pub table: ObjectName,
 }
 
 /// What a comment is on.
@@ -31,6 +53,14 @@ pub enum CommentTarget {
     Schema(Ident),
     /// A database.
     Database(Ident),
+    /// A role.
+    Role(Ident),
+    /// A function or a procedure.
+    Routine(RoutineName),
+    /// An extension.
+    Extension(Ident),
+    /// A trigger or a policy.
+    Part(NamedPart),
 }
 
 /// What ALTER SEQUENCE does.

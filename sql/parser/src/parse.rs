@@ -12,6 +12,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use crate::grammar::{self, Parsed};
 use crate::levels::{self, check_kept};
 use crate::lexer::{self, Origin, TokenCount};
+use crate::plpgsql::Program;
 use crate::statement::Statement;
 
 /// Cuts a text into statements.
@@ -68,12 +69,23 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     }
 }
 
-/// Parses the query of a view as the catalog keeps it.
+/// Parses a text that is known to be one statement, such as the query of a view.
 ///
 /// # Errors
 /// As [`parse`].
 pub fn parse_view(text: &str) -> Result<Statement, SqlError> {
-    parse(text)?.pop().ok_or_else(|| SqlError::internal("a view has no query"))
+    parse(text)?.pop().ok_or_else(|| SqlError::internal("a text has no statement"))
+}
+
+/// Parses the body of a routine or of DO, with all the SQL in it.
+///
+/// # Errors
+/// As [`parse`], without a position.
+pub fn parse_plpgsql(text: &str) -> Result<(Program, Vec<Statement>), SqlError> {
+    let read = grammar::read(Arc::from(text), Origin::Client, &mut |_| Ok(()), |grammar| grammar.program());
+    let (program, texts) = read.map_err(SqlError::without_position)?;
+    let statements = texts.iter().map(|text| parse_view(text).map_err(SqlError::without_position));
+    Ok((program, statements.collect::<Result<_, _>>()?))
 }
 
 /// What the strings in a text say.

@@ -58,8 +58,10 @@ pub enum StatementKind {
     SetConstraints { names: Vec<ObjectName>, are_deferred: bool },
     /// CREATE, ALTER or DROP of a type or a domain.
     Type(Box<crate::TypeStatement>),
-    /// COMMENT ON, ALTER SEQUENCE, CREATE DATABASE, or a new owner of a schema or a database.
+    /// What makes or changes any other object of the catalog.
     Object(Box<crate::ObjectStatement>),
+    /// `DO 'body'`, in PL/pgSQL.
+    Do { body: String },
     /// DECLARE, FETCH, MOVE or CLOSE.
     Cursor(CursorStatement),
     /// LISTEN, UNLISTEN or NOTIFY.

@@ -86,4 +86,12 @@ pub enum TableChange {
     AddExclusion(ExclusionConstraint),
     /// `ALTER COLUMN name` and what is about its identity.
     Identity(Ident, crate::IdentityChange),
+    /// `{ENABLE [REPLICA | ALWAYS] | DISABLE} TRIGGER {name | ALL | USER}`: those first words in lower case, and the last.
+    Triggers(&'static str, Ident),
+    /// `{ENABLE | DISABLE} ROW LEVEL SECURITY`.
+    RowSecurity(bool),
+    /// `[NO] FORCE ROW LEVEL SECURITY`.
+    ForceRowSecurity(bool),
+    /// `RESET (option, …)`.
+    ResetOptions(Vec<Ident>),
 }

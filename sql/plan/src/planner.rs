@@ -61,6 +61,7 @@ impl Planner<'_> {
         prune::prune(&mut rel, needed);
         self.plan_nested(&mut rel);
         let mut rel = pushdown::push(rel, Vec::new());
+        pushdown::remove_barriers(&mut rel);
         order::use_indexes(&mut rel);
         unnest::join_tests(&mut rel);
         prune::prune(&mut rel, needed);

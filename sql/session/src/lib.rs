@@ -16,6 +16,7 @@
 mod admission;
 pub mod cluster;
 mod notifications;
+pub mod password;
 mod session;
 mod shared;
 

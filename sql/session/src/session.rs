@@ -9,10 +9,13 @@ mod cursor;
 mod ddl;
 mod execute;
 mod isolation;
+mod log_in;
 mod notify;
 mod outcome;
 mod plan;
+mod planning;
 mod prepared;
+mod routine;
 mod savepoint;
 mod settings;
 mod signals;
@@ -26,7 +29,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_context::names::truncated;
-use sql_context::{CancelToken, Deadline, SessionView, Timeouts};
+use sql_context::{CancelToken, Deadline, SessionView, Timeouts, User};
 use sql_parser::Statement;
 
 pub use outcome::{Outcome, RowsTag};
@@ -35,7 +38,7 @@ pub use prepared::Prepared;
 pub(crate) use transaction::{DdlState, Handle};
 pub(crate) use utility::done;
 
-use sql_catalog::pg_catalog;
+use sql_catalog::{Catalog, DatabaseDescriptor, EnabledRoles};
 use sql_context::activity::{Activity, Phase, PreparedStatement};
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
@@ -66,6 +69,8 @@ pub struct SessionParams {
     pub application_name: String,
     /// Settings from the startup message, by name.
     pub settings: Vec<(String, String)>,
+    /// Whether the node offers TLS.
+    pub has_tls: bool,
 }
 
 /// How a statement is executed.
@@ -125,38 +130,20 @@ pub struct Session {
     expected_writers: u8,
     /// While it listens on any channel.
     listener: Option<Listener>,
+    calls: routine::Calls,
     notices: Vec<Notice>,
+    /// What those take that routines have raised.
+    notices_hold: Hold,
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
     report: Option<sql_execute::report::Report>,
 }
 
 impl Session {
-    /// Opens a session.
-    ///
-    /// # Errors
-    /// 28000 when the role does not exist, 3D000 when the database does not; 22023 for a setting that does not fit.
-    pub async fn open(shared: Arc<Shared>, params: SessionParams) -> Result<Session, SqlError> {
-        if pg_catalog::role_id(&params.user).is_none() {
-            return Err(SqlError::new(
-                code::INVALID_AUTHORIZATION_SPECIFICATION,
-                format!("role \"{}\" does not exist", params.user),
-            ));
-        }
-        let mut catalog = shared.manager.current();
-        if catalog.database(&params.database).is_none() {
-            shared.manager.refresh().await?;
-            catalog = shared.manager.current();
-        }
-        let Some(database) = catalog.database(&params.database) else {
-            return Err(SqlError::new(
-                code::INVALID_CATALOG_NAME,
-                format!("database \"{}\" does not exist", params.database),
-            ));
-        };
-        let activity = shared.new_activity(&params.user, database.id)?;
-        let settings = Settings::new(&params, &activity, &shared)?;
-        activity.rests(Phase::Idle, settings.application_name());
+    /// Makes a session of a role, without asking whether that may have one.
+    fn new(shared: Arc<Shared>, user: User, database: &DatabaseDescriptor) -> Result<Session, SqlError> {
+        let activity = shared.new_activity(user, database.id)?;
+        let settings = Settings::new(&database.name, &activity, &shared);
         let memory = ClientMemory::new(&shared.resources.memory);
         let sequences = SessionSequences::new(&shared.sequences);
         Ok(Session {
@@ -167,6 +154,8 @@ impl Session {
             prepared: BTreeMap::new(),
             held_cursors: BTreeMap::new(),
             settings_hold: memory.nothing(),
+            notices_hold: memory.nothing(),
+            calls: routine::Calls::default(),
             memory,
             sequences,
             deferred: Arc::default(),
@@ -282,6 +271,9 @@ impl Session {
     pub fn take_notices(&mut self) -> Vec<Notice> {
         let warnings = std::mem::take(&mut self.activity.state.lock().warnings);
         warnings.into_iter().for_each(|warning| self.warning(warning));
+        if !self.notices.is_empty() {
+            self.notices_hold = self.memory.nothing();
+        }
         std::mem::take(&mut self.notices)
     }
 
@@ -307,6 +299,16 @@ impl Session {
                 Arc::new(self.settings.view(self.now_micros().unwrap_or(0), &self.shared.manager.current()))
             }
         }
+    }
+
+    /// The catalog as the open transaction sees it, or else the one in force.
+    fn catalog(&self) -> Arc<Catalog> {
+        self.open.handle.as_ref().map_or_else(|| self.shared.manager.current(), |handle| handle.catalog().clone())
+    }
+
+    /// Whose privileges it has.
+    fn roles(&self) -> EnabledRoles {
+        self.catalog().enabled_in(self.settings.base())
     }
 
     /// Microseconds since the Unix epoch, while the clock answers.

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use sql_catalog::{CatalogManager, CatalogSettings, TableLock};
-use sql_context::RowIds;
 use sql_context::activity::{Activity, Sessions};
 use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
+use sql_context::{RowIds, User};
 use sql_error::SqlError;
 use sql_execute::peers::Peers;
 use sql_execute::{NodeSequences, Resources};
@@ -17,6 +17,7 @@ use sql_execute::{NodeSequences, Resources};
 use crate::admission::Admission;
 use crate::cluster::ClusterView;
 use crate::notifications::Notifications;
+use crate::password::Verifier;
 
 /// What the SQL side of a node is made of.
 pub struct SqlNodeConfig {
@@ -109,7 +110,7 @@ impl Shared {
         let manager = CatalogManager::start(database.clone(), node_id, &tasks, timing).await?;
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
         let sessions = Arc::<Sessions>::default();
-        let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone());
+        let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone(), tasks.clone());
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
         let shared = Arc::new(Shared {
@@ -138,8 +139,23 @@ impl Shared {
         Ok(shared)
     }
 
+    /// What is kept of the password of a role, if it has one that is still valid.
+    pub fn password_of(&self, user: &str) -> Option<Verifier> {
+        let (catalog, now) = (self.manager.current(), self.database.now().ok());
+        let is_valid = |until: i64| now.is_some_and(|now| (now.wall_ns / 1_000) as i64 <= until);
+        let role = catalog.role_named(user).ok().filter(|role| role.valid_until.is_none_or(is_valid))?;
+        Verifier::parse(role.password.as_ref()?)
+    }
+
+    /// Whether a role is another, or is a member of it, however indirectly.
+    pub fn is_member(&self, user: &str, of: &str) -> bool {
+        let catalog = self.manager.current();
+        let both = catalog.role_named(user).ok().zip(catalog.role_named(of).ok());
+        both.is_some_and(|(user, of)| catalog.memberships_of(user.id, 0).contains(&of.id))
+    }
+
     /// Enters a session among those of the node.
-    pub(crate) fn new_activity(&self, user: &str, database_id: u32) -> Result<Arc<Activity>, SqlError> {
+    pub(crate) fn new_activity(&self, user: User, database_id: u32) -> Result<Arc<Activity>, SqlError> {
         Activity::open(&self.sessions, self.database.gateway(), self.secrets.next_u64() as i32, user, database_id)
     }
 

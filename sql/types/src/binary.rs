@@ -69,6 +69,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
             None => return Err(insufficient()),
         },
         PgType::Void => Datum::Text(String::new()),
+        ty if ty.has_no_values() => return Err(SqlError::unsupported(format!("a value of type {ty}"))),
         PgType::User(..) => user::decode(bytes, ty, settings)?,
         PgType::UserArray(kind @ UserKind::Domain, oid) => {
             let mut value = decode_array(bytes, ty, PgType::User(kind, oid), -1, settings)?;

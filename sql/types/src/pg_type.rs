@@ -145,6 +145,9 @@ pg_types! {
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
+    Trigger, TriggerArray: "trigger", 2279, 0x7fff_ff03, 4, 'P';
+    AnyElement, AnyElementArray: "anyelement", 2283, 0x7fff_ff04, 4, 'P';
+    AnyArray, AnyArrayArray: "anyarray", 2277, 0x7fff_ff05, -1, 'P';
 }
 
 impl PgType {
@@ -246,8 +249,14 @@ impl PgType {
         )
     }
 
+    /// Whether only the declaration of a routine may name it: there are no values of it.
+    pub const fn has_no_values(self) -> bool {
+        use PgType::*;
+        matches!(self, Trigger | AnyElement | AnyArray | TriggerArray | AnyElementArray | AnyArrayArray)
+    }
+
     /// The array types that PostgreSQL does not have, made by the table above for uniformity.
     const fn is_pseudo_array(self) -> bool {
-        matches!(self, PgType::VoidArray | PgType::UnknownArray)
+        matches!(self, PgType::VoidArray | PgType::UnknownArray) || (self.has_no_values() && self.is_array())
     }
 }

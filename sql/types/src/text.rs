@@ -45,6 +45,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Jsonb => json::canonical(text).map(Datum::Jsonb),
         PgType::Int2Vector | PgType::OidVector => array::parse_vector(text, ty, settings),
         PgType::Void => Ok(Datum::Text(String::new())),
+        ty if ty.has_no_values() => Err(SqlError::unsupported(format!("a value of type {ty}"))),
         PgType::Record => Err(SqlError::unsupported("input of anonymous composite types")),
         ty if let Some(subtype) = ty.subtype() => range::parse(text, ty, subtype, settings),
         PgType::User(..) | PgType::UserArray(UserKind::Domain, _) => user::parse(text, ty, settings),

@@ -204,8 +204,13 @@ impl Link {
 
     async fn open(&self, inner: &Inner) -> Result<(Arc<Connection>, Streaming<Frame>), Why> {
         let keep_alive = Duration::from_millis(inner.config.keep_alive_ms);
-        let channel = TonicEndpoint::from_shared(format!("http://{}", self.address))
-            .map_err(|error| format!("{} is no address: {error}", self.address))?
+        let scheme = if inner.config.tls.is_some() { "https" } else { "http" };
+        let mut endpoint = TonicEndpoint::from_shared(format!("{scheme}://{}", self.address))
+            .map_err(|error| format!("{} is no address: {error}", self.address))?;
+        if let Some(tls) = &inner.config.tls {
+            endpoint = endpoint.tls_config(tls.of_caller()).map_err(|error| with_causes(&error))?;
+        }
+        let channel = endpoint
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(STREAM_WINDOW_BYTES)

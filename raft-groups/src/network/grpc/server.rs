@@ -21,7 +21,7 @@ use tower_service::Service;
 
 use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
-use super::{Class, FRAME_BYTES_MAX, Inner, MESSAGE_BYTES_MAX, METHOD, STREAM_WINDOW_BYTES};
+use super::{Class, FRAME_BYTES_MAX, Inner, MESSAGE_BYTES_MAX, METHOD, STREAM_WINDOW_BYTES, tls};
 use crate::NodeId;
 use crate::network::NetworkError;
 
@@ -42,11 +42,16 @@ struct ExchangeMethod {
 }
 
 /// Answers on the listener until the transport closes.
-pub(super) fn start(inner: Arc<Inner>, listener: TcpListener) {
+pub(super) fn start(inner: Arc<Inner>, listener: TcpListener) -> Result<(), tonic::transport::Error> {
     let keep_alive = Duration::from_millis(inner.config.keep_alive_ms);
     let mut closing = inner.closing.subscribe();
     let tasks = inner.tasks.clone();
-    let serving = Server::builder()
+    let server = match &inner.config.tls {
+        Some(tls) => Server::builder()
+            .tls_config(tls.of_answerer().timeout(Duration::from_millis(inner.config.connect_timeout_ms)))?,
+        None => Server::builder(),
+    };
+    let serving = server
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(STREAM_WINDOW_BYTES)
         .http2_keepalive_interval(Some(keep_alive))
@@ -61,6 +66,7 @@ pub(super) fn start(inner: Arc<Inner>, listener: TcpListener) {
             tracing::error!(%error, "the rpc server ended");
         }
     }));
+    Ok(())
 }
 
 impl NamedService for Exchange {
@@ -81,6 +87,9 @@ impl Service<http::Request<tonic::body::Body>> for Exchange {
         Box::pin(async move {
             if request.uri().path() != METHOD {
                 return Ok(Status::unimplemented("there is no such method").into_http());
+            }
+            if method.inner.config.tls.is_some() && !tls::is_from_node(&request) {
+                return Ok(Status::permission_denied("the certificate is not a node's").into_http());
             }
             let codec = ProstCodec::<Frame, Frame>::default();
             let mut grpc = Grpc::new(codec).max_decoding_message_size(FRAME_BYTES_MAX);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::Extension;
 use sql_error::{SqlError, code};
 use sql_functions::no_function;
 use sql_types::{CastContext, Datum, PgType, Type, cast_context};
@@ -69,13 +70,13 @@ impl Binder<'_> {
         let bound = match &function.over {
             Some(over) => self.window_call(&call, &function.name, over),
             None if sql_functions::is_aggregate(&call.name) => self.aggregate_call(&call),
-            None => call.check_plain().and_then(|()| self.plain_call(&call.name, call.args)),
+            None => call.check_plain().and_then(|()| self.named_call(&function.name, call.args)),
         };
         let bound = bound.map_err(|error| match (error.code, function.name.0[0].as_ident()) {
             (code::UNDEFINED_FUNCTION | code::GROUPING_ERROR, Some(first)) => self.placed(error, first.span.start),
             _ => error,
         })?;
-        if !matches!(&bound.op, Op::Call(function) if function.returns_set()) {
+        if !bound.returns_set() {
             return Ok(bound);
         }
         match self.scope().clause {
@@ -91,7 +92,11 @@ impl Binder<'_> {
     }
 
     /// A call that is neither an aggregate nor a window function.
-    pub(super) fn plain_call(&mut self, name: &str, args: &[FunctionArg]) -> Result<Expr> {
+    pub(super) fn named_call(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {
+        if let Some(call) = self.made_function(name, args)? {
+            return Ok(call);
+        }
+        let name = &*function_name(name)?;
         match name {
             "row" => return self.row_constructor(args),
             "grouping" => return self.grouping_call(args),
@@ -100,7 +105,11 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        let mut args = self.arguments(name, args)?;
+        let args = self.arguments(name, args)?;
+        self.built_in_call(name, args)
+    }
+
+    pub(super) fn built_in_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         match (name, &args[..]) {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
@@ -160,7 +169,10 @@ impl Binder<'_> {
         for arg in args {
             match arg {
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
-                    fields.extend(self.columns_of(name)?.into_iter().map(|column| column.expr));
+                    for column in self.columns_of(name)? {
+                        self.use_columns(&column.expr)?;
+                        fields.push(column.expr);
+                    }
                 }
                 other => fields.push(self.bind(positional(other)?)?),
             }
@@ -263,6 +275,13 @@ impl CallSyntax<'_> {
         }
         self.check_not_aggregate()
     }
+}
+
+/// Whether a function of this name is there without an extension.
+pub fn is_built_in(name: &str) -> bool {
+    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif") || Advisory::named(name).is_some();
+    let needs_extension = Extension::of_function(name).is_some() && !Extension::is_always_there(name);
+    is_special || EFFECTS.iter().any(|(known, ..)| *known == name) || (sql_functions::exists(name) && !needs_extension)
 }
 
 pub(super) fn trim_function(side: Option<TrimWhereField>) -> &'static str {

@@ -58,6 +58,11 @@ impl Binder<'_> {
         let condition = binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"));
         self.constraints = binder.constraints;
         let condition = condition?;
+        if binder.calls_routines {
+            return Err(SqlError::unsupported(
+                "a function that is more than an expression in SQL, in a constraint of a domain,",
+            ));
+        }
         if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
             return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
         }

@@ -110,10 +110,11 @@ impl Binder<'_> {
     }
 
     /// `t.*` as one value.
-    pub(super) fn row_named(&self, name: &ast::ObjectName) -> Result<Expr> {
-        let row = self.whole_row(self.item(&name_parts(name)?.pop().unwrap_or_default())?);
-        self.note_use(&row);
-        Ok(row)
+    pub(super) fn row_named(&mut self, name: &ast::ObjectName) -> Result<Expr> {
+        let parts = name_parts(name)?;
+        let row = self.item(parts.last().map_or("", String::as_str)).map(|item| self.whole_row(item));
+        let row = self.or_variable(&parts, row)?;
+        self.use_columns(&row).map(|()| row)
     }
 
     fn explicit_cast(&mut self, expr: &Ast, to: &ast::DataType) -> Result<Expr> {
@@ -185,7 +186,7 @@ pub(super) fn fields_of(binder: &Binder<'_>, value: &Expr) -> Result<Vec<Output>
     Ok(fields.iter().enumerate().map(field).collect())
 }
 
-fn field_named(ty: Type, value: Expr, name: &str) -> Result<Expr> {
+pub(super) fn field_named(ty: Type, value: Expr, name: &str) -> Result<Expr> {
     if !ty.base.is_row() {
         let message =
             format!("column notation .{name} applied to type {}, which is not a composite type", value.ty.base);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::SystemTable;
-use sql_catalog::{Abbreviation, RelationRef, Table, pg_catalog};
+use sql_catalog::{Abbreviation, Command, RelationRef, Table, pg_catalog};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_parser::ROWS_FROM;
@@ -47,13 +47,9 @@ impl Binder<'_> {
     }
 
     fn scan(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
-        let (first, mut item) = (self.columns.len(), Item { relation: Some(table.id), ..Item::default() });
+        let (first, columns) = (self.columns.len(), self.row_of(table));
+        let mut item = self.item_of(table, &columns);
         self.tables.insert(table.id);
-        for (position, column) in table.columns.iter().enumerate() {
-            let id = self.new_column(column.full_type());
-            self.columns[id].origin = Some((table.clone(), position));
-            item.columns.extend((!column.hidden).then(|| Output { name: column.name.clone(), expr: self.column(id) }));
-        }
         item.key = table.primary_positions.iter().map(|position| first + position).collect();
         item.lockable = Lockable::Table(table.clone());
         let virtual_columns = self.virtual_columns(table, &item)?;
@@ -61,12 +57,27 @@ impl Binder<'_> {
         Ok((Rel::leaf(Node::Scan(Box::new(scan))), item))
     }
 
+    /// A row of a table, under these columns.
+    pub(super) fn item_of(&self, table: &Table, columns: &[ColumnId]) -> Item {
+        let output = |at: &usize| Output { name: table.columns[*at].name.clone(), expr: self.column(columns[*at]) };
+        Item {
+            columns: table.visible_positions.iter().map(output).collect(),
+            relation: Some(table.id),
+            ..Item::default()
+        }
+    }
+
     /// Reads a table or a view.
     fn read(&mut self, table: &Arc<Table>, lock: Option<LockMode>) -> Result<(Rel, Item)> {
         let (rel, mut item) = match &table.view {
             Some(view) if !view.is_materialized => self.expand_view(table, view, lock)?,
-            _ => self.scan(table)?,
+            _ => {
+                let ((rel, item), commands) = (self.scan(table)?, [Command::Select, Command::Update]);
+                let columns = Vec::from_iter(rel.defined());
+                (self.behind_policies(rel, table, &columns, &commands[..=usize::from(lock.is_some())])?, item)
+            }
         };
+        self.restrict(table, &item, lock.is_some())?;
         self.note_read(table, &mut item);
         item.relation = Some(table.id);
         Ok((rel, item))
@@ -162,7 +173,7 @@ impl Binder<'_> {
                 ),
             };
             let (one, other) = (find(&left, "left")?, find(&right, "right")?);
-            [&one, &other].into_iter().for_each(|column| self.note_use(column));
+            [&one, &other].into_iter().try_for_each(|column| self.use_columns(column))?;
             let (mut both, ty) = self.unify(vec![one.clone(), other.clone()], "JOIN/USING")?;
             on.push(self.compare(Comparison::Equal, one, other)?);
             let expr = if keeps == [true, true] {
@@ -199,7 +210,7 @@ impl Binder<'_> {
                         calls.extend(self.listed_calls(positional(call)?)?);
                     }
                 } else {
-                    calls = self.table_calls(function_name(name)?, args)?;
+                    calls = self.table_calls(name, args)?;
                 }
                 (self.functions(calls, *with_ordinality, alias.as_ref())?, alias)
             }
@@ -228,9 +239,10 @@ impl Binder<'_> {
     }
 
     /// A call in FROM, with the name of its function. `unnest` of several arrays is a call for each.
-    fn table_calls(&mut self, name: String, args: &[ast::FunctionArg]) -> Result<Vec<(String, Expr)>> {
+    fn table_calls(&mut self, written: &ast::ObjectName, args: &[ast::FunctionArg]) -> Result<Vec<(String, Expr)>> {
+        let name = function_name(written)?;
         let lists = if name == "unnest" && !args.is_empty() { args.chunks(1).collect() } else { vec![args] };
-        lists.into_iter().map(|args| Ok((name.clone(), self.plain_call(&name, args)?))).collect()
+        lists.into_iter().map(|args| Ok((name.clone(), self.named_call(written, args)?))).collect()
     }
 
     /// The same within ROWS FROM, where it may also be a function with a syntax of its own.
@@ -244,7 +256,7 @@ impl Binder<'_> {
                 within_group,
                 ..
             }) if within_group.is_empty() && list.clauses.is_empty() && list.duplicate_treatment.is_none() => {
-                self.table_calls(function_name(name)?, &list.args)
+                self.table_calls(name, &list.args)
             }
             other => Ok(vec![(name_of(other), self.bind_resolved(other)?)]),
         }
@@ -285,7 +297,13 @@ impl Binder<'_> {
             _ => None,
         };
         if let Some(table) = system {
-            return Ok(self.system_scan(table));
+            return self.system_scan(table);
+        }
+        if let [.., schema, _] = parts[..] {
+            catalog
+                .schema(session.database_id, schema)
+                .into_iter()
+                .try_for_each(|schema| self.require_schema_usage(schema.id))?;
         }
         match catalog.resolve_in_query(session.database_id, path, &parts)? {
             Some(RelationRef::Table(id)) => {
@@ -306,7 +324,7 @@ impl Binder<'_> {
             }
             Some(RelationRef::Sequence(id)) => Ok(self.sequence_row(id, name)),
             None => match path.iter().find_map(|schema| pg_catalog::table(schema, parts[0])) {
-                Some(table) if parts.len() == 1 => Ok(self.system_scan(table)),
+                Some(table) if parts.len() == 1 => self.system_scan(table),
                 _ => Err(undefined_table(&parts.join("."))),
             },
         }
@@ -328,7 +346,11 @@ impl Binder<'_> {
         (Rel::default().map(ids.into_iter().zip(values).collect()), Item { name, columns, ..Item::default() })
     }
 
-    fn system_scan(&mut self, table: &'static SystemTable) -> (Rel, Item) {
+    fn system_scan(&mut self, table: &'static SystemTable) -> Result<(Rel, Item)> {
+        if !table.is_public() && !self.roles().is_superuser {
+            let kind = if table.kind == 'v' { "view" } else { "table" };
+            return Err(SqlError::denied(format!("permission denied for {kind} {}", table.name)));
+        }
         let first = self.columns.len();
         let (names, ids): (_, Vec<_>) =
             table.columns.iter().map(|column| (column.name.to_owned(), self.new_column(column.ty))).unzip();
@@ -340,7 +362,7 @@ impl Binder<'_> {
             relation: Some(table.oid),
             ..Item::default()
         };
-        (Rel::leaf(Node::System(table, first)), item)
+        Ok((Rel::leaf(Node::System(table, first)), item))
     }
 
     /// The rows of functions. A row that one returns is taken apart into columns.
@@ -354,6 +376,9 @@ impl Binder<'_> {
             calls.into_iter().map(|(name, call)| (name, (self.new_column(call.ty.clone()), call))).unzip();
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
         for (name, (id, call)) in names.iter().zip(&calls) {
+            if matches!(call.op, Op::Routine(_)) && call.ty == PgType::Record.into() {
+                return Err(SqlError::unsupported("a function in FROM that returns record without OUT parameters"));
+            }
             if call.ty.base.is_row() {
                 for Output { name, expr } in fields_of(self, &self.column(*id))? {
                     let id = self.new_column(expr.ty.clone());
@@ -362,10 +387,14 @@ impl Binder<'_> {
                 }
                 continue;
             }
-            let declared = if let Op::Call(function) = &call.op { function.column_name() } else { None };
+            let declared = match &call.op {
+                Op::Call(function) => function.column_name(),
+                Op::Routine(call) => call.column_name(),
+                _ => None,
+            };
             let name = match (declared, alias) {
                 (None, Some(alias)) if calls.len() == 1 => normalize(&alias.name),
-                _ => declared.unwrap_or(name).to_owned(),
+                _ => declared.or_else(|| name.rsplit('.').next()).unwrap_or_default().to_owned(),
             };
             columns.push(Output { name, expr: self.column(*id) });
         }

@@ -73,7 +73,10 @@ impl Binder<'_> {
             let mut binder = Binder::new(FunctionContext { session: &session, ..context }, "", &[]);
             binder.add_table(table, &table.name)?;
             let bound = binder.in_clause(Clause::Plain(what), |binder| binder.bind_resolved(expr))?;
-            if binder.params.is_empty() {
+            if !binder.routines.is_empty() {
+                // It could be replaced by another at any time.
+                Err(SqlError::unsupported(format!("a function that a user has made in {what}")))
+            } else if binder.params.is_empty() {
                 Ok(bound)
             } else {
                 fail(code::UNDEFINED_PARAMETER, "there is no parameter $1")

@@ -23,6 +23,10 @@ impl Binder<'_> {
             Value::HexStringLiteral(digits) => bit_string('x', digits)?,
             Value::Boolean(value) => Expr::boolean(*value),
             Value::Null => null(),
+            Value::Placeholder(name) if self.has_variables() => self.or_variable(
+                std::slice::from_ref(name),
+                fail(code::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),
+            )?,
             Value::Placeholder(name) => match name.strip_prefix('$').and_then(|digits| digits.parse().ok()) {
                 Some(number @ 1..=PARAMS_MAX) => self.parameter(number - 1, PgType::Unknown)?,
                 _ => return fail(code::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),

@@ -54,11 +54,11 @@ fn no_table(name: &str) -> SqlError {
 /// The table or the view of a possibly qualified name.
 ///
 /// # Errors
-/// 42P01 when there is no such relation, 42809 when it is of another kind; 3F000 for an unknown schema.
+/// 42P01 when there is no such relation, 42809 when it is of another kind; 3F000 for an unknown schema, 42501 for one that may not be used.
 pub fn find_relation(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Arc<Table>, SqlError> {
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     let name = || parts.join(".");
-    match catalog.resolve(view.database_id, &view.search_path, &names)? {
+    match catalog.resolve_for(view, &names)? {
         Some(RelationRef::Table(id)) => catalog.table(id).cloned().ok_or_else(|| undefined_table(&name())),
         Some(_) => Err(no_table(&name())),
         None => Err(undefined_table(&name())),

@@ -1,5 +1,7 @@
 //! Queries: SELECT, VALUES, and the set operations between them.
 
+use std::borrow::Cow;
+
 use sql_context::Column;
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
@@ -155,7 +157,24 @@ impl Binder<'_> {
         })
     }
 
+    /// VALUES with the columns in the place of each `name.*`.
+    pub fn without_stars<'v>(&mut self, values: &'v ast::Values) -> Result<Cow<'v, ast::Values>> {
+        let mut expanded = Cow::Borrowed(values);
+        for (at, row) in values.rows.iter().enumerate() {
+            for (place, value) in row.iter().enumerate().rev() {
+                let ast::Expr::QualifiedWildcard(name, _) = value else { continue };
+                let named = |column: Output| {
+                    let parts = name.0.iter().filter_map(|part| part.as_ident().cloned());
+                    ast::Expr::CompoundIdentifier(parts.chain([ast::Ident::with_quote('"', column.name)]).collect())
+                };
+                expanded.to_mut().rows[at].splice(place..=place, self.columns_of(name)?.into_iter().map(named));
+            }
+        }
+        Ok(expanded)
+    }
+
     fn values(&mut self, values: &ast::Values) -> Result<Query> {
+        let values = self.without_stars(values)?;
         self.scope().clause = Clause::Row("VALUES");
         let width = values.rows.first().map_or(0, |row| row.len());
         if values.rows.iter().any(|row| row.len() != width) {
@@ -235,4 +254,20 @@ impl Binder<'_> {
 /// Whether nothing stands behind the body of a query.
 pub fn is_bare(query: &ast::Query) -> bool {
     query.order_by.is_none() && query.limit_clause.is_none() && query.fetch.is_none() && query.locks.is_empty()
+}
+
+/// The expression of a statement that is `SELECT expression` and nothing else.
+pub(super) fn only_expression(statement: &sql_parser::Statement) -> Option<&ast::Expr> {
+    let Some(ast::Statement::Query(query)) = statement.ast() else { return None };
+    let ast::SetExpr::Select(select) = &*query.body else { return None };
+    let has_clauses = !select.from.is_empty()
+        || select.selection.is_some()
+        || select.having.is_some()
+        || select.distinct.is_some()
+        || !matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.is_empty());
+    match &select.projection[..] {
+        _ if has_clauses || query.with.is_some() || !is_bare(query) => None,
+        [ast::SelectItem::UnnamedExpr(expr) | ast::SelectItem::ExprWithAlias { expr, .. }] => Some(expr),
+        _ => None,
+    }
 }

@@ -23,6 +23,8 @@ pub struct ColumnInfo {
     pub origin: Option<(Arc<Table>, usize)>,
     /// The place among the scopes of the query that it belongs to.
     pub(super) depth: usize,
+    /// The statement's user may not read it.
+    pub(super) is_forbidden: bool,
 }
 
 /// One query, while it is bound.
@@ -123,7 +125,7 @@ impl Binder<'_> {
 
     /// A new column of the query at hand.
     pub(super) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
-        self.columns.push(ColumnInfo { ty: ty.into(), origin: None, depth: self.depth() });
+        self.columns.push(ColumnInfo { ty: ty.into(), origin: None, depth: self.depth(), is_forbidden: false });
         self.columns.len() - 1
     }
 
@@ -152,7 +154,7 @@ impl Binder<'_> {
             return Expr::column(*id, ty);
         }
         calls.push((self.columns.len(), call));
-        self.columns.push(ColumnInfo { ty, origin: None, depth });
+        self.columns.push(ColumnInfo { ty, origin: None, depth, is_forbidden: false });
         self.column(self.columns.len() - 1)
     }
 
@@ -161,14 +163,16 @@ impl Binder<'_> {
         expr.uses(|id| self.columns[id].depth == self.depth())
     }
 
-    /// A column, or a whole row, by its name.
-    pub(super) fn identifier(&self, parts: &[ast::Ident]) -> Result<Expr> {
-        let found = match parts {
-            [name] => self.unqualified(&normalize(name)),
-            [.., table, name] if parts.len() <= 4 => self.qualified(&normalize(table), &normalize(name)),
+    /// A column, a whole row or a variable, by its name.
+    pub(super) fn identifier(&mut self, parts: &[ast::Ident]) -> Result<Expr> {
+        let names: Vec<String> = parts.iter().map(normalize).collect();
+        let column = match &names[..] {
+            [name] => self.unqualified(name),
+            [.., table, name] if parts.len() <= 4 => self.qualified(table, name),
             _ => fail(code::SYNTAX_ERROR, "improper qualified name (too many dotted names)"),
         };
-        found.inspect(|found| self.note_use(found)).map_err(|error| self.placed(error, parts[0].span.start))
+        let found = self.or_variable(&names, column).map_err(|error| self.placed(error, parts[0].span.start))?;
+        self.use_columns(&found).map(|()| found)
     }
 
     fn unqualified(&self, name: &str) -> Result<Expr> {

@@ -89,13 +89,16 @@ impl Binder<'_> {
                 return fail(code::TOO_MANY_COLUMNS, format!("target lists can have at most {OUTPUTS_MAX} entries"));
             }
         }
-        outputs.iter().for_each(|output| self.note_use(&output.expr));
+        outputs.iter().try_for_each(|output| self.use_columns(&output.expr))?;
         Ok(outputs)
     }
 
     /// What `t.*` stands for.
-    pub(super) fn columns_of(&self, name: &ast::ObjectName) -> Result<Vec<Output>> {
-        Ok(self.item(&name_parts(name)?.pop().unwrap_or_default())?.columns.clone())
+    pub(super) fn columns_of(&mut self, name: &ast::ObjectName) -> Result<Vec<Output>> {
+        match self.item(&name_parts(name)?.pop().unwrap_or_default()) {
+            Ok(item) => Ok(item.columns.clone()),
+            Err(_) => self.row_named(name).and_then(|variable| fields_of(self, &variable)),
+        }
     }
 
     /// The rows that the set-returning functions make which were bound in the scope at hand; one if there were none.

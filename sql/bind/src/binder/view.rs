@@ -1,4 +1,5 @@
-//! Views: what one depends on, and its query in the place of its name. See [`ViewDefinition`] for what the query means.
+//! Views, and the conditions of policies and triggers: what one depends on, and its text in the place of its name. See
+//! [`ViewDefinition`] for what the text means.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,16 +11,21 @@ use sql_context::{SessionBase, SessionView};
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::{KeptQuery, parse_view, position_of};
+use sql_parser::{KeptQuery, Statement, parse_view, position_of};
 use sql_types::{TimeZone, Type, TypeSettings};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 
 use super::lock::{LockMode, Lockable};
+use super::query::only_expression;
+use super::rights::Rights;
 use super::scope::{Item, Scope, only_column, visible};
 use super::type_name::find_type;
-use super::{Binder, Query, Result, fail, name_parts};
-use crate::tree::{Columns, Expr, Rel};
+use super::{Binder, Clause, Query, Result, fail, name_parts};
+use crate::tree::{ColumnId, Columns, Expr, Node, Rel};
+
+/// What makes a statement of a condition.
+const SELECT: &str = "SELECT ";
 
 /// What a binder has to do with views.
 #[derive(Default)]
@@ -38,20 +44,52 @@ struct Uses {
     tables: BTreeMap<u32, Arc<Table>>,
     columns: Columns,
     types: BTreeSet<u32>,
+    routines: BTreeSet<u32>,
     /// By the bytes before each in the statement's text.
     abbreviations: BTreeMap<usize, Abbreviation>,
 }
 
 impl Binder<'_> {
     /// Binds the query of the view of this OID, which is being made or replaced. Returns what is to be kept of it, too.
-    pub fn define_view(&mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
-        self.views = Views { open: vec![id], uses: Some(RefCell::default()), ..Views::default() };
+    pub fn define_view(mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
+        self.begin_definition(vec![id]);
         let bound = self.resolved_query(&query.tree)?;
-        check_levels(parse_view(&query.text)?.levels() + self.view_levels)?;
+        let definition = self.end_definition(&query.text, query.offset, parse_view(&query.text)?.levels())?;
+        let output_names = bound.names();
+        Ok((bound, ViewDefinition { output_names, ..definition }))
+    }
+
+    /// What is to be kept of the condition of a policy or a trigger, in which a row of its table has each of these names.
+    pub fn define_condition(
+        context: FunctionContext<'_>,
+        table: &Arc<Table>,
+        text: &str,
+        names: &[&str],
+        clause: Clause,
+    ) -> Result<ViewDefinition> {
+        let statement = parse_view(&format!("{SELECT}{text}"))?;
+        let mut binder = Binder::of_statement(context, &statement, &[]);
+        binder.begin_definition(Vec::new());
+        let rows: Vec<Vec<ColumnId>> = names.iter().map(|_| binder.row_of(table)).collect();
+        let rows: Vec<(&str, &[ColumnId])> = names.iter().copied().zip(rows.iter().map(Vec::as_slice)).collect();
+        with_room(statement.levels(), || binder.condition_over(table, &statement, &rows, clause).map(drop))
+            .map_err(SqlError::without_position)?;
+        binder.end_definition(text, SELECT.len(), statement.levels())
+    }
+
+    fn begin_definition(&mut self, open: Vec<u32>) {
+        self.views = Views { open, uses: Some(RefCell::default()), ..Views::default() };
+        self.rights.is_checked = false;
+    }
+
+    /// `text` stands behind so many bytes of the statement's.
+    fn end_definition(mut self, text: &str, offset: usize, levels: usize) -> Result<ViewDefinition> {
+        check_levels(levels + self.view_levels)?;
         if !self.params.is_empty() {
-            return fail(code::UNDEFINED_PARAMETER, "a view cannot have parameters");
+            return fail(code::UNDEFINED_PARAMETER, "a definition cannot have parameters");
         }
-        let Uses { tables, columns, types, abbreviations } = self.views.uses.take().unwrap_or_default().into_inner();
+        let Uses { tables, columns, types, routines, abbreviations } =
+            self.views.uses.take().unwrap_or_default().into_inner();
         let origins = || columns.iter().filter_map(|id| self.columns[*id].origin.as_ref());
         let dependency = |table: &Arc<Table>| {
             let used = origins().filter(|(of, _)| of.id == table.id).map(|(_, position)| table.columns[*position].id);
@@ -59,18 +97,18 @@ impl Binder<'_> {
             Dependency { table: table.id, columns, next_column_id: table.next_column_id }
         };
         let session = self.context.session;
-        let definition = ViewDefinition {
-            query: query.text.clone(),
+        Ok(ViewDefinition {
+            query: text.to_owned(),
             search_path: session.search_path.clone(),
             time_zone: session.settings.show("TimeZone")?.to_owned(),
             reads: tables.values().map(dependency).collect(),
             types: types.into_iter().collect(),
+            routines: routines.into_iter().collect(),
             is_materialized: false,
             is_populated: true,
-            abbreviations: abbreviations.into_iter().map(|(at, what)| (at - query.offset, what)).collect(),
-            output_names: bound.names(),
-        };
-        Ok((bound, definition))
+            abbreviations: abbreviations.into_iter().map(|(at, what)| (at - offset, what)).collect(),
+            output_names: Vec::new(),
+        })
     }
 
     /// Binds the query that the view of this OID keeps, as one within the scope at hand that sees nothing of it.
@@ -89,31 +127,88 @@ impl Binder<'_> {
         let Some(ast::Statement::Query(query)) = statement.ast() else {
             return Err(SqlError::internal("a view keeps something else than a query"));
         };
+        self.within_kept(id, definition, &statement, self.rights_within(id), |inner| inner.query_in_from(query, lock))
+    }
+
+    /// Binds the condition of a policy or a trigger of a table, over rows of these names and columns.
+    pub fn kept_condition(
+        &mut self,
+        table: &Arc<Table>,
+        definition: &ViewDefinition,
+        rows: &[(&str, &[ColumnId])],
+        clause: Clause,
+    ) -> Result<Expr> {
+        let statement = parse_view(&format!("{SELECT}{}", definition.query))?;
+        let rights = Rights { checks_names: false, ..self.rights.clone() };
+        self.within_kept(table.id, definition, &statement, rights, |inner| {
+            inner.condition_over(table, &statement, rows, clause)
+        })
+    }
+
+    fn condition_over(
+        &mut self,
+        table: &Arc<Table>,
+        statement: &Statement,
+        rows: &[(&str, &[ColumnId])],
+        clause: Clause,
+    ) -> Result<Expr> {
+        for (name, columns) in rows {
+            let mut item = Item { name: Some((*name).to_owned()), ..self.item_of(table, columns) };
+            self.note_read(table, &mut item);
+            self.add_item(item, None)?;
+        }
+        let condition = only_expression(statement).ok_or_else(|| SqlError::internal("a condition is no expression"))?;
+        self.in_clause(clause, |binder| binder.condition(condition, clause.name()))
+    }
+
+    /// Binds what the relation of this OID keeps, as it was meant then, and as part of the statement at hand.
+    fn within_kept<T>(
+        &mut self,
+        id: u32,
+        definition: &ViewDefinition,
+        statement: &Statement,
+        rights: Rights,
+        bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+    ) -> Result<T> {
         let levels = check_levels(self.views.levels + statement.levels())?;
         let session = Arc::new(as_written(self.context.session, definition)?);
+        let open = [&self.views.open[..], &[id]].concat();
         let mut inner = Binder {
             columns: std::mem::take(&mut self.columns),
             scopes: self.scopes.iter().map(|_| Scope::default()).collect(),
             subplans: self.subplans,
             unreached: self.unreached,
             view_levels: levels,
-            views: Views {
-                definition: Some(definition),
-                open: [&self.views.open[..], &[id]].concat(),
-                levels,
-                uses: None,
-            },
-            ..Binder::of_statement(FunctionContext { session: &session, ..self.context }, &statement, &[])
+            views: Views { definition: Some(definition), open, levels, uses: None },
+            rights,
+            ..Binder::of_statement(FunctionContext { session: &session, ..self.context }, statement, &[])
         };
-        let bound = with_room(statement.levels(), || inner.query_in_from(query, lock));
+        let bound = with_room(statement.levels(), || bind(&mut inner));
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
         self.sequences.append(&mut inner.sequences);
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
         self.uses_advisory_locks |= inner.uses_advisory_locks;
+        self.calls_routines |= inner.calls_routines;
         self.view_levels = self.view_levels.max(inner.view_levels);
-        // A place in the view's text is none in the statement's.
+        // A place in the kept text is none in the statement's.
         bound.map_err(SqlError::without_position)
+    }
+
+    /// Within how many definitions of the relation of this OID this stands.
+    pub(super) fn times_within(&self, id: u32) -> usize {
+        self.views.open.iter().filter(|open| **open == id).count()
+    }
+
+    /// The routines that the view whose query this is may call.
+    pub(super) fn routines_of_view(&self) -> Option<&[u32]> {
+        self.views.definition.map(|view| &view.routines[..])
+    }
+
+    /// A name has led to the routine, or to a function of the extension, of this OID.
+    pub(super) fn note_routine(&self, name: &ast::ObjectName, id: u32) {
+        self.views.uses.iter().for_each(|uses| _ = uses.borrow_mut().routines.insert(id));
+        self.note_unqualified(name, Some(Abbreviation::Routine(id)));
     }
 
     pub(super) fn expand_view(
@@ -122,7 +217,7 @@ impl Binder<'_> {
         definition: &ViewDefinition,
         lock: Option<LockMode>,
     ) -> Result<(Rel, Item)> {
-        if self.views.open.contains(&view.id) {
+        if self.times_within(view.id) > 0 {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return fail(code::INVALID_OBJECT_DEFINITION, message);
         }
@@ -141,6 +236,7 @@ impl Binder<'_> {
         }
         let names = view.columns.iter().map(|column| column.name.clone()).collect();
         let columns = self.named_columns(names, &computed.iter().map(|(id, _)| *id).collect::<Vec<_>>());
+        let rel = if view.has_option("security_barrier") { rel.then(Node::Barrier) } else { rel };
         Ok((rel.map(computed), Item { columns, lockable, ..Item::default() }))
     }
 
@@ -152,11 +248,12 @@ impl Binder<'_> {
     pub(super) fn path_for(&self, name: &str) -> Vec<String> {
         let FunctionContext { catalog, session } = self.context;
         let is_passed = |schema: &String| {
-            let found =
-                catalog.schema(session.database_id, schema).and_then(|schema| catalog.relation(schema.id, name));
-            self.views.definition.zip(found).is_some_and(
-                |(view, found)| !matches!(found, RelationRef::Table(id) if view.dependency_on(id).is_some()),
-            )
+            let schema = catalog.schema(session.database_id, schema);
+            let found = schema.and_then(|schema| catalog.relation(schema.id, name));
+            schema.is_some_and(|schema| !self.may_use_schema(schema.id))
+                || self.views.definition.zip(found).is_some_and(
+                    |(view, found)| !matches!(found, RelationRef::Table(id) if view.dependency_on(id).is_some()),
+                )
         };
         session.search_path.iter().filter(|schema| !is_passed(schema)).cloned().collect()
     }

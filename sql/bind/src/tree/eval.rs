@@ -155,6 +155,7 @@ impl Expr {
             (Op::WithField(path), [row, value]) => {
                 settings.user_types.with_field(take(row), self.ty.base, path, take(value))?
             }
+            (Op::Routine(_), _) => return Err(SqlError::unsupported("a function that a user has made in this place")),
             (Op::Effect(_), _) => {
                 return Err(SqlError::unsupported("a function of sequences or of the clock in this place"));
             }

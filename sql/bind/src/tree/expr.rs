@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use sql_catalog::{RoutineDescriptor, RoutineVolatility};
 use sql_error::stack::level;
 use sql_functions::{Resolved, Volatility};
 use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
@@ -84,8 +85,29 @@ pub enum Op {
     WithField(Box<[usize]>),
     /// A function that the executor computes itself.
     Effect(Effect),
+    /// A routine that a user has made, of its inputs. The session executes it.
+    Routine(Arc<RoutineCall>),
     /// What is made of the rows of a query.
     Subquery(Arc<Subquery>),
+}
+
+/// A routine, with the types that it has in one call.
+#[derive(Debug, PartialEq)]
+pub struct RoutineCall {
+    /// Which one.
+    pub routine: Arc<RoutineDescriptor>,
+    /// Those of all its parameters.
+    pub types: Vec<Type>,
+    /// That of its value, or of each of them.
+    pub result: Type,
+}
+
+impl RoutineCall {
+    /// What its one value is called in FROM, if that is not as the function is.
+    pub fn column_name(&self) -> Option<&str> {
+        let output = self.routine.parameters.iter().find(|parameter| parameter.mode.is_output());
+        output.map(|output| output.name.as_str()).filter(|name| !name.is_empty())
+    }
 }
 
 /// The functions that need more of the node than a row's values.
@@ -93,6 +115,8 @@ pub enum Op {
 pub enum Effect {
     /// `nextval`.
     NextVal,
+    /// The same for an identity column, which needs no privilege.
+    NextIdentity,
     /// `setval`.
     SetVal,
     /// `currval`.
@@ -240,6 +264,8 @@ impl Traits {
     pub const COSTLY: Traits = Traits(8);
     /// It has a subquery.
     pub const SUBQUERY: Traits = Traits(16);
+    /// It calls a routine that may read what its own statement has written so far.
+    pub const SEES_WRITES: Traits = Traits(32);
 
     /// Whether it has any of these.
     pub fn has(self, any: Traits) -> bool {
@@ -276,6 +302,10 @@ impl Op {
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
             Op::Constrain(constraints) => constraints.traits,
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
+            Op::Routine(call) => {
+                let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;
+                Traits::EFFECTS | Traits::WAITS | (Traits::VOLATILE | Traits::SEES_WRITES).when(is_volatile)
+            }
             Op::Subquery(subquery) => subquery.traits | Traits::SUBQUERY | Traits::WAITS,
             _ => Traits::default(),
         }
@@ -345,6 +375,15 @@ impl Expr {
         matches!(self.op, Op::Const(_) | Op::Column(_) | Op::Param(_))
     }
 
+    /// Whether it is a call that gives any number of values.
+    pub fn returns_set(&self) -> bool {
+        match &self.op {
+            Op::Call(function) => function.returns_set(),
+            Op::Routine(call) => call.routine.returns_set,
+            _ => false,
+        }
+    }
+
     /// Whether it may differ from one evaluation to the next.
     pub fn is_volatile(&self) -> bool {
         self.traits.has(Traits::VOLATILE)
@@ -393,7 +432,7 @@ impl Expr {
     pub fn drawn_sequence(&self) -> Option<u32> {
         match (&self.op, self.args.first()?.as_const()) {
             (Op::Cast(_) | Op::Constrain(_), _) => self.args[0].drawn_sequence(),
-            (Op::Effect(Effect::NextVal), Some(Datum::Oid(id))) => Some(*id),
+            (Op::Effect(Effect::NextVal | Effect::NextIdentity), Some(Datum::Oid(id))) => Some(*id),
             _ => None,
         }
     }

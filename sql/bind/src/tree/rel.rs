@@ -47,6 +47,8 @@ pub enum Node {
     WorkTable(ColumnId, Vec<ColumnId>),
     /// The rows for which all of these hold.
     Filter(Vec<Expr>),
+    /// The rows of its input. No condition from above sees other rows than these, unless it can tell nothing of them. The planner removes it.
+    Barrier,
     /// Adds columns.
     Map(Vec<(ColumnId, Expr)>),
     /// Each row of the first input with the rows of the second, which may depend on it. The planner moves the conditions into the

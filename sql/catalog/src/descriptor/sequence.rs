@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use sql_types::PgType;
 
+use super::acl::Acl;
+
 /// A sequence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SequenceDescriptor {
@@ -13,7 +15,11 @@ pub struct SequenceDescriptor {
     /// Name, unique in the schema.
     pub name: String,
     /// The role that owns it.
-    pub owner: String,
+    #[serde(deserialize_with = "super::role::owner")]
+    pub owner: u32,
+    /// What was granted on it.
+    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
     /// smallint, integer or bigint, as an OID.
     pub ty: PgType,
     /// The first value.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::{EnumValue, Field, PgType, Type, UserKind, UserType};
 
 use super::CheckDescriptor;
+use super::acl::Acl;
 
 /// An enum, a composite type or a domain.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -17,7 +18,11 @@ pub struct TypeDescriptor {
     /// Name, unique in the schema among types and tables; that of a composite type among all relations.
     pub name: String,
     /// The role that owns it.
-    pub owner: String,
+    #[serde(deserialize_with = "super::role::owner")]
+    pub owner: u32,
+    /// What was granted on it.
+    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    pub acl: Acl,
     /// What it consists of.
     pub definition: TypeDefinition,
     /// The OIDs of the types that its expressions name.

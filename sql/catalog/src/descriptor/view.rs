@@ -1,4 +1,4 @@
-//! The query of a view.
+//! The query of a view, and likewise the condition of a policy or a trigger.
 //!
 //! It is kept as text and bound anew where it is read, yet means for ever what it meant when it was made: its names are looked for
 //! along the search path of that time, among the relations that they led to then, and it does not see columns that were added since.
@@ -19,6 +19,9 @@ pub struct ViewDefinition {
     pub reads: Vec<Dependency>,
     /// The OIDs of the types that it names, of those that users have made.
     pub types: Vec<u32>,
+    /// The OIDs of the routines that it calls, and of the extensions whose functions it does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routines: Vec<u32>,
     /// Its rows are kept as those of a table are.
     pub is_materialized: bool,
     /// It can be read: it is not materialized WITH NO DATA.
@@ -39,6 +42,8 @@ pub enum Abbreviation {
     Relation(u32),
     /// The same of a type.
     Type(u32),
+    /// The same of a routine, or of a function of the extension of this OID.
+    Routine(u32),
     /// A `*`, and the columns that it stood for.
     Star(String),
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   lock: small transaction writes `lock` into the descriptor ─▶ version n
+//!         tell: the other nodes, which would else find it at their next look
 //!         wait: each other node's lease says ≥ n and pins nothing older of the table, or has run out; own sessions likewise
 //!   work: the client's transaction
 //!   done: its commit writes the descriptor without the lock; or, after a rollback, a small transaction removes it
@@ -13,6 +14,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 use sql_error::{RetryScope, SqlError, code};
@@ -22,8 +24,12 @@ use super::super::lease::Lease;
 use super::super::{Descriptor, Table, TableLock, keys, store};
 use super::{CatalogManager, Pin};
 
-/// How often the leases of the others are looked at while waiting for them.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// How long it rests between two looks at the leases of the others: a quarter of what it has waited so far, within these bounds.
+const LOOK_AGAIN: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(20)];
+
+fn pause_after(waited: Duration) -> Duration {
+    (waited / 4).clamp(LOOK_AGAIN[0], LOOK_AGAIN[1])
+}
 
 /// What became of one attempt to write a lock.
 enum Attempt {
@@ -57,7 +63,7 @@ impl Patience {
         if self.waited >= self.limit {
             return Err(self.over.clone());
         }
-        let step = LOOK_AGAIN.min(self.limit - self.waited);
+        let step = pause_after(self.waited).min(self.limit - self.waited);
         tokio::time::sleep(step).await;
         self.waited += step;
         Ok(())
@@ -94,16 +100,49 @@ impl CatalogManager {
                     }
                 }
             };
+            self.announce();
             self.refresh().await?;
+            let mut waited = Duration::ZERO;
             while let Some(behind) = self.who_is_behind(version, table.id, own).await? {
                 match behind {
                     Behind::User => patience.wait().await?,
-                    Behind::Node => tokio::time::sleep(LOOK_AGAIN).await,
+                    Behind::Node => rest(&mut waited).await,
                 }
             }
             Ok(())
         });
         waited.await.unwrap_or(Err(over))
+    }
+
+    /// Returns once no transaction begins anywhere with a catalog older than the one in force here: each node has heard of that, or its
+    /// lease has run out.
+    ///
+    /// # Errors
+    /// What reading the leases meets; 58000 when that takes longer than a lease lasts.
+    pub async fn wait_until_known(&self) -> Result<(), SqlError> {
+        let (version, mut waited) = (self.version(), Duration::ZERO);
+        let known = async {
+            loop {
+                let (leases, now) = self.leases().await?;
+                if leases.iter().all(|(_, lease)| lease.version >= version || self.has_run_out(lease, now)) {
+                    return Ok(());
+                }
+                rest(&mut waited).await;
+            }
+        };
+        let bound = Duration::from_millis(2 * self.settings.catalog_lease_ms + self.settings.ddl_wait_ms);
+        let silence = |_| Err(SqlError::new(code::SYSTEM_ERROR, "the range that holds the catalog does not answer"));
+        tokio::time::timeout(bound, known).await.unwrap_or_else(silence)
+    }
+
+    /// The leases of all nodes with their keys, and when they were read.
+    async fn leases(&self) -> Result<(Vec<(Bytes, Lease)>, Timestamp), SqlError> {
+        let (transaction, (start, end)) = (self.database.begin(TxnOptions::default())?, keys::lease_span());
+        let page = transaction.scan(&ScanRequest::over(start, end)).await?;
+        let now = transaction.read_timestamp();
+        transaction.rollback().await;
+        let leases = page.rows.into_iter().map(|row| Ok((row.key, Lease::decode(&row.value)?)));
+        Ok((leases.collect::<Result<_, SqlError>>()?, now))
     }
 
     fn patience(&self, lock_timeout: Option<Duration>, who: String, hint: &str) -> Patience {
@@ -135,6 +174,7 @@ impl CatalogManager {
             Ok(())
         })
         .await?;
+        self.announce();
         self.refresh().await
     }
 
@@ -253,24 +293,25 @@ impl CatalogManager {
             tracing::debug!(node = self.node, version, table_id, "a transaction of this node uses an older catalog");
             return Ok(Some(Behind::User));
         }
-        let transaction = self.database.begin(TxnOptions::default())?;
-        let (start, end) = keys::lease_span();
-        let page = transaction.scan(&ScanRequest::over(start, end)).await?;
-        let now = transaction.read_timestamp();
-        transaction.rollback().await;
-        let own_key = keys::lease_key(self.node);
-        for row in &page.rows {
-            let lease = Lease::decode(&row.value)?;
+        let ((leases, now), own_key) = (self.leases().await?, keys::lease_key(self.node));
+        for (key, lease) in leases {
             if now <= Timestamp::new(lease.incarnation, 0).plus(COMMIT_WINDOW) {
                 return Ok(Some(Behind::Node));
             }
-            if row.key != own_key && !self.has_run_out(&lease, now) && !lease.has_reached(version, &[table_id]) {
+            if key != own_key && !self.has_run_out(&lease, now) && !lease.has_reached(version, &[table_id]) {
                 tracing::debug!(node = self.node, version, table_id, ?lease, "another node uses an older catalog");
                 return Ok(Some(if lease.version >= version { Behind::User } else { Behind::Node }));
             }
         }
         Ok(None)
     }
+}
+
+/// Rests between two looks, and adds that to how long was waited.
+async fn rest(waited: &mut Duration) {
+    let pause = pause_after(*waited);
+    tokio::time::sleep(pause).await;
+    *waited += pause;
 }
 
 /// A message as a sentence of its own.

@@ -1,6 +1,7 @@
 //! Whose catalog it is, and who asks: the objects of one database, and which of them the search path shows.
 
 mod kept;
+mod routines;
 mod user_types;
 
 use std::sync::Arc;
@@ -12,20 +13,9 @@ use sql_types::{Names, PgType};
 use super::rows::{function_id, function_name};
 use super::{SystemTable, layout};
 use crate::{
-    Catalog, ColumnDescriptor, INFORMATION_SCHEMA_OID, IndexDescriptor, PG_CATALOG_OID, RelationRef, SchemaDescriptor,
-    SequenceDescriptor, Table, TypeDescriptor,
+    Catalog, ColumnDescriptor, EnabledRoles, INFORMATION_SCHEMA_OID, IndexDescriptor, PG_CATALOG_OID, RelationRef,
+    SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
 };
-
-/// The roles there are: OID and name. All are superusers.
-pub const ROLES: [(u32, &str); 2] = [(SUPERUSER_OID, "postgres"), (16_383, "root")];
-
-/// The OID of the role that owns what is built in.
-pub const SUPERUSER_OID: u32 = 10;
-
-/// The OID of a role; none when it does not exist.
-pub fn role_id(name: &str) -> Option<u32> {
-    ROLES.iter().find(|(_, role)| *role == name).map(|(oid, _)| *oid)
-}
 
 /// What the system tables and functions are told from.
 #[derive(Clone, Debug)]
@@ -47,6 +37,11 @@ pub(super) enum Relation {
 }
 
 impl Context {
+    /// Whose privileges the current user has.
+    pub fn roles(&self) -> EnabledRoles {
+        self.catalog.enabled_in(&self.session)
+    }
+
     /// The schemas of the session's database, but for the temporary ones of other sessions.
     pub(super) fn schemas(&self) -> impl Iterator<Item = &Arc<SchemaDescriptor>> {
         self.catalog.schemas().filter(|schema| self.is_own_schema(schema.id))
@@ -90,9 +85,10 @@ impl Context {
         }
     }
 
-    /// The schemas searched for unqualified names, in order, those that exist; `pg_catalog` first unless it is named.
+    /// The schemas searched for unqualified names, in order, those that exist and may be used; `pg_catalog` first unless it is named.
     pub(super) fn searched_schemas(&self) -> Vec<u32> {
-        let named = self.session.search_path.iter().filter_map(|name| self.schema_id_of(name));
+        let (roles, named) = (self.roles(), self.session.search_path.iter().filter_map(|name| self.schema_id_of(name)));
+        let named = named.filter(|schema| self.catalog.may_use_schema(&roles, *schema));
         let mut schemas: Vec<u32> = Vec::new();
         if !self.session.search_path.iter().any(|name| name == "pg_catalog") {
             schemas.push(PG_CATALOG_OID);
@@ -226,11 +222,11 @@ impl Names for Context {
     }
 
     fn role_oid(&self, name: &str) -> Option<u32> {
-        role_id(name)
+        self.catalog.role_named(name).ok().map(|role| role.id)
     }
 
     fn role_name(&self, oid: u32) -> Option<String> {
-        role_name(oid).map(quote_identifier)
+        self.catalog.role(oid).map(|role| quote_identifier(&role.name))
     }
 
     fn user_type_oid(&self, name: &str) -> Option<u32> {
@@ -242,27 +238,21 @@ impl Names for Context {
     }
 
     fn function_oid(&self, name: &str) -> Option<u32> {
-        function_id(name)
+        match self.routines_called(name)[..] {
+            [only] => Some(only.id),
+            _ => function_id(name),
+        }
     }
 
     fn function_name(&self, oid: u32) -> Option<String> {
-        function_name(oid).map(quote_identifier)
+        let of_user = self.catalog.routine(oid).map(|routine| self.routine_display_name(routine));
+        of_user.or_else(|| function_name(oid).map(quote_identifier))
     }
 }
 
 /// The OID of the schema a system table stands in.
 pub(super) fn system_schema_id(table: &SystemTable) -> u32 {
     if table.schema == "pg_catalog" { PG_CATALOG_OID } else { INFORMATION_SCHEMA_OID }
-}
-
-/// The OID of a role; an owner that is no role counts as the superuser.
-pub(super) fn owner_id(name: &str) -> u32 {
-    role_id(name).unwrap_or(SUPERUSER_OID)
-}
-
-/// The name of a role.
-pub(super) fn role_name(oid: u32) -> Option<&'static str> {
-    ROLES.iter().find(|(role, _)| *role == oid).map(|(_, name)| *name)
 }
 
 /// The indexes a user sees: all but a primary index made of the hidden row ID.

@@ -1,5 +1,7 @@
 //! Objects written down as the SQL that would make them.
 
+mod routine;
+
 use std::sync::Arc;
 
 use sql_context::names::quote_identifier;
@@ -16,7 +18,7 @@ impl Context {
     pub fn create_statement(&self, table: &Table) -> String {
         let name = quote_identifier(&table.name);
         let mut out = format!("CREATE {} {name}", table.kind().to_uppercase());
-        match self.view_query(table) {
+        match table.view.as_ref().map(|view| self.shown_text(view)) {
             Some(query) => {
                 let columns = names(table, shown_columns(table).map(|column| column.id));
                 out += &format!(" ({columns}) AS {query}");

@@ -5,19 +5,40 @@ mod lookup;
 mod privilege;
 mod size;
 
+use sql_error::SqlError;
 use sql_types::{Datum, Names, PgType};
 
 use super::Context;
 
 /// One function: its name, its result's type, what it does.
 pub struct Definition {
+    /// Its name.
     pub name: &'static str,
+    /// The type of its value.
     pub result: PgType,
     /// Fewest and most arguments.
     pub arguments: (usize, usize),
     /// Called with NULL arguments too; otherwise one NULL makes the result NULL.
     pub takes_null: bool,
-    pub compute: fn(&Context, &[Datum]) -> Datum,
+    compute: Compute,
+}
+
+enum Compute {
+    Total(fn(&Context, &[Datum]) -> Datum),
+    Fallible(fn(&Context, &[Datum]) -> Result<Datum, SqlError>),
+}
+
+impl Definition {
+    /// Its value.
+    ///
+    /// # Errors
+    /// Those of PostgreSQL's function, for a name that leads to nothing.
+    pub fn call(&self, context: &Context, arguments: &[Datum]) -> Result<Datum, SqlError> {
+        match self.compute {
+            Compute::Total(compute) => Ok(compute(context, arguments)),
+            Compute::Fallible(compute) => compute(context, arguments),
+        }
+    }
 }
 
 /// A function that is NULL for a NULL argument.
@@ -27,7 +48,7 @@ const fn strict(
     arguments: (usize, usize),
     compute: fn(&Context, &[Datum]) -> Datum,
 ) -> Definition {
-    Definition { name, result, arguments, takes_null: false, compute }
+    Definition { name, result, arguments, takes_null: false, compute: Compute::Total(compute) }
 }
 
 /// All of them.
@@ -64,5 +85,5 @@ pub(super) fn compute(name: &str, context: &Context, arguments: &[Datum]) -> Dat
     if !definition.takes_null && arguments.iter().any(Datum::is_null) {
         return Datum::Null;
     }
-    (definition.compute)(context, arguments)
+    definition.call(context, arguments).expect("arguments that it takes")
 }

@@ -33,6 +33,13 @@ pub struct SystemTable {
     pub columns: Vec<SystemColumn>,
 }
 
+impl SystemTable {
+    /// Whether all may read it, not only superusers.
+    pub fn is_public(&self) -> bool {
+        !matches!(self.name, "pg_authid" | "pg_shadow")
+    }
+}
+
 static TABLES: LazyLock<BTreeMap<&'static str, BTreeMap<&'static str, SystemTable>>> = LazyLock::new(|| {
     let mut schemas: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for table in include_str!("layout.tsv").lines().map(parse) {

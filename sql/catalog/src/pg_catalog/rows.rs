@@ -13,6 +13,8 @@ mod index;
 mod information;
 mod locks;
 mod relation;
+mod roles;
+mod routine;
 mod sequence;
 mod user_types;
 
@@ -21,6 +23,8 @@ pub(super) use builtin::{Signature, function_id, function_name, function_signatu
 pub use cluster::pg_stat_activity;
 pub(super) use comment::comment_on;
 pub use locks::pg_locks;
+pub use roles::acl_item_in;
+pub(super) use roles::acl_text;
 
 use sql_context::Row;
 use sql_types::{Datum, PgType};
@@ -64,8 +68,20 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_sequences" => sequence::pg_sequences,
         "pg_namespace" => cluster::pg_namespace,
         "pg_database" => cluster::pg_database,
-        "pg_roles" | "pg_authid" => cluster::roles,
-        "pg_user" | "pg_shadow" => cluster::users,
+        "pg_roles" => roles::pg_roles,
+        "pg_authid" => roles::pg_authid,
+        "pg_user" | "pg_shadow" => roles::users,
+        "pg_group" => roles::pg_group,
+        "pg_auth_members" => roles::pg_auth_members,
+        "pg_db_role_setting" => roles::pg_db_role_setting,
+        "pg_default_acl" => roles::pg_default_acl,
+        "pg_policy" => roles::pg_policy,
+        "pg_policies" => roles::pg_policies,
+        "pg_proc" => routine::pg_proc,
+        "pg_trigger" => routine::pg_trigger,
+        "pg_extension" => routine::pg_extension,
+        "pg_available_extensions" => routine::pg_available_extensions,
+        "pg_available_extension_versions" => routine::pg_available_extension_versions,
         "pg_settings" => cluster::pg_settings,
         "pg_prepared_statements" => cluster::pg_prepared_statements,
         "pg_cursors" => cluster::pg_cursors,
@@ -149,6 +165,12 @@ fn char(value: char) -> Datum {
 
 fn optional(value: Option<impl Into<String>>) -> Datum {
     value.map_or(Datum::Null, text)
+}
+
+/// An array of texts; NULL for none.
+fn texts(values: impl IntoIterator<Item = String>) -> Datum {
+    let values: Vec<Datum> = values.into_iter().map(Datum::Text).collect();
+    if values.is_empty() { Datum::Null } else { Datum::array(PgType::Text, values) }
 }
 
 const TRUE: Datum = Datum::Bool(true);

@@ -9,7 +9,7 @@ use super::functions::compute;
 use super::*;
 use crate::{
     Catalog, CheckDescriptor, ColumnDescriptor, DatabaseDescriptor, Descriptor, Identity, IndexColumn, IndexDescriptor,
-    SchemaDescriptor, SequenceDescriptor, TableDescriptor,
+    SUPERUSER_OID, SchemaDescriptor, SequenceDescriptor, TableDescriptor,
 };
 
 fn column(id: u32, name: &str, ty: PgType) -> ColumnDescriptor {
@@ -31,7 +31,7 @@ fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) ->
         version: 1,
         schema_id,
         name: name.into(),
-        owner: "postgres".into(),
+        owner: SUPERUSER_OID,
         next_column_id: columns.len() as u32 + 1,
         columns,
         primary: IndexDescriptor { constraint: true, ..index(id + 1, &format!("{name}_pkey"), &[(1, false, false)]) },
@@ -42,17 +42,13 @@ fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) ->
 
 /// Orders with everything a table can have, one without a key, one out of sight, one in another database.
 fn catalog() -> Catalog {
-    let mut catalog = Catalog::default();
+    let mut catalog = Catalog::empty(1, clock::Timestamp::MIN);
     for (id, name, public) in [(5, "postgres", 2200), (4, "defaultdb", 2201)] {
-        let owner = || "postgres".to_owned();
-        catalog.insert(Descriptor::Database(DatabaseDescriptor::new(id, name, &owner())));
-        let schema =
-            SchemaDescriptor { id: public, database_id: id, name: "public".into(), owner: owner(), comment: None };
-        catalog.insert(Descriptor::Schema(schema));
+        let database = DatabaseDescriptor::new(id, name, SUPERUSER_OID);
+        catalog.insert(Descriptor::Schema(SchemaDescriptor { comment: None, ..database.public_schema(public) }));
+        catalog.insert(Descriptor::Database(database));
     }
-    let other =
-        SchemaDescriptor { id: 16_384, database_id: 5, name: "Other".into(), owner: "root".into(), comment: None };
-    catalog.insert(Descriptor::Schema(other));
+    catalog.insert(Descriptor::Schema(SchemaDescriptor::new(16_384, 5, "Other", 16_383)));
 
     let mut id = column(1, "id", PgType::Int4);
     (id.nullable, id.default, id.sequence_id) =
@@ -80,7 +76,8 @@ fn catalog() -> Catalog {
             id,
             schema_id: 2200,
             name: name.into(),
-            owner: "postgres".into(),
+            owner: SUPERUSER_OID,
+            acl: Default::default(),
             ty: PgType::Int8,
             altered_counter: None,
             comment: None,
@@ -105,12 +102,16 @@ fn catalog() -> Catalog {
 
 fn context() -> Context {
     let base = SessionBase {
-        user: "root".into(),
+        users: sql_context::Users {
+            session: crate::RoleDescriptor::new(SUPERUSER_OID, "postgres").user(),
+            ..Default::default()
+        },
         database: "postgres".into(),
         database_id: 5,
         search_path: vec!["root".into(), "public".into()],
         temporary_schema: "pg_temp_1_1_1".into(),
-        activity: sql_context::activity::Activity::open(&Arc::default(), 1, 7, "root", 5).expect("it is the first"),
+        activity: sql_context::activity::Activity::open(&Arc::default(), 1, 7, Default::default(), 5)
+            .expect("it is the first"),
         settings: Default::default(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(RowIds::new(1, 0)),

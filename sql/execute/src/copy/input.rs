@@ -20,6 +20,7 @@ use crate::dml::constraints::end_statement;
 use crate::dml::insert::NewRows;
 use crate::dml::pending::Pending;
 use crate::dml::writer::Writer;
+use crate::routines::Routines;
 
 /// Rows written at a time.
 const BATCH_ROWS: usize = 1024;
@@ -50,6 +51,8 @@ pub struct CopyIn {
     /// What is not a row yet.
     held: Hold,
     lines: u64,
+    /// Those of them that no trigger has turned away.
+    written: u64,
     deadline: Deadline,
 }
 
@@ -143,8 +146,14 @@ impl CopyIn {
             invisible,
             pending: Vec::new(),
             lines: 0,
+            written: 0,
             deadline: Deadline::after(None),
         })
+    }
+
+    /// Who executes the routines that it calls, if it calls any, and by when they have to be done.
+    pub fn routines(&self) -> Option<(Arc<Routines>, Deadline)> {
+        self.running.routines.clone().map(|routines| (routines, self.deadline.again()))
     }
 
     /// Has it end by then.
@@ -186,7 +195,7 @@ impl CopyIn {
             error = self.deadline.reached() => return Err(error),
             checked = end_statement(&self.running, self.unchecked) => checked?,
         }
-        Ok(format!("COPY {}", self.lines))
+        Ok(format!("COPY {}", self.written))
     }
 
     /// Returns when its time is up, with the error for that: for whoever waits for the client's data.
@@ -209,22 +218,23 @@ impl CopyIn {
         let pending = std::mem::take(&mut self.pending);
         let mut slice = TimeSlice::begin();
         self.pending_bytes = 0;
-        for lines in pending.chunks(BATCH_ROWS) {
+        self.new_rows.rules.begin(&self.running, &mut self.unchecked).await?;
+        for lines in pending.chunks(self.new_rows.batch_rows()) {
             let mut rows = Vec::with_capacity(lines.len());
             for fields in lines {
                 self.lines += 1;
                 rows.push(self.row(fields).map_err(|error| self.in_line(error, fields))?);
                 slice.give_way().await;
             }
-            let mut rows = self.new_rows.complete(&self.running, rows).await?;
+            let (completed, mut rows) =
+                (self.new_rows.complete(&self.running, rows).await?, Vec::with_capacity(lines.len()));
             self.lines -= lines.len() as u64;
-            for (row, fields) in rows.iter_mut().zip(lines) {
+            for (mut row, fields) in completed.into_iter().zip(lines) {
                 self.lines += 1;
-                self.new_rows
-                    .rules
-                    .admit(row, self.running.functions())
-                    .map_err(|error| self.in_line(error, fields))?;
+                let admitted = self.new_rows.rules.admit(&self.running, None, &mut row).await;
+                rows.extend(admitted.map_err(|error| self.in_line(error, fields))?.then_some(row));
             }
+            self.written += rows.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
             writer.is_invisible = self.invisible;
             let first = self.lines + 1 - lines.len() as u64;

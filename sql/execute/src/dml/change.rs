@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use sql_bind::tree::{EvalContext, Expr, JoinKind, Node, Traits};
 use sql_bind::{Binder, Clause};
-use sql_catalog::Table;
+use sql_catalog::{Command, Table};
+use sql_context::Row;
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
 use sql_types::{Datum, row_bytes};
@@ -21,8 +22,8 @@ use txn::{Isolation, KeyValue, LockStrength};
 use super::clauses::{Assignments, Changed, Returning, Target};
 use super::current_of::CurrentOf;
 use super::pending::Pending;
+use super::policies::{RowCheck, select_if};
 use super::row_change::{BATCH_ROWS, Found, RowChange};
-use super::rules::Rules;
 use crate::Running;
 use crate::codec::{decode_row, row_key_of};
 use crate::executor::{Execution, Projection, Reader, execute};
@@ -77,22 +78,34 @@ impl ChangePlan {
     }
 
     fn bind(clauses: &Clauses<'_>, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
-        let Target { table, mut rel, columns } = Target::bind(&clauses.target.relation, binder)?;
-        if !clauses.others.is_empty() {
-            rel = rel.join(JoinKind::Inner, binder.sources_beside_target(clauses.others)?, Vec::new());
-        }
+        let target = Target::bind(&clauses.target.relation, binder)?;
+        let others = (!clauses.others.is_empty()).then(|| binder.sources_beside_target(clauses.others)).transpose()?;
         let cursor = clauses.condition.and_then(sql_parser::current_of);
-        let rel = rel.filter(binder.conditions(clauses.condition.filter(|_| cursor.is_none()), Clause::Row("WHERE"))?);
+        let conditions = binder.conditions(clauses.condition.filter(|_| cursor.is_none()), Clause::Row("WHERE"))?;
         let (assignments, values) =
-            Assignments::bind(clauses.assignments.unwrap_or_default(), &table, &columns, binder)?;
-        let returning = Returning::bind(clauses.returning, &columns, binder)?;
+            Assignments::bind(clauses.assignments.unwrap_or_default(), &target.table, &target.columns, binder)?;
+        let returning = Returning::bind(clauses.returning, &target.columns, binder)?;
+        let mut change = RowChange::bind_checked(&target.table, clauses.assignments.map(|_| assignments), binder)?;
+        let used = conditions.iter().chain(&values).flat_map(Expr::columns);
+        let used = used.chain(returning.iter().flat_map(|returning| returning.used.iter().copied())).collect();
+        let (seen_by, Target { table, rel, columns }) = (select_if(target.require_reading(&used, binder)?), target);
+        let command = if clauses.assignments.is_some() { Command::Update } else { Command::Delete };
+        let mut rel = binder.behind_policies(rel, &table, &columns, &[&[command], seen_by].concat())?;
+        if command == Command::Update {
+            change.rules.policies = RowCheck::bind(&table, Some(command), seen_by, binder)?;
+        }
+        if let Some(others) = others {
+            rel = rel.join(JoinKind::Inner, others, Vec::new());
+        }
         let (current_of, on_key) = cursor.map(|cursor| CurrentOf::bind(cursor, &table, &columns, binder)).unzip();
-        let rel = rel.filter(on_key.unwrap_or_default());
+        let rel = rel.filter(conditions).filter(on_key.unwrap_or_default());
         let is_direct = clauses.others.is_empty()
             && columns[0] == 0
             && !binder.has_steps
+            && !binder.is_subject_to_policies(&table)?
+            && !change.rules.go_row_by_row()
             && !rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
-            && !values.iter().any(|value| value.traits.has(Traits::SUBQUERY));
+            && !values.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));
         let (outputs, direct) = match is_direct {
             true => (Vec::new(), Some(Projection::new(columns, values, &binder.columns))),
             false => {
@@ -101,9 +114,8 @@ impl ChangePlan {
                 (key.chain(values).chain(others).collect(), None)
             }
         };
-        let (rules, assignments) = (Rules::bind(&table, binder.context)?, clauses.assignments.map(|_| assignments));
         let source = QueryPlan::new(rel, outputs, binder.columns.clone());
-        Ok(ChangePlan { table, source, direct, change: RowChange { rules, assignments }, current_of, returning })
+        Ok(ChangePlan { table, source, direct, change, current_of, returning })
     }
 
     /// `UPDATE` or `DELETE`.
@@ -113,6 +125,7 @@ impl ChangePlan {
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         let mut changed = Changed::nothing(running);
+        self.change.rules.begin(running, pending).await?;
         let positioned;
         let running = match &self.current_of {
             None => running,
@@ -181,14 +194,31 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        let (mut rows, _held) = execute(&self.source, running).await?.keep(&running.memory).await?.into_parts();
+        let mut stream = execute(&self.source, running).await?;
+        if !self.source.traits.has(Traits::SEES_WRITES) {
+            let (mut rows, _held) = stream.keep(&running.memory).await?.into_parts();
+            return self.change_by_key(running, &mut rows, changed, pending).await;
+        }
+        while let Some(mut rows) = stream.next().await? {
+            self.change_by_key(running, &mut rows, changed, pending).await?;
+        }
+        Ok(())
+    }
+
+    async fn change_by_key(
+        &self,
+        running: &Running,
+        rows: &mut [Row],
+        changed: &mut Changed,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
         for rows in rows.chunks_mut(BATCH_ROWS) {
             let mut wanted = Vec::new();
             for row in rows {
                 let key = row_key_of(&self.table, row.drain(..self.table.primary_positions.len()))?;
                 wanted.extend(pending.touch(&key)?.then(|| (key, std::mem::take(row))));
             }
-            self.change(running, self.change.lock(running, wanted).await?, changed, pending).await?;
+            self.change(running, self.change.lock_found(running, wanted).await?, changed, pending).await?;
         }
         Ok(())
     }
@@ -200,8 +230,8 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        changed.rows += found.len() as u64;
-        let returned = self.change.apply(running, found, self.returning.is_some(), pending).await?;
+        let (count, returned) = self.change.apply(running, found, self.returning.is_some(), pending).await?;
+        changed.rows += count;
         changed.give(running, self.returning.as_ref(), returned).await
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
 use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
-use sql_catalog::{ColumnDescriptor, Table};
+use sql_catalog::{ColumnDescriptor, Privileges, Table};
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Field};
@@ -36,6 +36,15 @@ impl Target {
     pub fn named(table: &Arc<Table>, alias: Option<&str>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
         let rel = binder.add_table(table, alias.unwrap_or(&table.name))?;
         Ok(Target { table: table.clone(), columns: rel.defined().into_iter().collect(), rel })
+    }
+
+    /// Refuses unless the statement's user may read those of these columns that are the table's. Answers whether any is.
+    pub fn require_reading(&self, used: &Columns, binder: &Binder<'_>) -> Result<bool, SqlError> {
+        let read: Vec<usize> = (0..self.columns.len()).filter(|at| used.contains(&self.columns[*at])).collect();
+        if !read.is_empty() {
+            binder.roles().require_on_columns(&self.table, &read, Privileges::SELECT)?;
+        }
+        Ok(!read.is_empty())
     }
 }
 
@@ -143,7 +152,7 @@ impl Assignments {
         Assignments(positions.iter().copied().map(Assigned::Column).collect())
     }
 
-    fn positions(&self) -> impl Iterator<Item = usize> {
+    pub fn positions(&self) -> impl Iterator<Item = usize> {
         let lists = self.0.iter().map(|assigned| match assigned {
             Assigned::Column(position) | Assigned::Parts(position) => std::slice::from_ref(position),
             Assigned::Columns(positions) => positions,
@@ -272,6 +281,8 @@ pub struct Returning {
     /// What a query is told that reads them.
     pub(super) fields: Vec<Field>,
     pub(super) others: Vec<ColumnId>,
+    /// All the columns that it reads.
+    pub(super) used: Columns,
     projection: Projection,
 }
 
@@ -288,13 +299,14 @@ impl Returning {
             outputs.iter().map(|output| Field { name: output.name.clone(), ty: output.expr.ty.clone() }).collect();
         let (columns, exprs) =
             (binder.describe(&outputs), outputs.into_iter().map(|output| output.expr).collect::<Vec<_>>());
-        let others =
-            Vec::from_iter(exprs.iter().flat_map(Expr::columns).filter(|id| !own.contains(id)).collect::<Columns>());
+        let used: Columns = exprs.iter().flat_map(Expr::columns).collect();
+        let others = Vec::from_iter(used.iter().copied().filter(|id| !own.contains(id)));
         Ok(Some(Returning {
             columns,
             fields,
             projection: Projection::new([own, &others].concat(), exprs, &binder.columns),
             others,
+            used,
         }))
     }
 }

@@ -17,6 +17,7 @@ use super::rules::Rules;
 use crate::Running;
 use crate::codec::decode_row;
 use crate::deferred::{Check, Subject};
+use crate::routines::Invocation;
 
 /// Does what a statement has left to be done, or puts it off where its constraint is deferred.
 pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {
@@ -28,6 +29,10 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
             true => running.deferred.add(subject, values, &running.memory)?,
             false => Box::pin(check(running, subject, &values.iter().collect::<Vec<_>>())).await?,
         }
+    }
+    for call in std::mem::take(&mut pending.after_rows).into_iter().chain(std::mem::take(&mut pending.after_statement))
+    {
+        Box::pin(running.invoke(Invocation::Trigger(call))).await?;
     }
     Ok(())
 }

@@ -171,9 +171,9 @@ fn comparable<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Vec<u8> {
     key
 }
 
-/// Whether the session applies what was checked elsewhere, so that its writes are neither checked nor acted on.
-fn is_replica(running: &Running) -> bool {
-    running.view.settings.changed("session_replication_role") == Some("replica")
+/// Whether what is written to a table was checked elsewhere, so that it is neither checked nor acted on.
+fn is_loaded(running: &Running, table: &Table) -> bool {
+    table.skips_foreign_keys || running.view.is_replica()
 }
 
 /// Looks up the keys that rows have come to refer to, each row with what it was before. Those that are not there are checked later.
@@ -184,7 +184,7 @@ pub(super) async fn check_references(
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
     let mut wanted = BTreeMap::new();
-    for descriptor in table.foreign_keys.iter().filter(|_| !is_replica(running)) {
+    for descriptor in table.foreign_keys.iter().filter(|_| !is_loaded(running, table)) {
         let foreign_key = ForeignKey::new(&running.catalog, table, descriptor)?;
         for (_, new) in rows.iter().filter(|(old, new)| old.is_none_or(|old| differ(old, new, &foreign_key.positions)))
         {
@@ -208,7 +208,7 @@ pub(super) fn note_removal(
     new: Option<&[Datum]>,
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
-    for (referring, key) in running.catalog.references_to(table.id).filter(|_| !is_replica(running)) {
+    for (referring, key) in running.catalog.references_to(table.id).filter(|_| !is_loaded(running, table)) {
         let positions = table.positions_of_ids(&key.referenced_columns);
         if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(|new| !differ(old, new, &positions)) {
             continue;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use clock::TimeSlice;
 use sql_bind::tree::{Expr, Rel};
 use sql_bind::{Binder, Clause, Query, is_bare, normalize};
-use sql_catalog::Table;
+use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -15,6 +15,7 @@ use sqlparser::ast::{self, SetExpr, TableObject};
 
 use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written_table};
 use super::pending::Pending;
+use super::policies::{RowCheck, select_if};
 use super::row_change::BATCH_ROWS;
 use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::OnConflict;
@@ -46,7 +47,7 @@ pub struct NewRows {
 impl NewRows {
     /// For values of the columns at these positions.
     pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
-        let rules = Rules::bind(table, context)?;
+        let rules = Rules::for_command(table, Command::Insert, &[], context)?;
         if given.iter().copied().eq(0..table.columns.len()) {
             return Ok(NewRows { projection: None, rules });
         }
@@ -73,8 +74,18 @@ impl NewRows {
 
     /// The same, ready to be written.
     pub(super) async fn admitted(&self, running: &Running, given: Vec<Row>) -> Result<Vec<Row>, SqlError> {
-        let mut rows = self.complete(running, given).await?;
-        rows.iter_mut().try_for_each(|row| self.rules.admit(row, running.functions())).map(|()| rows)
+        let mut admitted = Vec::with_capacity(given.len());
+        for mut row in self.complete(running, given).await? {
+            if self.rules.admit(running, None, &mut row).await? {
+                admitted.push(row);
+            }
+        }
+        Ok(admitted)
+    }
+
+    /// How many rows are made at a time.
+    pub(crate) fn batch_rows(&self) -> usize {
+        if self.rules.go_row_by_row() { 1 } else { BATCH_ROWS }
     }
 }
 
@@ -97,17 +108,22 @@ impl InsertPlan {
             None => Given::default(),
             Some(query) if let (SetExpr::Values(values), None, true) = (&*query.body, &query.with, is_bare(query)) => {
                 let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
-                binder.nested(|binder| from_values(&insert.columns, &table, values, clause, binder))?
+                let values = binder.without_stars(values)?;
+                binder.nested(|binder| from_values(&insert.columns, &table, &values, clause, binder))?
             }
             Some(query) => from_query(insert, &table, query, binder)?,
         };
         given.refuse_generated(&table, binder.annotations.overrides_system_value(&insert.insert_token))?;
         let Given { rel, values, positions } = given;
         let alias = insert.table_alias.as_ref().map(|alias| normalize(&alias.alias));
-        let (mut returning, mut conflict) = (None, None);
+        binder.roles().require_on_columns(&table, &positions, Privileges::INSERT)?;
+        let (mut returning, mut conflict, mut reads) = (None, None, false);
         if insert.returning.is_some() || insert.on.is_some() {
             let target = Target::named(&table, alias.as_deref(), binder)?;
             returning = Returning::bind(insert.returning.as_deref(), &target.columns, binder)?;
+            if let Some(returning) = &returning {
+                reads = target.require_reading(&returning.used, binder)?;
+            }
             conflict = match &insert.on {
                 None => None,
                 Some(ast::OnInsert::OnConflict(conflict)) => {
@@ -116,8 +132,10 @@ impl InsertPlan {
                 Some(_) => return Err(SqlError::unsupported("ON DUPLICATE KEY UPDATE")),
             };
         }
-        let (source, new_rows) =
-            (QueryPlan::new(rel, values, binder.columns.clone()), NewRows::bind(&table, &positions, binder.context)?);
+        let seen_by = select_if(reads || conflict.as_ref().is_some_and(|conflict| conflict.reads));
+        let mut new_rows = NewRows::bind(&table, &positions, binder.context)?;
+        new_rows.rules.policies = RowCheck::bind(&table, Some(Command::Insert), seen_by, binder)?;
+        let source = QueryPlan::new(rel, values, binder.columns.clone());
         Ok(InsertPlan { table, source, new_rows, conflict, returning })
     }
 
@@ -129,9 +147,13 @@ impl InsertPlan {
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         let (mut changed, mut slice) = (Changed::nothing(running), TimeSlice::begin());
-        let (mut stream, rules) = (execute(&self.source, running).await?, &self.new_rows.rules);
+        let rules = &self.new_rows.rules;
+        for rules in std::iter::once(rules).chain(self.conflict.as_ref().and_then(OnConflict::rules_of_update)) {
+            rules.begin(running, pending).await?;
+        }
+        let mut stream = execute(&self.source, running).await?;
         while let Some(mut given) = stream.next().await? {
-            for given in given.chunks_mut(BATCH_ROWS) {
+            for given in given.chunks_mut(self.new_rows.batch_rows()) {
                 let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
                     None => {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use sql_bind::tree::{Expr, JoinKind, Op};
 use sql_bind::{Binder, Clause};
-use sql_catalog::Table;
+use sql_catalog::{Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
@@ -20,7 +20,6 @@ use super::clauses::{Assignments, Changed, Target, written_table};
 use super::insert::{NewRows, from_values};
 use super::pending::Pending;
 use super::row_change::{BATCH_ROWS, RowChange};
-use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
 use crate::codec::row_key_of;
@@ -57,17 +56,29 @@ impl MergePlan {
             return Err(SqlError::syntax("only a table can be changed"));
         };
         let (table, source) = (written_table(name, true, binder)?, binder.source(&merge.source)?);
+        if binder.is_subject_to_policies(&table)? {
+            return Err(SqlError::unsupported("MERGE into a table with row-level security"));
+        }
         // What is done with a row that has no partner does not see the target.
         let (matched, unmatched): (Vec<_>, Vec<_>) =
             merge.clauses.iter().partition(|clause| clause.clause_kind == MergeClauseKind::Matched);
         let bind = |clause| When::bind(clause, &table, &[], binder);
         let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
         let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
-        let Target { rel: target, columns, .. } = Target::bind(&merge.table, binder)?;
-        let joined = source.join(kind, target, binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?);
+        let (target, on) =
+            (Target::bind(&merge.table, binder)?, binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?);
         // Rows are changed before others are added, which may take the keys that went.
-        let bind = |clause| When::bind(clause, &table, &columns, binder);
+        let bind = |clause| When::bind(clause, &table, &target.columns, binder);
         clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
+        let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
+        let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
+        target.require_reading(&exprs.flat_map(Expr::columns).collect(), binder)?;
+        binder.roles().require_on_columns(
+            &table,
+            &[],
+            Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
+        )?;
+        let (joined, columns) = (source.join(kind, target.rel, on), target.columns);
         let key: Vec<Expr> = table.primary_positions.iter().map(|position| binder.column(columns[*position])).collect();
         let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
         let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
@@ -84,6 +95,10 @@ impl MergePlan {
     }
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
+        for (action, _) in self.actions.iter().rev() {
+            let (Action::Insert(NewRows { rules, .. }) | Action::Change(RowChange { rules, .. })) = action;
+            rules.begin(running, pending).await?;
+        }
         let (mut rows, _held) = execute(&self.source, running).await?.keep(&running.memory).await?.into_parts();
         let mut changed = Changed::nothing(running);
         rows.sort_by_key(|row| row[0].as_i64());
@@ -93,17 +108,19 @@ impl MergePlan {
             .collect::<Vec<_>>()
         {
             let (action, places) = &self.actions[rows[0][0].as_i64().unwrap_or_default() as usize];
-            let values: Vec<Row> = rows.iter_mut().map(|row| row.drain(places.clone()).collect()).collect();
-            changed.rows += rows.len() as u64;
+            let mut values: Vec<Row> = rows.iter_mut().map(|row| row.drain(places.clone()).collect()).collect();
             match action {
                 Action::Insert(new_rows) => {
-                    let rows = new_rows.admitted(running, values).await?;
-                    Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
+                    for values in values.chunks_mut(new_rows.batch_rows()) {
+                        let rows = new_rows.admitted(running, values.iter_mut().map(std::mem::take).collect()).await?;
+                        Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
+                        changed.rows += rows.len() as u64;
+                    }
                 }
                 Action::Change(change) => {
                     let keys = rows.iter_mut().map(|row| self.key_of(row, pending)).collect::<Result<Vec<_>, _>>()?;
-                    let found = change.lock(running, keys.into_iter().zip(values).collect()).await?;
-                    change.apply(running, found, false, pending).await?;
+                    let found = change.lock_found(running, keys.into_iter().zip(values).collect()).await?;
+                    changed.rows += change.apply(running, found, false, pending).await?.0;
                 }
             }
         }
@@ -130,21 +147,21 @@ impl When {
         binder: &mut Binder<'_>,
     ) -> Result<When, SqlError> {
         let conditions = binder.conditions(clause.predicate.as_ref(), Clause::Row("MERGE WHEN conditions"))?;
-        let context = binder.context;
-        let change =
-            |assignments| Rules::bind(table, context).map(|rules| Action::Change(RowChange { rules, assignments }));
         let action = match &clause.action {
             MergeAction::Update(update) if update.assignments.is_empty() => None,
             MergeAction::Update(update) => {
                 let (assignments, values) = Assignments::bind(&update.assignments, table, old, binder)?;
-                Some((change(Some(assignments))?, values))
+                Some((Action::Change(RowChange::bind_checked(table, Some(assignments), binder)?), values))
             }
-            MergeAction::Delete { .. } => Some((change(None)?, Vec::new())),
+            MergeAction::Delete { .. } => {
+                Some((Action::Change(RowChange::bind_checked(table, None, binder)?), Vec::new()))
+            }
             MergeAction::Insert(insert) => {
                 let MergeInsertKind::Values(values) = &insert.kind else { return Err(SqlError::unsupported(insert)) };
                 let given = from_values(&insert.columns, table, values, Clause::Row("VALUES"), binder)?;
                 given.refuse_generated(table, binder.annotations.overrides_system_value(&insert.insert_token))?;
-                Some((Action::Insert(NewRows::bind(table, &given.positions, context)?), given.values))
+                binder.roles().require_on_columns(table, &given.positions, Privileges::INSERT)?;
+                Some((Action::Insert(NewRows::bind(table, &given.positions, binder.context)?), given.values))
             }
         };
         Ok(When { is_matched: clause.clause_kind == MergeClauseKind::Matched, conditions, action })

@@ -26,6 +26,7 @@ use crate::report::{PlanNode, modifying};
 
 /// A planned statement that changes rows.
 #[allow(missing_docs, reason = "each is what its plan says")]
+#[expect(clippy::large_enum_variant, reason = "a plan has one, behind a box")]
 pub enum Modification {
     Insert(InsertPlan),
     Change(ChangePlan),

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use sql_catalog::Command;
 use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
 use crate::deferred::Subject;
+use crate::routines::TriggerCall;
 
 /// What a key takes in a set besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 64;
@@ -19,6 +21,11 @@ pub struct Pending {
     /// The keys that went, for each foreign key that acts on that; behind each the key that it became, if it was updated.
     pub(super) removals: BTreeMap<Removal, Vec<Row>>,
     pub(super) checks: Checks,
+    /// The AFTER triggers that are to fire, in this order.
+    pub(super) after_rows: Vec<TriggerCall>,
+    pub(super) after_statement: Vec<TriggerCall>,
+    /// What it has begun to do to tables that have triggers.
+    pub(super) begun: BTreeSet<(u32, Command)>,
     /// The keys of the rows that it must not change a second time.
     touched: BTreeSet<Bytes>,
     held: Hold,
@@ -39,7 +46,15 @@ pub(super) struct Removal {
 impl Pending {
     /// Nothing.
     pub fn new(memory: &ClientMemory) -> Self {
-        Pending { removals: BTreeMap::new(), checks: Checks::new(), touched: BTreeSet::new(), held: memory.nothing() }
+        Pending {
+            removals: BTreeMap::new(),
+            checks: Checks::new(),
+            after_rows: Vec::new(),
+            after_statement: Vec::new(),
+            begun: BTreeSet::new(),
+            touched: BTreeSet::new(),
+            held: memory.nothing(),
+        }
     }
 
     pub(super) fn check_later(&mut self, subject: Subject, values: Row) -> Result<(), SqlError> {
@@ -51,6 +66,12 @@ impl Pending {
     pub(super) fn act_later(&mut self, removal: Removal, values: Row) -> Result<(), SqlError> {
         self.held.grow(row_bytes(&values))?;
         self.removals.entry(removal).or_default().push(values);
+        Ok(())
+    }
+
+    pub(super) fn fire_later(&mut self, call: TriggerCall) -> Result<(), SqlError> {
+        self.held.grow(size_of::<TriggerCall>() + call.old.heap_bytes() + call.new.heap_bytes())?;
+        self.after_rows.push(call);
         Ok(())
     }
 

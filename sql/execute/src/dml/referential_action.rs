@@ -13,7 +13,7 @@ use super::clauses::Assignments;
 use super::foreign_key::{ForeignKey, by_key};
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, RowChange};
-use super::rules::{Rules, default_of};
+use super::rules::default_of;
 use crate::Running;
 use crate::deferred::{Check, Subject};
 use crate::executor::Projection;
@@ -51,7 +51,8 @@ pub(super) async fn act(
     let deletes = action == ReferentialAction::Cascade && !removal.is_update;
     let new_values = new_values(running, &foreign_key, action)?;
     let assignments = (!deletes).then(|| Assignments::of_columns(&foreign_key.positions));
-    let change = RowChange { rules: Rules::bind(table, running.functions())?, assignments };
+    let change = RowChange::bind(table, assignments, running.functions())?;
+    change.rules.begin(running, pending).await?;
     for rows in found.chunks(BATCH_ROWS) {
         let mut values: Vec<Row> = rows.iter().map(|(_, key)| key[width..].to_vec()).collect();
         if !deletes {

@@ -1,16 +1,21 @@
 //! What UPDATE, DELETE, MERGE and the actions of foreign keys do to the rows that they have found.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use sql_bind::Binder;
+use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
-use sql_error::SqlError;
-use txn::LockStrength;
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+use txn::{GetOptions, LockStrength, OwnWrites};
 
 use super::clauses::Assignments;
 use super::pending::Pending;
 use super::rules::Rules;
 use super::writer::{Replacement, Writer};
 use crate::Running;
-use crate::codec::decode_row;
+use crate::codec::{decode_row, row_value};
 
 /// Rows that are locked and written at a time.
 pub(super) const BATCH_ROWS: usize = 1024;
@@ -30,6 +35,31 @@ pub(super) struct Found {
 }
 
 impl RowChange {
+    pub fn bind(
+        table: &Arc<Table>,
+        assignments: Option<Assignments>,
+        context: FunctionContext<'_>,
+    ) -> Result<Self, SqlError> {
+        let command = if assignments.is_some() { Command::Update } else { Command::Delete };
+        let assigned: Vec<usize> = assignments.iter().flat_map(Assignments::positions).collect();
+        Ok(RowChange { rules: Rules::for_command(table, command, &assigned, context)?, assignments })
+    }
+
+    /// The same for a statement whose user has to be allowed it.
+    pub fn bind_checked(
+        table: &Arc<Table>,
+        assignments: Option<Assignments>,
+        binder: &Binder<'_>,
+    ) -> Result<Self, SqlError> {
+        match &assignments {
+            Some(set) => {
+                binder.roles().require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?
+            }
+            None => binder.roles().require(table.securable(), Privileges::DELETE)?,
+        }
+        Self::bind(table, assignments, binder.context)
+    }
+
     /// The lock that it needs on a row: as in PostgreSQL, the strongest where a key may go that others can refer to.
     pub fn strength(&self) -> LockStrength {
         let table = &self.rules.table;
@@ -42,36 +72,85 @@ impl RowChange {
 
     /// Locks the rows of these keys, each of which is to get these values. Those that are gone are left out.
     pub async fn lock(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
-        let keys = wanted.iter().map(|(key, _)| key.clone()).collect();
-        let stored = running.transaction.get_many(keys, self.strength()).await?;
+        self.lock_as(running, wanted, OwnWrites::default()).await
+    }
+
+    /// The same for rows that the statement's query has found: each is as that saw it, whatever a routine has made of it since.
+    pub async fn lock_found(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
+        self.lock_as(
+            running,
+            wanted,
+            if running.routines.is_some() { OwnWrites::BeforeStatement } else { OwnWrites::default() },
+        )
+        .await
+    }
+
+    async fn lock_as(
+        &self,
+        running: &Running,
+        wanted: Vec<(Bytes, Row)>,
+        own_writes: OwnWrites,
+    ) -> Result<Vec<Found>, SqlError> {
+        let keys: Vec<Bytes> = wanted.iter().map(|(key, _)| key.clone()).collect();
+        let options = GetOptions { lock: self.strength(), own_writes, ..GetOptions::default() };
+        let stored = running.transaction.get_within(&keys, options, usize::MAX).await?;
         let found = wanted.into_iter().zip(stored).filter_map(|((key, values), stored)| {
             Some(decode_row(&self.rules.table, &stored?).map(|old| Found { key, old, values }))
         });
         found.collect()
     }
 
-    /// Changes rows. Where it `returns` them, each is as it became, or as it was if it is deleted, with the values that were left over.
+    /// Changes rows. Answers how many: a trigger may leave one as it is. Where it `returns` them, each is as it became, or as it was if
+    /// it is deleted, with the values that were left over.
     pub async fn apply(
         &self,
         running: &Running,
         found: Vec<Found>,
         returns: bool,
         pending: &mut Pending,
-    ) -> Result<Vec<Row>, SqlError> {
+    ) -> Result<(u64, Vec<Row>), SqlError> {
         let (mut writer, mut changes, mut returned) =
             (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
+        let (mut count, is_row_by_row) = (0, self.rules.go_row_by_row());
         for Found { key, mut old, values } in found {
             let mut values = values.into_iter();
-            let Some(assignments) = &self.assignments else {
-                writer.delete(&key, &mut old).await?;
-                returned.extend(returns.then(|| old.into_iter().chain(values).collect()));
-                continue;
+            let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
+            let is_wanted = match (&mut new, &self.rules.triggers) {
+                (Some(new), _) => self.rules.admit(running, Some(&old), new).await?,
+                (None, Some(triggers)) => Box::pin(triggers.before_row(running, Some(&old), None)).await?,
+                (None, None) => true,
             };
-            let mut new = assignments.apply(old.clone(), &mut values);
-            self.rules.admit(&mut new, running.functions())?;
-            returned.extend(returns.then(|| new.iter().cloned().chain(values).collect()));
-            changes.push(Replacement { key, old, new });
+            if !is_wanted {
+                continue;
+            }
+            if running.routines.as_ref().is_some_and(|routines| routines.has_written()) {
+                Box::pin(self.check_unchanged(running, &key, &old)).await?;
+            }
+            count += 1;
+            returned.extend(returns.then(|| new.as_ref().unwrap_or(&old).iter().cloned().chain(values).collect()));
+            match new {
+                Some(new) if is_row_by_row => Box::pin(writer.update(&mut [Replacement { key, old, new }])).await?,
+                Some(new) => changes.push(Replacement { key, old, new }),
+                None => writer.delete(&key, &mut old).await?,
+            }
         }
-        writer.update(&mut changes).await.map(|()| returned)
+        writer.update(&mut changes).await.map(|()| (count, returned))
+    }
+
+    /// Refuses to overwrite what a routine of the statement has made of a row since that was found.
+    async fn check_unchanged(&self, running: &Running, key: &Bytes, found: &Row) -> Result<(), SqlError> {
+        let (table, stored) = (&self.rules.table, running.transaction.get(key.clone(), LockStrength::None).await?);
+        if stored
+            .map(|stored| decode_row(table, &stored))
+            .transpose()?
+            .is_some_and(|now| row_value(table, &now) == row_value(table, found))
+        {
+            return Ok(());
+        }
+        let verb = if self.assignments.is_some() { "updated" } else { "deleted" };
+        let message =
+            format!("tuple to be {verb} was already modified by an operation triggered by the current command");
+        Err(SqlError::new(code::TRIGGERED_DATA_CHANGE_VIOLATION, message)
+            .hint("Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows."))
     }
 }

@@ -4,14 +4,19 @@ use std::sync::Arc;
 
 use sql_bind::tree::{Effect, EvalContext, Expr, Node, Op, Traits};
 use sql_bind::{Binder, Clause};
-use sql_catalog::{Catalog, CheckDescriptor, ColumnDescriptor, Identity, Table};
+use sql_catalog::{Catalog, CheckDescriptor, ColumnDescriptor, Command, Identity, Table};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sql_types::{Datum, PgType, to_text};
 
+use super::pending::Pending;
+use super::policies::RowCheck;
+use super::triggers::Triggers;
+use crate::Running;
 use crate::codec::is_indexed;
+use crate::executor::Projection;
 
 /// What a table computes of each row, and what it demands of it.
 #[derive(Debug)]
@@ -23,6 +28,11 @@ pub struct Rules {
     predicates: Vec<(usize, Expr)>,
     index_expressions: Vec<(usize, Expr)>,
     checks: Vec<(String, Expr)>,
+    /// Those that call routines.
+    waiting_checks: Vec<(String, Projection)>,
+    /// Those of the statement that they are for; none if it has none.
+    pub(crate) triggers: Option<Triggers>,
+    pub(super) policies: Option<RowCheck>,
 }
 
 impl Rules {
@@ -31,7 +41,18 @@ impl Rules {
         Self::with_checks(table, context, |_| true)
     }
 
-    /// The same without the checks that older rows may break.
+    /// The same with the triggers that fire for a command. `assigned` are the positions of the columns that an UPDATE sets.
+    pub(super) fn for_command(
+        table: &Arc<Table>,
+        command: Command,
+        assigned: &[usize],
+        context: FunctionContext<'_>,
+    ) -> Result<Rules, SqlError> {
+        let triggers = Some(Triggers::bind(table, command, assigned, context)?).filter(|triggers| !triggers.is_empty());
+        Ok(Rules { triggers, ..Self::bind(table, context)? })
+    }
+
+    /// The same as [`Rules::bind`] without the checks that older rows may break.
     pub fn of_valid(table: &Arc<Table>, context: FunctionContext<'_>) -> Result<Rules, SqlError> {
         Self::with_checks(table, context, |check| !check.not_valid)
     }
@@ -47,6 +68,9 @@ impl Rules {
             predicates: Vec::new(),
             index_expressions: Vec::new(),
             checks: Vec::new(),
+            waiting_checks: Vec::new(),
+            triggers: None,
+            policies: None,
         };
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
@@ -71,6 +95,13 @@ impl Rules {
             let expr = parse_expression(&check.expression)?;
             let condition =
                 binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
+            if std::mem::take(&mut binder.calls_routines) && binder.params.is_empty() {
+                let columns = (0..table.columns.len()).collect();
+                rules
+                    .waiting_checks
+                    .push((check.name.clone(), Projection::new(columns, vec![condition], &binder.columns)));
+                continue;
+            }
             if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
                 return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
             }
@@ -79,14 +110,37 @@ impl Rules {
         Ok(rules)
     }
 
-    /// Makes a new row ready to be written: computes what is generated, and verifies it.
+    /// Whether each row is to be written before the next is begun, because a routine that is called for that one may read it.
+    pub(crate) fn go_row_by_row(&self) -> bool {
+        self.table.names_routines || self.triggers.as_ref().is_some_and(|triggers| triggers.has(true, true))
+    }
+
+    /// The statement that they are for begins.
+    pub(crate) async fn begin(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        match &self.triggers {
+            Some(triggers) => Box::pin(triggers.begin(running, pending)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Makes a new row, which may replace an old one, ready to be written: fires triggers, computes what is generated, and verifies it.
+    /// Answers whether it is to be written.
     ///
     /// # Errors
-    /// As [`Rules::verify`]; what computing meets.
-    pub fn admit(&self, row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+    /// As [`Rules::verify`]; 42501; what computing meets.
+    pub async fn admit(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<bool, SqlError> {
+        if let Some(triggers) = &self.triggers
+            && !Box::pin(triggers.before_row(running, old, Some(row))).await?
+        {
+            return Ok(false);
+        }
+        let context = running.functions();
         compute(&self.generated, row, FunctionContext { session: &context.session.in_default_style(), ..context })?;
-        self.verify(row, context)?;
-        self.compute_virtual(row, context)
+        if let Some(policies) = &self.policies {
+            Box::pin(policies.verify(running, row)).await?;
+        }
+        self.verify(running, row).await?;
+        self.compute_virtual(row, context).map(|()| true)
     }
 
     /// Gives a stored row the values that its entries in indexes were made of. An expression is left NULL where no index that
@@ -109,7 +163,19 @@ impl Rules {
     ///
     /// # Errors
     /// 23502, 23514.
-    pub fn verify(&self, row: &[Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
+    pub async fn verify(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
+        self.verify_without_routines(row, running.functions())?;
+        let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(running.functions()) });
+        for (name, check) in &self.waiting_checks {
+            if Box::pin(check.apply(running, vec![row.to_vec()])).await?[0] == [Datum::Bool(false)] {
+                return Err(check_violation(table, name, context));
+            }
+        }
+        Ok(())
+    }
+
+    /// The same without the checks that call routines, which need not give twice what they gave once.
+    pub(crate) fn verify_without_routines(&self, row: &[Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
         let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(context) });
         for (column, value) in table.columns.iter().zip(context.row) {
             if value.is_null() && !column.nullable {
@@ -128,17 +194,21 @@ impl Rules {
         for (name, check) in &self.checks {
             // A check that is NULL holds.
             if *check.eval_ref(context)? == Datum::Bool(false) {
-                return Err(SqlError::new(
-                    code::CHECK_VIOLATION,
-                    format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name),
-                )
-                .detail(failing_row(table, context))
-                .table_in(table.schema_id, &table.name)
-                .constraint(name));
+                return Err(check_violation(table, name, context));
             }
         }
         Ok(())
     }
+}
+
+fn check_violation(table: &Table, name: &str, context: &EvalContext<'_>) -> SqlError {
+    SqlError::new(
+        code::CHECK_VIOLATION,
+        format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name),
+    )
+    .detail(failing_row(table, context))
+    .table_in(table.schema_id, &table.name)
+    .constraint(name)
 }
 
 fn compute(columns: &[(usize, Expr)], row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
@@ -186,7 +256,7 @@ pub fn default_of(
         _ if column.is_row_id() => binder("").call("unique_rowid", Vec::new()),
         (Some(sequence), _) => {
             let sequence = Expr::constant(Datum::Oid(sequence), PgType::Regclass);
-            binder("").assign(Expr::new(Op::Effect(Effect::NextVal), vec![sequence], PgType::Int8), column)
+            binder("").assign(Expr::new(Op::Effect(Effect::NextIdentity), vec![sequence], PgType::Int8), column)
         }
         (None, Some(text)) => binder(text).bind_assigned(&parse_expression(text)?, column),
         (None, None) => binder("").default_of_type(column),

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::tree::{Expr, Node};
+use sql_bind::tree::{Columns, Expr, Node};
 use sql_bind::{Binder, Clause, name_parts, normalize};
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{Command, IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_parser::Inference;
@@ -15,8 +15,10 @@ use txn::LockStrength;
 
 use super::clauses::{Assignments, Target, find_column};
 use super::pending::Pending;
+use super::policies::RowCheck;
+use super::row_change::{Found, RowChange};
 use super::rules::Rules;
-use super::writer::{Replacement, Writer};
+use super::writer::Writer;
 use crate::Running;
 use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
 use crate::executor::Projection;
@@ -25,6 +27,8 @@ pub(super) struct OnConflict {
     table: Arc<Table>,
     /// The OIDs of the unique indexes that decide.
     arbiters: Vec<u32>,
+    /// It reads columns of the table.
+    pub reads: bool,
     /// None for DO NOTHING.
     update: Option<Update>,
 }
@@ -33,7 +37,9 @@ pub(super) struct OnConflict {
 struct Update {
     conditions: Projection,
     values: Projection,
-    assignments: Assignments,
+    change: RowChange,
+    /// What the policies demand of the row that is there.
+    policies: Option<RowCheck>,
 }
 
 impl OnConflict {
@@ -52,6 +58,11 @@ impl OnConflict {
                 false => SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message),
             });
         }
+        let named = arbiters
+            .iter()
+            .filter(|_| conflict.conflict_target.is_some())
+            .flat_map(|index| table.index_positions(index));
+        let mut used: Columns = named.filter(|at| !table.columns[*at].hidden).map(|at| columns[at]).collect();
         let update = match &conflict.action {
             ast::OnConflictAction::DoNothing => None,
             ast::OnConflictAction::DoUpdate(_) if conflict.conflict_target.is_none() => {
@@ -63,12 +74,22 @@ impl OnConflict {
                 let both = [columns.clone(), Target::named(table, Some("excluded"), binder)?.columns].concat();
                 let (assignments, values) = Assignments::bind(&update.assignments, table, columns, binder)?;
                 let conditions = binder.conditions(update.selection.as_ref(), Clause::Row("WHERE"))?;
+                used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
+                let mut change = RowChange::bind_checked(table, Some(assignments), binder)?;
+                change.rules.policies = RowCheck::bind(table, Some(Command::Update), &[Command::Select], binder)?;
+                let policies = RowCheck::bind(table, None, &[Command::Update, Command::Select], binder)?;
                 let [conditions, values] =
                     [conditions, values].map(|exprs| Projection::new(both.clone(), exprs, &binder.columns));
-                Some(Update { conditions, values, assignments })
+                Some(Update { conditions, values, change, policies })
             }
         };
-        Ok(OnConflict { table: table.clone(), arbiters: arbiters.iter().map(|index| index.id).collect(), update })
+        let (arbiters, reads) =
+            (arbiters.iter().map(|index| index.id).collect(), target.require_reading(&used, binder)?);
+        Ok(OnConflict { table: table.clone(), arbiters, reads, update })
+    }
+
+    pub fn rules_of_update(&self) -> Option<&Rules> {
+        self.update.as_ref().map(|update| &update.change.rules)
     }
 
     /// Inserts a row, or does what the clause says. Returns the row as written; none when nothing was.
@@ -84,7 +105,7 @@ impl OnConflict {
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(row));
         };
-        let Some(Update { conditions, values, assignments }) = &self.update else { return Ok(None) };
+        let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
         if pending.is_touched(&old_key) {
             return Err(SqlError::new(
                 code::CARDINALITY_VIOLATION,
@@ -93,6 +114,9 @@ impl OnConflict {
             .hint(
                 "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
             ));
+        }
+        if let Some(policies) = policies {
+            policies.verify(running, &old).await?;
         }
         let both: Row = old.iter().cloned().chain(row).collect();
         if conditions
@@ -104,14 +128,9 @@ impl OnConflict {
         {
             return Ok(None);
         }
-        let mut new =
-            assignments.apply(old.clone(), &mut values.apply(running, vec![both]).await?.into_iter().flatten());
-        rules.admit(&mut new, running.functions())?;
-        pending.touch(&row_key(&self.table, &new)?)?;
-        let mut change = [Replacement { key: old_key, old, new }];
-        Writer::new(running, rules, pending).update(&mut change).await?;
-        let [Replacement { new, .. }] = change;
-        Ok(Some(new))
+        let found = Found { key: old_key, old, values: values.apply(running, vec![both]).await?.concat() };
+        let Some(new) = change.apply(running, vec![found], true, pending).await?.1.pop() else { return Ok(None) };
+        pending.touch(&row_key(&self.table, &new)?).map(|_| Some(new))
     }
 
     /// The row that stands in the way of a new one, as far as ON CONFLICT cares.

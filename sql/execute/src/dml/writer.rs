@@ -107,7 +107,11 @@ impl<'a> Writer<'a> {
         }
         note_removal(self.running, self.table, row, None, self.pending)?;
         self.tell_cursors(key, Departure::Deleted)?;
-        Ok(self.running.transaction.delete(key.clone()).await?)
+        self.running.transaction.delete(key.clone()).await?;
+        if let Some(triggers) = &self.rules.triggers {
+            Box::pin(triggers.after_row(self.running, Some(row), None, self.pending)).await?;
+        }
+        Ok(())
     }
 
     fn tell_cursors(&self, key: &Bytes, departure: Departure) -> Result<(), SqlError> {
@@ -148,12 +152,18 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Looks for the rows that new ones refer to.
+    /// Looks for the rows that new ones refer to, and notes the triggers that are to fire for them.
     async fn relate<'r>(&mut self, rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>) -> Result<(), SqlError> {
-        if self.table.foreign_keys.is_empty() {
+        if self.table.foreign_keys.is_empty() && self.rules.triggers.is_none() {
             return Ok(());
         }
-        Box::pin(check_references(self.running, self.table, rows.collect(), self.pending)).await
+        let rows: Vec<_> = rows.collect();
+        if let Some(triggers) = &self.rules.triggers {
+            for (old, new) in &rows {
+                Box::pin(triggers.after_row(self.running, old.map(Vec::as_slice), Some(new), self.pending)).await?;
+            }
+        }
+        Box::pin(check_references(self.running, self.table, rows, self.pending)).await
     }
 
     /// Reads the keys that new rows take; none may exist, and none may be taken twice.

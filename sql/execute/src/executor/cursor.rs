@@ -147,6 +147,7 @@ fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Resul
         Node::Step(place, _, ids) => source::step(run.running.steps[*place].rows(), ids),
         Node::WorkTable(round, ids) => buffer::replay(run.work_tables[round].clone(), ids),
         Node::Filter(conditions) => pipeline::filter(rel, conditions),
+        Node::Barrier => Box::new(Cursor::below(rel)),
         Node::Map(columns) => pipeline::map(rel, columns),
         Node::Unique(keys) => pipeline::unique(rel, keys),
         Node::Join(kind, _) => join::nested_loop(rel, *kind),

@@ -1,17 +1,20 @@
 //! Expressions within an execution, where they may wait: for a subquery, a sequence, another node, or time.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Effect, EvalContext, Expr, Op, Step, Traits};
+use sql_bind::tree::{Effect, EvalContext, Expr, Op, RoutineCall, Step, Traits};
+use sql_catalog::Privileges;
 use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
 use sql_error::stack::level_async;
 use sql_types::{Datum, PgType};
 
-use super::{Execution, Result};
+use super::{Execution, Result, aside, aside_async};
 use crate::advisory::Caller;
+use crate::routines::Invocation;
 
 impl<'p> Execution<'p> {
     pub(super) fn context<'a>(&'a self, operands: &'a [Datum]) -> EvalContext<'a> {
@@ -62,6 +65,20 @@ impl<'p> Execution<'p> {
         Ok(sum)
     }
 
+    /// The values of a routine. What the session's thread frees, or has allocated, is not counted here.
+    pub(super) async fn call_routine(&mut self, call: &Arc<RoutineCall>, args: &[Datum]) -> Result<Vec<Datum>> {
+        if call.routine.is_strict && args.iter().any(Datum::is_null) {
+            return Ok(Vec::new());
+        }
+        let (account, running) = (self.account.as_deref(), self.running);
+        let kept =
+            aside_async(account, async { running.invoke(Invocation::Routine(call.clone(), args.to_vec())).await })
+                .await?;
+        let values = kept.rows().iter().flatten().cloned().collect();
+        aside(account, || drop(kept));
+        Ok(values)
+    }
+
     async fn eval_with(&mut self, expr: &'p Expr, operands: &[Datum]) -> Result<Datum> {
         match expr.traits.has(Traits::WAITS) {
             true => level_async(self.eval_waiting(expr, operands)).await,
@@ -85,6 +102,7 @@ impl<'p> Execution<'p> {
             match &expr.op {
                 Op::Let => self.eval_with(&expr.args[values.len()], &values).await,
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
+                Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(effect) => Box::pin(effect_of(self.running, *effect, &values)).await,
                 _ => expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands)),
@@ -93,11 +111,28 @@ impl<'p> Execution<'p> {
     }
 }
 
+/// The privileges of which a function needs one on the sequence that is its first argument.
+fn needed_on_sequence(effect: Effect) -> Option<Privileges> {
+    Some(match effect {
+        Effect::NextVal => Privileges::USAGE | Privileges::UPDATE,
+        Effect::CurrVal | Effect::SequenceLastValue => Privileges::USAGE | Privileges::SELECT,
+        Effect::SequenceValue => Privileges::SELECT,
+        Effect::SetVal => Privileges::UPDATE,
+        _ => return None,
+    })
+}
+
 async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
     let number = |place: usize| args[place].as_i64().unwrap_or_default();
     let (sequences, sequence) = (&running.sequences, |function| running.sequence_to_move(number(0) as u32, function));
+    if let Some(privileges) = needed_on_sequence(effect) {
+        running
+            .catalog
+            .enabled_in(&running.view)
+            .require(running.sequence(number(0) as u32)?.securable(), privileges)?;
+    }
     Ok(Datum::Int8(match effect {
-        Effect::NextVal => sequences.next(sequence("nextval")?).await?,
+        Effect::NextVal | Effect::NextIdentity => sequences.next(sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?.id)?,
         Effect::LastVal => sequences.last()?,
         Effect::SequenceValue | Effect::SequenceLastValue => {
@@ -116,6 +151,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::CancelBackend | Effect::TerminateBackend => {
             let signal = if effect == Effect::CancelBackend { Signal::Cancel } else { Signal::Terminate };
             let (asker, timeout_ms) = (&running.view.activity, args.get(1).and_then(Datum::as_i64).unwrap_or(0));
+            running.resources.peers.check_signal(running.functions(), number(0) as u32, signal).await?;
             let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
             return given.await.map(Datum::Bool);
         }

@@ -12,6 +12,7 @@ use sql_context::{Row, interrupt};
 use sql_error::stack::DeepStream;
 use sql_plan::QueryPlan;
 use sql_types::{PgType, row_bytes};
+use tokio::sync::Semaphore;
 
 use super::cursor::{Cursor, opens_with_batches};
 use super::{Execution, Result, aside};
@@ -32,10 +33,16 @@ pub async fn execute(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStre
             rows => return Ok(RowStream::ready(Batch::counted(rows?, &running.memory)?)),
         }
     }
-    let (plan, owned) = (plan.clone(), running.clone());
-    Ok(RowStream::stream(running.resources.apart.stream(|token| async move {
+    let asked = running.routines.as_ref().map(|_| Arc::new(Semaphore::new(0)));
+    let (plan, owned, permits) = (plan.clone(), running.clone(), asked.clone());
+    let items = running.resources.apart.stream(|token| async move {
         let work = owned.resources.apart.work(token, &owned.resources.memory);
-        Ok(batches(plan, owned, work))
+        Ok(batches(plan, owned, work, permits))
+    });
+    let Some(asked) = asked else { return Ok(RowStream::stream(items)) };
+    Ok(RowStream::stream(stream::unfold(items, move |mut items| {
+        asked.add_permits(1);
+        async move { items.next().await.map(|item| (item, items)) }
     })))
 }
 
@@ -50,7 +57,7 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
     let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
     (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
         budget,
-        is_before_writes: running.steps.is_empty(),
+        is_before_writes: running.steps.is_empty() && running.is_outermost && running.routines.is_none(),
         ..Execution::new(running, plan)
     })
 }
@@ -58,21 +65,27 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
 /// An execution on a thread of its own.
 pub(super) fn apart<'p>(plan: &'p QueryPlan, running: &'p Running, work: &Work) -> Execution<'p> {
     Execution {
-        vectorizes: vectorize(running) != "off",
+        vectorizes: vectorize(running) != "off" && running.routines.is_none(),
         account: work.account.clone(),
         ..Execution::new(running, plan)
     }
 }
 
-fn batches(plan: Arc<QueryPlan>, running: Running, work: Work) -> Items<Batch> {
+/// With `asked`, each batch is computed only for a permit.
+fn batches(plan: Arc<QueryPlan>, running: Running, work: Work, asked: Option<Arc<Semaphore>>) -> Items<Batch> {
     let ((mut sender, receiver), levels) = (futures::channel::mpsc::channel(0), running.levels);
     let producer = interrupt::scope(work.clone(), async move {
         let (mut run, mut cursor) = (apart(&plan, &running, &work), Cursor::new(&plan.rel));
         let mut columns = ColumnOutput::of(&run);
+        // Whoever writes the rows does so before the next call, which may read them.
+        let bytes_max = if plan.traits.has(Traits::SEES_WRITES) { 1 } else { SENT_BYTES };
         loop {
+            if let Some(asked) = &asked {
+                asked.acquire().await.into_iter().for_each(|permit| permit.forget());
+            }
             let batch = match &mut columns {
                 Some(columns) => columns.next(&mut cursor, &mut run).await,
-                None => run.rows(&mut cursor, SENT_BYTES).await.and_then(|rows| Batch::counted(rows, &running.memory)),
+                None => run.rows(&mut cursor, bytes_max).await.and_then(|rows| Batch::counted(rows, &running.memory)),
             };
             let is_last = !batch.as_ref().is_ok_and(|batch| !batch.rows.is_empty());
             if sender.send(batch).await.is_err() || is_last {

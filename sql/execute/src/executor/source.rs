@@ -68,6 +68,10 @@ pub(super) async fn functions<'p>(
             Op::Call(function) if function.returns_set() => {
                 function.rows(run.running.functions(), &run.eval_all(&call.args).await?)?
             }
+            Op::Routine(routine) if call.returns_set() => {
+                let args = run.eval_all(&call.args).await?;
+                Box::new(run.call_routine(routine, &args).await?.into_iter().map(Ok))
+            }
             _ => Box::new(std::iter::once(run.eval(call).await)),
         };
         columns.push((*id, rows.fuse()));

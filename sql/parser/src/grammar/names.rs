@@ -30,6 +30,11 @@ impl Grammar<'_, '_> {
         Ok(label)
     }
 
+    /// The same as text, in lower case unless it is quoted.
+    pub(super) fn folded(&mut self) -> Result<String> {
+        self.label().map(|word| if word.quote_style.is_some() { word.value } else { word.value.to_lowercase() })
+    }
+
     /// The name of a table, a column, or whatever else is neither a function nor a type.
     pub(super) fn name(&mut self) -> Result<Ident> {
         if self.at_name() { self.label() } else { self.unexpected() }

@@ -8,6 +8,7 @@ use sqlparser::ast::{
 };
 
 use super::{Grammar, Result};
+use crate::SettingChange;
 use crate::lexer::STRING;
 use crate::statement::StatementKind;
 
@@ -265,6 +266,27 @@ impl Grammar<'_, '_> {
 
     fn value_or_default(&mut self) -> Result<Expr> {
         if self.at("default") { self.label().map(Expr::Identifier) } else { self.option_value() }
+    }
+
+    /// SET or RESET, where it is kept with an object.
+    pub(super) fn setting_change(&mut self) -> Result<SettingChange> {
+        if self.take("reset") {
+            return Ok(SettingChange::Reset(if self.take("all") { None } else { Some(self.setting_name()?) }));
+        }
+        self.expect("set")?;
+        let is_zone = self.at("time zone");
+        let name = self.setting_name()?;
+        if self.take("from current") {
+            return Ok(SettingChange::FromCurrent(name));
+        }
+        if !is_zone {
+            self.expect(if self.at("to") { "to" } else { "=" })?;
+        }
+        Ok(if self.take("default") {
+            SettingChange::Reset(Some(name))
+        } else {
+            SettingChange::Set(name, self.list(Self::option_value)?)
+        })
     }
 
     /// A role, by a word or a string.

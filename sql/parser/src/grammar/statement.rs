@@ -7,24 +7,20 @@ use sqlparser::parser::Parser;
 use super::view::select_into;
 use super::{Grammar, Result};
 use crate::statement::StatementKind;
+use crate::{AccessStatement, ObjectStatement, RoutineStatement};
 
 /// PostgreSQL's commands that Meridian does not have.
-const ABSENT_COMMANDS: [&str; 11] = [
-    "call",
+const ABSENT_COMMANDS: [&str; 6] = [
     "commit prepared",
-    "do",
-    "grant",
     "import foreign schema",
     "load",
     "prepare transaction '",
-    "reassign owned",
-    "revoke",
     "rollback prepared",
     "security label",
 ];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
-const OBJECTS: [&str; 37] = [
+const OBJECTS: [&str; 27] = [
     "access method",
     "aggregate",
     "cast",
@@ -32,23 +28,15 @@ const OBJECTS: [&str; 37] = [
     "conversion",
     "database",
     "default conversion",
-    "default privileges",
     "event trigger",
     "extension",
     "foreign data wrapper",
     "foreign table",
-    "function",
-    "group",
     "language",
     "large object",
     "materialized view",
     "operator",
-    "owned",
-    "policy",
-    "procedure",
     "publication",
-    "role",
-    "routine",
     "rule",
     "schema",
     "sequence",
@@ -59,8 +47,6 @@ const OBJECTS: [&str; 37] = [
     "tablespace",
     "text search",
     "transform",
-    "trigger",
-    "user",
     "view",
 ];
 
@@ -75,6 +61,10 @@ impl Grammar<'_, '_> {
                 Err(SqlError::unsupported(command.trim_end_matches(['\'', ' ']).to_uppercase()))
             }
             ("comment", _) => return self.comment(),
+            ("grant" | "revoke", _) => return self.grant().map(access),
+            ("reassign", _) => return self.reassign_owned().map(access),
+            ("do", _) => return self.do_block(),
+            ("call", _) => self.call_procedure(),
             ("lock", _) => self.lock_table(),
             ("create", _) => return self.create(),
             ("alter", _) => return self.alter(),
@@ -115,6 +105,10 @@ impl Grammar<'_, '_> {
         let tree = match self.peek() {
             _ if has_scope && !is_temporary => self.unexpected(),
             "view" if !is_unlogged => return self.create_view(or_replace, is_temporary),
+            "function" | "procedure" if !is_temporary && !is_unlogged => {
+                return self.create_routine(or_replace).map(routine);
+            }
+            "trigger" if !is_temporary && !is_unlogged => return self.create_trigger(or_replace).map(routine),
             _ if or_replace => return self.absent_object("CREATE "),
             "table" => return self.create_table(is_temporary),
             "sequence" => self.create_sequence(is_temporary),
@@ -125,6 +119,9 @@ impl Grammar<'_, '_> {
             "schema" => self.create_schema(),
             "database" => return self.create_database(),
             "type" | "domain" => return self.create_type(),
+            "role" | "user" | "group" if !self.at("user mapping") => return self.create_role().map(access),
+            "policy" => return self.create_policy().map(access),
+            "extension" => return self.create_extension().map(routine),
             _ => return self.absent_object("CREATE "),
         };
         tree.map(StatementKind::Sql)
@@ -141,6 +138,11 @@ impl Grammar<'_, '_> {
             "schema" | "database" if self.peek_nth(2) == "owner" => self.set_owner(),
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
+            "database" if matches!(self.peek_nth(2), "set" | "reset") => self.configure_database().map(access),
+            "role" | "user" | "group" if !self.at("user mapping") => self.alter_role().map(access),
+            "default" => self.default_privileges().map(access),
+            "function" | "procedure" | "routine" => self.alter_routine().map(routine),
+            "trigger" | "policy" => self.alter_part().map(object),
             _ => self.absent_object("ALTER "),
         }
     }
@@ -149,16 +151,33 @@ impl Grammar<'_, '_> {
         self.advance();
         match self.dropped_kind() {
             Some(kind) => self.drop_objects(kind).map(StatementKind::Sql),
-            None if matches!(self.peek(), "type" | "domain") => self.drop_types(),
-            None => self.absent_object("DROP "),
+            None => match self.peek() {
+                "type" | "domain" => self.drop_types(),
+                "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),
+                "function" | "procedure" | "routine" | "extension" => self.drop_routines().map(routine),
+                "trigger" | "policy" => self.drop_part().map(object),
+                _ => self.absent_object("DROP "),
+            },
         }
     }
 
     /// 0A000 if PostgreSQL has the kind of object that comes next, else 42601.
     pub(super) fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
-        self.refuse_any(verb, &["recursive view"])?;
-        while self.choose(["constraint", "trusted", "procedural"].map(|word| (word, ()))).is_some() {}
+        self.refuse_any(verb, &["recursive view", "constraint trigger", "user mapping"])?;
+        while self.choose(["trusted", "procedural"].map(|word| (word, ()))).is_some() {}
         self.refuse_any(verb, &OBJECTS)?;
         self.unexpected()
     }
+}
+
+fn object(statement: ObjectStatement) -> StatementKind {
+    StatementKind::Object(Box::new(statement))
+}
+
+fn access(statement: AccessStatement) -> StatementKind {
+    object(ObjectStatement::Access(statement))
+}
+
+fn routine(statement: RoutineStatement) -> StatementKind {
+    object(ObjectStatement::Routine(statement))
 }

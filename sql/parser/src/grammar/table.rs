@@ -16,23 +16,20 @@ const LIKE_OPTIONS: [&str; 9] =
     ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
-const ABSENT_CHANGES: [&str; 21] = [
+const ABSENT_CHANGES: [&str; 18] = [
     "alter constraint",
     "attach partition",
     "cluster on",
     "detach partition",
-    "disable",
-    "enable",
-    "force row level security",
+    "disable rule",
+    "enable rule",
     "inherit",
-    "no force row level security",
     "no inherit",
     "not of",
     "of",
     "replica identity full",
     "replica identity nothing",
     "replica identity using index",
-    "reset",
     "set access method",
     "set logged",
     "set tablespace",
@@ -183,10 +180,27 @@ impl Grammar<'_, '_> {
             match grammar.peek() {
                 _ if grammar.take("add") => grammar.addition(),
                 _ if grammar.take("alter") => grammar.change_of_column(),
+                _ if grammar.take("reset") => grammar.tuple(Self::label).map(TableChange::ResetOptions),
+                "enable" | "disable" | "force" | "no" => grammar.enable_or_disable(),
                 _ => grammar.table_change().map(TableChange::Sql),
             }
         })?;
         Ok(StatementKind::Table(Box::new(TableStatement::Alter { kind, if_exists, name, changes })))
+    }
+
+    /// What turns triggers or row-level security on or off.
+    fn enable_or_disable(&mut self) -> Result<TableChange> {
+        let change = match self.one_of(
+            ["enable replica", "enable always", "enable", "disable", "no force", "force"].map(|words| (words, words)),
+        )? {
+            words if !words.ends_with("force") && self.take("trigger") => {
+                return Ok(TableChange::Triggers(words, self.label()?));
+            }
+            words @ ("enable" | "disable") => TableChange::RowSecurity(words == "enable"),
+            words @ ("force" | "no force") => TableChange::ForceRowSecurity(words == "force"),
+            _ => return self.unexpected(),
+        };
+        self.expect("row level security").map(|()| change)
     }
 
     fn table_change(&mut self) -> Result<Operation> {
@@ -217,13 +231,7 @@ impl Grammar<'_, '_> {
 
     /// `OWNER TO role`.
     pub(super) fn owner(&mut self) -> Result<Owner> {
-        self.expect("owner to")?;
-        let own = [
-            ("current_role", Owner::CurrentRole),
-            ("current_user", Owner::CurrentUser),
-            ("session_user", Owner::SessionUser),
-        ];
-        self.choose(own).map_or_else(|| self.unreserved_word().map(Owner::Ident), Ok)
+        self.expect("owner to").and_then(|()| self.role_name())
     }
 
     fn addition(&mut self) -> Result<TableChange> {

@@ -17,7 +17,7 @@ impl Grammar<'_, '_> {
         }
         let mut new = self.new_relation(is_temporary)?;
         new.columns = self.optional_tuple(Self::name)?;
-        self.refuse("with (", "WITH (…) for a view")?;
+        new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         let query = self.kept_query()?;
         self.refuse_any("", &["with check option", "with cascaded check option", "with local check option"])?;
         Ok(StatementKind::Table(Box::new(TableStatement::CreateView { new, query, or_replace })))
@@ -65,9 +65,8 @@ impl Grammar<'_, '_> {
         if self.dialect.as_of.borrow().is_some() {
             return Err(SqlError::unsupported("AS OF SYSTEM TIME in a view"));
         }
-        let bytes = lexemes.bytes(first).zip(lexemes.bytes(self.parser.index() - 1));
-        let bytes = bytes.map_or(0..0, |(first, last)| first.start..last.end);
-        Ok(KeptQuery { tree, offset: bytes.start, text: self.dialect.text[bytes].to_owned() })
+        let offset = lexemes.bytes(first).map_or(0, |bytes| bytes.start);
+        Ok(KeptQuery { tree, offset, text: self.text_since(first).to_owned() })
     }
 
     fn with_data(&mut self) -> Result<bool> {

@@ -39,7 +39,7 @@ pub fn estimate(rel: &Rel) -> f64 {
             input(0).min(counts[0].as_const().map_or(EQUAL_ROWS, |count| count.as_i64().unwrap_or(i64::MAX) as f64))
         }
         Node::SetOperation(_) => (0..rel.inputs.len()).map(input).sum(),
-        Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) | Node::Lock(..) => input(0),
+        Node::Barrier | Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) | Node::Lock(..) => input(0),
     };
     rows.clamp(1.0, TABLE_ROWS)
 }

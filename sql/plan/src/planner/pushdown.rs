@@ -60,6 +60,10 @@ fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
         Node::Window(window) => only_on(&window.partition),
         Node::Unique(keys) => only_on(keys),
         Node::Sort(..) => std::mem::take(conditions),
+        Node::Barrier => {
+            let defined = rel.defined();
+            take(conditions, |condition| is_leakproof(condition, &defined))
+        }
         // What a condition leaves out is not locked, unless a LIMIT has counted it. Conditions on outer columns stay above, so that
         // the rows are read and locked once.
         Node::Lock(..) if !matches!(rel.inputs[0].node, Node::Limit(..)) => {
@@ -77,6 +81,37 @@ fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Whether nothing but its value tells of these columns: it has no effect, and does not fail for some of their values.
+fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
+    let is_harmless = match &expr.op {
+        Op::Column(_)
+        | Op::Compare(_)
+        | Op::Distinct
+        | Op::And
+        | Op::Or
+        | Op::Not
+        | Op::IsNull
+        | Op::Is(_)
+        | Op::In { .. } => true,
+        Op::Cast(_) => {
+            let (from, to) = (expr.args[0].ty.base, expr.ty.base);
+            expr.ty.typmod < 0
+                && ((from.is_integer() && to == PgType::Int8) || (from == PgType::Varchar && to == PgType::Text))
+        }
+        _ => false,
+    };
+    !expr.uses(|id| columns.contains(&id))
+        || (is_harmless && expr.args.iter().all(|arg| level(|| is_leakproof(arg, columns))))
+}
+
+/// Once all conditions are in their places.
+pub(super) fn remove_barriers(rel: &mut Rel) {
+    while matches!(rel.node, Node::Barrier) {
+        *rel = rel.inputs.remove(0);
+    }
+    rel.inputs.iter_mut().for_each(|input| level(|| remove_barriers(input)));
 }
 
 /// Plans rows that are asked for again and again, under conditions on outer columns.
@@ -148,7 +183,7 @@ fn key_side(condition: &Expr, defined: &Columns) -> Option<usize> {
 
 /// The scan that is all there is below filters and computed columns.
 pub(super) fn scan_below(mut rel: &Rel) -> Option<&Scan> {
-    while matches!(rel.node, Node::Filter(_) | Node::Map(_)) {
+    while matches!(rel.node, Node::Filter(_) | Node::Barrier | Node::Map(_)) {
         rel = &rel.inputs[0];
     }
     if let Node::Scan(scan) = &rel.node { Some(scan) } else { None }

@@ -1,6 +1,6 @@
 //! Conflicts in the words of their users: the layers below know keys as bytes, and transactions by numbers.
 
-use sql_catalog::key_in_words;
+use sql_catalog::{RelationRef, key_in_words};
 use sql_error::{SqlError, code, shortened};
 use txn::{Conflict, TxnId};
 
@@ -14,11 +14,13 @@ impl Session {
     /// of streams of rows by whoever reads them.
     pub async fn in_words(&self, mut error: SqlError) -> SqlError {
         if let Some(id) = error.schema_id {
-            let catalog = self
-                .open
-                .handle
-                .as_ref()
-                .map_or_else(|| self.shared.manager.current(), |handle| handle.catalog().clone());
+            let catalog = self.catalog();
+            if let Some(RelationRef::Table(table)) = error.table.as_ref().and_then(|name| catalog.relation(id, name))
+                && catalog.table(table).is_some_and(|table| !self.roles().sees_all_of(table))
+            {
+                // It shows the values of a row.
+                error = error.without_detail();
+            }
             error = catalog.schema_by_id(id).into_iter().fold(error, |error, schema| error.schema(&schema.name));
         }
         let Some(conflict) = error.take_conflict() else {
@@ -74,7 +76,16 @@ impl Session {
     }
 
     fn key_words(&self, key: &[u8]) -> (String, Option<String>) {
-        key_in_words(&self.shared.manager.current(), key)
+        let (catalog, roles) = (self.shared.manager.current(), self.roles());
+        match key_in_words(&catalog, key) {
+            (_, Some(name))
+                if !roles.is_superuser
+                    && catalog.tables().any(|table| table.name == name && !roles.sees_all_of(table)) =>
+            {
+                (format!("a row of \"{name}\""), Some(name))
+            }
+            shown => shown,
+        }
     }
 
     /// Another transaction, by what it runs.
@@ -83,7 +94,10 @@ impl Session {
             return "a transaction that has ended or whose node does not answer".to_owned();
         };
         let statement = shortened(session.statement.trim(), MAX_SHOWN);
-        let words = format!("process {} with the statement \"{statement}\"", session.backend_pid);
+        let words = match self.roles().sees_sessions_of(session.user_id) {
+            true => format!("process {} with the statement \"{statement}\"", session.backend_pid),
+            false => format!("process {}", session.backend_pid),
+        };
         match session.node_id {
             own if own == self.shared.database.gateway() => words,
             node => format!("{words} on node {node}"),

@@ -20,7 +20,7 @@ impl Session {
         names: &[ObjectName],
         are_deferred: bool,
     ) -> Result<Outcome, SqlError> {
-        if !self.open.explicit {
+        if !self.is_in_block() {
             let message = "SET CONSTRAINTS can only be used in transaction blocks";
             self.warning(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, message));
         }

@@ -1,8 +1,11 @@
 //! COPY: which table or query it is about.
 
+use std::sync::Arc;
+
 use sql_bind::{Binder, find_table, name_parts, normalize};
-use sql_catalog::RelationRef;
+use sql_catalog::{Privileges, RelationRef, Table};
 use sql_error::{SqlError, code};
+use sql_execute::Running;
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
 use sql_execute::dml::clauses::{find_column, written_table};
 use sql_parser::{Statement, select_from};
@@ -29,7 +32,7 @@ impl Session {
         let CopySource::Table { table_name, columns } = source else {
             return Err(SqlError::syntax("COPY FROM needs a table"));
         };
-        let running = self.running(std::sync::Arc::from([]));
+        let running = self.running(Arc::from([]));
         let (table, used) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
             (written_table(table_name, false, &mut binder)?, Vec::from_iter(binder.tables))
@@ -54,21 +57,26 @@ impl Session {
         if targets.is_empty() {
             targets.extend(table.visible_positions.iter().filter(|at| table.columns[**at].generated.is_none()));
         }
+        check_may_copy(&running, &table, &targets)?;
+        let calls_routines =
+            used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
         let indexes: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
         let fresh = indexes.into_iter().all(|index| self.is_fresh(table.id, index));
         let unique =
             table.has_primary_key || table.indexes.iter().any(|index| index.unique || index.exclusion.is_some());
-        CopyIn::new(self.running(std::sync::Arc::from([])), table, targets, options, fresh && !unique)
+        self.note_copy(table.id);
+        let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };
+        CopyIn::new(running, table, targets, options, fresh && !unique && !calls_routines)
             .map(|copy| Outcome::CopyIn(Box::new(copy)))
     }
 
     /// Refuses a relation that is no table. One that is not there is left to whoever looks for it next.
     fn check_copied(&self, name: &ast::ObjectName, is_source: bool) -> Result<(), SqlError> {
-        let (running, parts) = (self.running(std::sync::Arc::from([])), name_parts(name)?);
+        let (running, parts) = (self.running(Arc::from([])), name_parts(name)?);
         let (catalog, view, parts) =
             (&running.catalog, &running.view, Vec::from_iter(parts.iter().map(String::as_str)));
         let kind =
-            match catalog.resolve(view.database_id, &view.search_path, &parts) {
+            match catalog.resolve_for(view, &parts) {
                 Ok(Some(RelationRef::Sequence(_))) => "sequence",
                 Ok(Some(RelationRef::Table(id)))
                     if let Some(view) = catalog.table(id).and_then(|table| table.view.as_ref()) =>
@@ -84,7 +92,7 @@ impl Session {
 
     /// The columns of a table that COPY FROM would take back; none, for all, of anything else.
     fn copied_columns(&self, name: &ast::ObjectName) -> Result<Vec<ast::Ident>, SqlError> {
-        let running = self.running(std::sync::Arc::from([]));
+        let running = self.running(Arc::from([]));
         let Ok(table) = find_table(&running.catalog, &running.view, &name_parts(name)?) else { return Ok(Vec::new()) };
         let stored = table.columns.iter().filter(|column| !column.hidden && column.generated.is_none());
         Ok(stored.map(|column| ast::Ident::with_quote('"', &column.name)).collect())
@@ -106,4 +114,15 @@ impl Session {
         let (columns, rows) = Box::pin(self.query_rows(&statement.inner(ast::Statement::Query(query)))).await?;
         Ok(Outcome::CopyOut { columns: columns.len(), data: CopyStream::new(rows, columns, self.view(), options) })
     }
+}
+
+/// Refuses COPY FROM to whoever may not insert into the columns in these positions, or only such rows as policies allow.
+fn check_may_copy(running: &Running, table: &Table, targets: &[usize]) -> Result<(), SqlError> {
+    let binder = Binder::new(running.functions(), "", &[]);
+    binder.roles().require_on_columns(table, targets, Privileges::INSERT)?;
+    if binder.is_subject_to_policies(table)? {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "COPY FROM not supported with row-level security")
+            .hint("Use INSERT statements instead."));
+    }
+    Ok(())
 }

@@ -142,8 +142,18 @@ impl Session {
         let streams = self.open.explicit && !planned.is_eager && streaming < STREAMING_MAX;
         // From before its first read: the query goes on by itself, and is not there to be executed again when it meets a conflict.
         let read_on = streams.then(|| running.transaction.read_on());
-        let stream =
-            executor::execute(query, &running).await.map(|rows| rows.holding((read_on, statement.hold.clone())));
+        let begun = Box::pin(async {
+            let mut rows = executor::execute(query, &running).await?;
+            if planned.calls_routines {
+                rows.materialize(&running.memory).await?;
+            }
+            Ok(rows.holding((read_on, statement.hold.clone())))
+        });
+        let stream = match self.serve(running.routines.clone(), &planned.tables, begun).await {
+            // What they have written is undone only if the statement fails.
+            Err(error) if planned.calls_routines => return Err(error),
+            stream => stream,
+        };
         let streams = streams && stream.as_ref().is_ok_and(|rows| !rows.is_ready());
         let scrolls = options.scrolls.or(targets.are_locked.then_some(false));
         let mut rows = CursorRows::new(stream, scrolls, &self.memory);

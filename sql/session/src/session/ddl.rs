@@ -17,16 +17,23 @@ mod comment;
 mod create;
 mod dependents;
 mod drop;
+mod extension;
 mod foreign_key;
+mod grant;
 mod index;
 mod index_definition;
 mod kept;
 mod lock_table;
+mod ownership;
 mod partition;
+mod policy;
+mod role;
+mod routine;
 mod schema;
 mod sequence;
 mod split;
 mod temporary;
+mod trigger;
 mod truncate;
 mod user_type;
 mod verify;
@@ -37,17 +44,17 @@ use std::sync::Arc;
 
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{
-    Catalog, CatalogPart, CatalogWriter, Descriptor, IndexDescriptor, IndexKeys, RelationRef, Table, TableDescriptor,
-    pg_catalog,
+    Catalog, CatalogPart, CatalogWriter, Descriptor, EnabledRoles, IndexDescriptor, IndexKeys, Privileges, RelationRef,
+    Table, TableDescriptor, pg_catalog,
 };
 use sql_context::SessionView;
 use sql_context::names::{generated_name, is_temporary_schema};
 use sql_error::{SqlError, code};
-use sql_parser::{ObjectStatement, Statement, TableStatement};
+use sql_parser::{AccessStatement, GrantClauses, ObjectStatement, RoutineStatement, Statement, TableStatement};
 use sql_types::Datum;
 use sqlparser::ast;
 
-use crate::session::{DdlState, Handle, Outcome, Session};
+use crate::session::{DdlState, Handle, Outcome, Session, done};
 
 impl Session {
     /// Executes a statement that changes the catalog, or whatever else has no plan.
@@ -92,9 +99,13 @@ impl Session {
         }
     }
 
-    /// Executes COMMENT ON, ALTER SEQUENCE, CREATE DATABASE, or a new owner of a schema or a database.
-    pub(crate) async fn run_object_statement(&mut self, statement: &ObjectStatement) -> Result<Outcome, SqlError> {
-        match statement {
+    /// Executes a statement that makes or changes any other object.
+    pub(crate) async fn run_object_statement(
+        &mut self,
+        statement: &Statement,
+        about: &ObjectStatement,
+    ) -> Result<Outcome, SqlError> {
+        match about {
             ObjectStatement::Comment { target, text } => self.comment(target, text.clone()).await,
             ObjectStatement::AlterSequence { if_exists, name, change } => {
                 self.alter_sequence(name, *if_exists, change).await
@@ -106,12 +117,69 @@ impl Session {
                 self.set_schema_owner(name, owner).await
             }
             ObjectStatement::SetOwner { name, owner, .. } => self.set_database_owner(name, owner).await,
+            ObjectStatement::Access(about) => Box::pin(self.run_access_statement(statement, about)).await,
+            ObjectStatement::Routine(about) => Box::pin(self.run_routine_statement(statement, about)).await,
+            ObjectStatement::DropPart { part, if_exists } => self.drop_named_part(part, *if_exists).await,
+            ObjectStatement::RenamePart { part, name } => self.rename_part(part, normalize(name)).await,
         }
     }
 
-    /// The role that OWNER TO names.
-    fn new_owner(&self, owner: &ast::Owner) -> Result<String, SqlError> {
-        if let ast::Owner::Ident(role) = owner { role_named(role) } else { Ok(self.view().user.clone()) }
+    async fn run_access_statement(
+        &mut self,
+        statement: &Statement,
+        about: &AccessStatement,
+    ) -> Result<Outcome, SqlError> {
+        let verb = |change: &GrantClauses| if change.is_grant { "GRANT" } else { "REVOKE" };
+        match about {
+            AccessStatement::CreateRole { name, is_user, options } => {
+                self.create_role(normalize(name), *is_user, options).await
+            }
+            AccessStatement::AlterRole { role, options } => self.alter_role(role, options).await,
+            AccessStatement::RenameRole { role, name } => self.rename_role(role, normalize(name)).await,
+            AccessStatement::DropRoles { roles, if_exists } => self.drop_roles(roles, *if_exists).await,
+            AccessStatement::Configure { role, database, change } => {
+                self.configure(role.as_ref(), database.as_ref(), change).await
+            }
+            AccessStatement::Membership { roles, change } => {
+                self.grant_roles(roles, change).await.and(done(format!("{} ROLE", verb(change))))
+            }
+            AccessStatement::Privileges { privileges, class, objects, change } => {
+                self.grant_privileges(privileges, *class, objects, change).await.and(done(verb(change)))
+            }
+            AccessStatement::DefaultPrivileges { roles, schemas, privileges, class, change } => {
+                self.alter_default_privileges((roles, schemas), privileges, *class, change).await
+            }
+            AccessStatement::ReassignOwned { roles, to } => self.reassign_owned(roles, to).await,
+            AccessStatement::DropOwned { roles, cascade } => self.drop_owned(roles, *cascade).await,
+            AccessStatement::Policy(clauses) => {
+                self.check_kept_literals(statement)?;
+                self.put_policy(clauses).await
+            }
+        }
+    }
+
+    async fn run_routine_statement(
+        &mut self,
+        statement: &Statement,
+        about: &RoutineStatement,
+    ) -> Result<Outcome, SqlError> {
+        match about {
+            RoutineStatement::Create(new) => self.create_routine(new).await,
+            RoutineStatement::Alter { routine, change } => self.alter_routine(routine, change).await,
+            RoutineStatement::Drop { routines, if_exists, cascade } => {
+                self.drop_routines(routines, *if_exists, *cascade).await
+            }
+            RoutineStatement::CreateTrigger(new) => {
+                self.check_kept_literals(statement)?;
+                self.create_trigger(new).await
+            }
+            RoutineStatement::CreateExtension { name, if_not_exists, schema, version } => {
+                self.create_extension(normalize(name), *if_not_exists, schema.as_ref(), version.as_deref()).await
+            }
+            RoutineStatement::DropExtensions { names, if_exists, cascade } => {
+                self.drop_extensions(names, *if_exists, *cascade).await
+            }
+        }
     }
 
     /// Makes the transaction one that changes the session's database.
@@ -142,8 +210,21 @@ impl Session {
     /// Writes an object. A table's version rises, and its lock goes.
     async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
         let (handle, catalog, session) = self.ddl();
-        user_type::note_dependencies(&mut descriptor, &pg_catalog::Context { catalog, session })?;
+        let (context, is_new) =
+            (pg_catalog::Context { catalog, session }, handle.catalog().descriptor(descriptor.id()).is_none());
+        user_type::note_dependencies(&mut descriptor, &context)?;
+        if is_new {
+            grant::apply_default_privileges(&mut descriptor, &context);
+        }
+        ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
+        drop(context);
         let ddl = handle.ddl.as_mut().ok_or_else(|| SqlError::internal("the catalog is changed unprepared"))?;
+        ddl.is_awaited |= match descriptor {
+            Descriptor::Table(_) => false,
+            Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_) => true,
+            // Whoever does not find a new one looks for a newer catalog.
+            _ => !is_new,
+        };
         if let Descriptor::Table(table) = &mut descriptor {
             table.version += 1;
             table.lock = None;
@@ -162,6 +243,9 @@ impl Session {
     async fn delete_descriptor(&mut self, id: u32) -> Result<(), SqlError> {
         let handle = self.open_handle();
         let ddl = handle.ddl.as_mut().ok_or_else(|| SqlError::internal("the catalog is changed unprepared"))?;
+        let catalog = &ddl.writer.catalog;
+        ddl.is_awaited |=
+            catalog.role(id).is_some() || catalog.routine(id).is_some() || catalog.extensions().any(|one| one.id == id);
         ddl.writer.delete(&handle.transaction, id).await
     }
 
@@ -181,7 +265,7 @@ impl Session {
         find(&catalog, &view)
     }
 
-    /// The table or the materialized view of that name, locked against everybody else, for a transaction that changes the catalog.
+    /// The table or the materialized view of that name, locked against everybody else, for its owner to change it.
     async fn table_to_change(&mut self, parts: &[String]) -> Result<Arc<Table>, SqlError> {
         let table = self.find_to_change(|catalog, view| sql_bind::find_table(catalog, view, parts)).await?;
         self.table_to_change_by_id(table.id).await
@@ -189,10 +273,39 @@ impl Session {
 
     /// The same by its ID, be it a plain view.
     async fn table_to_change_by_id(&mut self, id: u32) -> Result<Arc<Table>, SqlError> {
+        self.locked_table_if(id, |roles, table| roles.require_ownership(table.securable())).await
+    }
+
+    /// The same for whoever passes a test. That is made before the table is locked, which keeps others waiting, and again afterwards.
+    async fn locked_table_if(
+        &mut self,
+        id: u32,
+        test: impl Fn(&EnabledRoles, &Table) -> Result<(), SqlError>,
+    ) -> Result<Arc<Table>, SqlError> {
+        self.table_by_id(id).iter().try_for_each(|table| test(&self.roles(), table))?;
+        let table = self.locked_table(id).await?;
+        test(&self.roles(), &table).map(|()| table)
+    }
+
+    /// The same for anybody: it changes along with something else.
+    async fn locked_table(&mut self, id: u32) -> Result<Arc<Table>, SqlError> {
         let gone = |name: &str| SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
         let table = self.table_by_id(id).ok_or_else(|| gone(&id.to_string()))?;
         self.lock_for_ddl(&table).await?;
         self.table_by_id(id).ok_or_else(|| gone(&table.name))
+    }
+
+    /// A copy of any object that nobody else can change from now on; none if it is gone.
+    async fn descriptor_to_change(&mut self, id: u32) -> Result<Option<Descriptor>, SqlError> {
+        if self.table_by_id(id).is_some() {
+            self.locked_table(id).await?;
+        } else if self.catalog().database_by_id(id).is_some() {
+            self.begin_ddl_of(CatalogPart::Databases).await?;
+            self.begin_ddl_of(CatalogPart::Database(id)).await?;
+        } else {
+            self.begin_ddl().await?;
+        }
+        Ok(self.catalog().descriptor(id))
     }
 
     /// A table as the transaction sees it now.
@@ -263,7 +376,7 @@ impl Session {
     }
 }
 
-/// The schema that a new object goes to which is not temporary, and its name.
+/// The schema that a new object goes to which is not temporary, if the session may create there, and its name.
 fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Result<(u32, String), SqlError> {
     let mut parts = name_parts(name)?;
     let own = parts.pop().unwrap_or_default();
@@ -272,20 +385,21 @@ fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Resul
     let schema = match parts.pop() {
         Some(schema) => {
             if matches!(schema.as_str(), "pg_catalog" | "information_schema") {
-                return Err(SqlError::new("42501", format!("permission denied to create \"{schema}.{own}\"")));
+                return Err(SqlError::denied(format!("permission denied to create \"{schema}.{own}\"")));
             }
             if schema == "pg_temp" || is_temporary_schema(&schema) {
                 return Err(SqlError::unsupported("creating this in a temporary schema"));
             }
             catalog.schema(view.database_id, &schema).ok_or_else(|| missing(&schema))?
         }
-        None => view
-            .search_path
+        None => catalog
+            .usable_path(view)
             .iter()
             .filter(|schema| **schema != view.temporary_schema)
             .find_map(|schema| catalog.schema(view.database_id, schema))
             .ok_or_else(|| SqlError::new(code::INVALID_SCHEMA_NAME, "no schema has been selected to create in"))?,
     };
+    catalog.enabled_in(view).require(schema.securable(), Privileges::CREATE)?;
     Ok((schema.id, own))
 }
 
@@ -311,7 +425,7 @@ fn resolve(
 ) -> Result<(Option<RelationRef>, String), SqlError> {
     let parts = name_parts(name)?;
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
-    Ok((catalog.resolve(view.database_id, &view.search_path, &names)?, parts.join(".")))
+    Ok((catalog.resolve_for(view, &names)?, parts.join(".")))
 }
 
 /// The table of a name, or the index of that name with its table.
@@ -329,16 +443,4 @@ pub(crate) fn table_or_index(
         return Ok((table.clone(), table.all_indexes().find(|known| known.id == index).cloned()));
     }
     Ok((sql_bind::find_table(catalog, view, &name_parts(name)?)?, None))
-}
-
-/// The role of this name.
-///
-/// # Errors
-/// 42704 when there is none.
-fn role_named(name: &ast::Ident) -> Result<String, SqlError> {
-    let name = normalize(name);
-    if pg_catalog::role_id(&name).is_some() {
-        return Ok(name);
-    }
-    Err(SqlError::new(code::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist")))
 }

@@ -3,27 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use sql_context::Column;
 use sql_context::timeouts::Deadline;
-use sql_context::{Column, interrupt};
-use sql_error::stack::{contained, contained_async};
+use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError, code};
-use sql_execute::RowStream;
 use sql_execute::dml::clauses::Changed;
-use sql_functions::FunctionContext;
+use sql_execute::{RowStream, Running};
 use sql_parser::{CursorStatement, Statement, StatementKind};
-use sql_types::{Datum, PgType};
+use sql_types::Datum;
 use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
 use super::transaction::Open;
 use super::utility::explain;
-use super::{ExecuteOptions, LONG_TEXT_BYTES, Outcome, Prepared, RowsTag, Session};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
 const ATTEMPTS: u32 = 64;
-
-/// A statement of more levels, of which each table is one, is planned apart from what serves clients, and can be stopped meanwhile.
-const PLANNED_HERE_LEVELS_MAX: usize = 48;
 
 impl Session {
     /// Executes a statement; in the open transaction, or in an implicit one.
@@ -109,6 +105,8 @@ impl Session {
 
     /// Something of the conversation failed: ends the implicit transaction, or marks the explicit one as failed.
     pub async fn fail(&mut self) {
+        self.calls.abandon();
+        self.settings.base().asked_settings.take();
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
                 // A transaction that cannot go on holds nothing while its client makes up its mind.
@@ -219,7 +217,7 @@ impl Session {
         params: Arc<[Datum]>,
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
-        let mut attempt = 0;
+        let (mut attempt, notices) = (0, self.notices.len());
         let (mut deadline, advisory_mark) = (self.deadline(options), self.advisory_locks.mark());
         self.wait_for_turn(prepared, &options.cancel, &mut deadline).await?;
         loop {
@@ -232,9 +230,7 @@ impl Session {
             let result = self.once(prepared, &params, options, &mut deadline).await;
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
-                    if self.settings.take_asked(&mut self.parameter_changes)? {
-                        self.hold_settings()?;
-                    }
+                    self.take_asked_settings()?;
                     self.open.statements += u64::from(!prepared.statement.is_about_session());
                     let report = self.report.take();
                     let complete = !self.open.explicit && options.end_of_implicit && outcome.is_complete();
@@ -268,6 +264,7 @@ impl Session {
                 return Err(error);
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
+            self.notices.truncate(notices);
             if error.retry == RetryScope::Transaction {
                 let attempts = self.open.attempts + 1;
                 let handle = self.open.handle.take();
@@ -301,7 +298,7 @@ impl Session {
         let planned = deadline.hold(&options.cancel, self.begin(prepared)).await?;
         if !self.open.cursors.is_empty()
             && self.isolation().runs_as == txn::Isolation::ReadCommitted
-            && planned.writes(&prepared.statement).is_some()
+            && (planned.calls_routines || planned.writes(&prepared.statement).is_some())
         {
             // The snapshot stays while a cursor reads on. A query can live with that; a write would meet conflicts.
             deadline.hold(&options.cancel, Box::pin(self.read_cursors_ahead(|_| true))).await?;
@@ -313,7 +310,9 @@ impl Session {
         let may_push = self.is_read_only()
             || (!self.open.explicit && options.end_of_implicit && self.open.statements == 0)
             || self.isolation().runs_as != txn::Isolation::Serializable;
-        let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_)) && planned.query_writes.is_none();
+        let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_))
+            && planned.query_writes.is_none()
+            && !planned.calls_routines;
         let handle = self.handle().await?;
         let transaction = handle.transaction.clone();
         transaction.set_lock_timeout(lock_timeout);
@@ -377,31 +376,21 @@ impl Session {
         if !self.open.cursors.is_empty() {
             Box::pin(self.shield_cursors(planned, statement)).await?;
         }
-        let columns = || planned.columns.clone().unwrap_or_else(|| Arc::from([]));
         // Boxed where the way is long or rare, so that the future of a read or an update by key stays small: it is moved each time.
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
             Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
-            Plan::Rows(source) => {
-                let mut running = self.running_plan(planned, params);
-                if !planned.with.is_empty() {
-                    Box::pin(planned.with.before_query(&mut running)).await?;
-                }
-                let mut rows = sql_execute::executor::execute(source, &running).await?;
-                // Until the first rows are there, the statement can still be executed again.
-                rows.prime().await?;
-                if planned.is_eager {
-                    Box::pin(rows.materialize(&running.memory)).await?;
-                }
-                // A client may have other statements executed before it has taken them all.
-                let rows = rows.holding(running.transaction.read_on());
-                Ok(Outcome::Rows { columns: columns(), rows, tag: RowsTag::Counted("SELECT") })
+            Plan::Rows(_) | Plan::Modify(_) if planned.calls_routines => {
+                let running = self.running_plan(planned, params);
+                Box::pin(self.serve(
+                    running.routines.clone(),
+                    &planned.tables,
+                    Box::pin(read_or_write(planned, running)),
+                ))
+                .await
             }
-            Plan::Modify(modification) => {
-                let changed = planned.with.modify(self.running_plan(planned, params), modification).await?;
-                Ok(written(changed, planned, modification.tag()))
-            }
+            Plan::Rows(_) | Plan::Modify(_) => read_or_write(planned, self.running_plan(planned, params)).await,
         }
     }
 
@@ -416,8 +405,12 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> sql_execute::Running {
-        sql_execute::Running { levels: planned.levels, ..self.running(params.clone()) }
+    pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> Running {
+        Running {
+            levels: planned.levels,
+            routines: planned.calls_routines.then(Arc::default),
+            ..self.running(params.clone())
+        }
     }
 
     /// The rows of a query that is part of the statement in hand.
@@ -430,86 +423,30 @@ impl Session {
             _ => Err(SqlError::unsupported("a statement that returns no rows in this place")),
         }
     }
-
-    /// Plans a statement in the open transaction, or in one begun for it.
-    pub(super) async fn plan(
-        &mut self,
-        statement: &Statement,
-        given: &[Option<PgType>],
-    ) -> Result<Arc<Planned>, SqlError> {
-        let settings_version = self.settings.version();
-        let mut refreshed = false;
-        loop {
-            let (catalog, view) = match &self.open.handle {
-                Some(handle) => (handle.catalog().clone(), self.view()),
-                None => (self.shared.manager.current(), self.view()),
-            };
-            let result = if statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX {
-                let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
-                let resources = self.shared.resources.clone();
-                let plan = move || {
-                    let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
-                    let context = FunctionContext { catalog: &catalog, session: &view };
-                    Planned::new(&statement, &given, context, settings_version)
-                };
-                self.shared.resources.apart.run(async move { contained(0, plan) }).await
-            } else {
-                Planned::new(statement, given, FunctionContext { catalog: &catalog, session: &view }, settings_version)
-            };
-            let missing = matches!(&result, Err(error) if is_missing(error));
-            // The past has what it had: a newer catalog is not the one to plan by.
-            let is_fixed = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some())
-                || self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded());
-            if !missing || refreshed || is_fixed {
-                let mut planned = result?;
-                if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
-                    // What it was bound to may be rolled back, and must not pass for the version that it was made from.
-                    planned.catalog_version = 0;
-                }
-                return Ok(Arc::new(planned));
-            }
-            // Another node may have created what is missing a moment ago.
-            refreshed = true;
-            self.shared.manager.refresh().await?;
-            if self.shared.manager.version() == catalog.version {
-                return result.map(Arc::new);
-            }
-            if self.open.handle.is_some() {
-                if self.open.statements > 0 {
-                    return result.map(Arc::new);
-                }
-                let handle = self.open.handle.take();
-                self.discard(handle).await;
-            }
-        }
-    }
-
-    /// The prepared plan, made anew if the catalog or the settings have moved.
-    async fn current_plan(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
-        let planned = prepared.planned.load();
-        let handle = self.handle().await?;
-        let version = if handle.ddl.is_some() { 0 } else { handle.catalog.version };
-        if version != 0 && planned.catalog_version == version && planned.settings_version == self.settings.version() {
-            return Ok(arc_swap::Guard::into_inner(planned));
-        }
-        drop(planned);
-        let new = Box::pin(self.plan(&prepared.statement, &prepared.given)).await?;
-        self.handle().await?;
-        if new.columns != prepared.columns {
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
-        }
-        prepared.planned.store(new.clone());
-        Ok(new)
-    }
 }
 
-fn is_missing(error: &SqlError) -> bool {
-    // It may be that of an enum.
-    let is_label = error.code == code::INVALID_TEXT_REPRESENTATION;
-    matches!(
-        error.code,
-        code::UNDEFINED_TABLE | code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME | code::UNDEFINED_COLUMN
-    ) || is_label
+/// Executes a query, CALL, or a statement that changes rows.
+async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcome, SqlError> {
+    let source = match &planned.plan {
+        Plan::Rows(source) => source,
+        Plan::Modify(modification) => {
+            return Ok(written(planned.with.modify(running, modification).await?, planned, modification.tag()));
+        }
+        _ => return Err(SqlError::internal("a plan neither reads nor writes")),
+    };
+    if !planned.with.is_empty() {
+        Box::pin(planned.with.before_query(&mut running)).await?;
+    }
+    let mut rows = sql_execute::executor::execute(source, &running).await?;
+    // Until the first rows are there, the statement can still be executed again.
+    rows.prime().await?;
+    if planned.is_eager {
+        Box::pin(rows.materialize(&running.memory)).await?;
+    }
+    let Some(columns) = planned.columns.clone() else { return super::done("CALL") };
+    let tag = if planned.call_targets.is_some() { RowsTag::Fixed("CALL") } else { RowsTag::Counted("SELECT") };
+    // A client may have other statements executed before it has taken them all.
+    Ok(Outcome::Rows { columns, rows: rows.holding(running.transaction.read_on()), tag })
 }
 
 fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {

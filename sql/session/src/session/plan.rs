@@ -4,7 +4,7 @@ mod cursor;
 
 use std::sync::Arc;
 
-use sql_bind::{Binder, Query, find_relation, find_table, name_parts};
+use sql_bind::{Binder, ProcedureCall, Query, Variables, find_relation, find_table, name_parts};
 use sql_context::Column;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
@@ -42,6 +42,12 @@ pub(crate) struct Planned {
     pub writes_only_temporary: bool,
     /// Of a query: it is executed to its end before the first row is handed out.
     pub is_eager: bool,
+    /// It may call functions that users have made, or fire triggers; or it is DO.
+    pub calls_routines: bool,
+    /// Of CALL: see [`ProcedureCall::targets`].
+    pub call_targets: Option<Vec<Option<usize>>>,
+    /// Within a routine: the variable that each parameter stands for.
+    pub used_variables: Vec<usize>,
     pub params: Vec<PgType>,
     pub columns: Option<Arc<[Column]>>,
     /// The tables it uses, by ID.
@@ -68,18 +74,24 @@ impl std::fmt::Debug for Planned {
 }
 
 impl Planned {
-    /// Binds and plans a statement, of whose parameters the client has fixed these types.
+    /// Binds and plans a statement, of whose parameters the client has fixed these types; or which are variables of a routine.
     pub fn new(
         statement: &Statement,
-        given: &[Option<PgType>],
+        (given, variables): (&[Option<PgType>], Option<&Variables>),
         context: FunctionContext<'_>,
         settings_version: u64,
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
         contained(levels, || {
-            let (mut binder, mut with) = (Binder::of_statement(context, statement, given), WithSteps::default());
+            let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
+            let (mut with, mut call_targets) = (WithSteps::default(), None);
             let planned = match &**statement.kind {
                 StatementKind::Empty => Some((Plan::Empty, None)),
+                StatementKind::Sql(ast::Statement::Call(call)) => {
+                    let call = binder.procedure_call(call)?;
+                    call_targets = Some(call.targets.clone());
+                    Some(plan_call(call, &mut binder))
+                }
                 StatementKind::Sql(tree) => plan(tree, &mut with, &mut binder)?,
                 // Its parameters are those of its query.
                 StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
@@ -109,13 +121,23 @@ impl Planned {
                 context.catalog.table(*id).is_some_and(|table| context.catalog.is_temporary(table.schema_id))
             };
             let writes_only_temporary = written.peek().is_some() && written.all(is_temporary);
+            let fires = |id: &u32| context.catalog.table(*id).is_some_and(|table| table.calls_routines());
+            let calls_routines = binder.calls_routines
+                || (!changed.is_empty() && binder.tables.iter().any(fires))
+                || matches!(**statement.kind, StatementKind::Do { .. });
             Ok(Planned {
                 plan,
                 with,
                 query_writes,
                 changed,
                 writes_only_temporary,
-                is_eager: binder.has_steps || binder.locks_rows.is_some() || binder.uses_advisory_locks,
+                is_eager: binder.has_steps
+                    || binder.locks_rows.is_some()
+                    || binder.uses_advisory_locks
+                    || calls_routines,
+                calls_routines,
+                call_targets,
+                used_variables: binder.used_variables,
                 params: binder.params.finish()?,
                 columns,
                 tables: binder.tables.into_iter().collect(),
@@ -176,6 +198,13 @@ fn plan_query(
     Ok(Some((Plan::Rows(QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns))), Some(columns))))
 }
 
+fn plan_call(ProcedureCall { query, value, .. }: ProcedureCall, binder: &mut Binder<'_>) -> Described {
+    let columns = (!query.outputs.is_empty()).then(|| binder.describe(&query.outputs));
+    let outputs =
+        if columns.is_some() { query.outputs.into_iter().map(|output| output.expr).collect() } else { vec![value] };
+    (Plan::Rows(QueryPlan::new(query.rel, outputs, std::mem::take(&mut binder.columns))), columns)
+}
+
 fn plan_modification(statement: &ast::Statement, binder: &mut Binder<'_>) -> Result<Option<Described>, SqlError> {
     Ok(Modification::bind(statement, binder)?.map(|modification| {
         let columns = modification.returning().map(|returning| returning.columns.clone());
@@ -189,6 +218,7 @@ impl Planned {
         use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
         matches!(self.plan, Plan::Utility)
             && match &**statement.kind {
+                StatementKind::Do { .. } => true,
                 ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
                 SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
                 _ => self.writes(statement).is_some(),

@@ -70,6 +70,7 @@ impl Planned {
     /// See [`Prepared::may_change_rows`].
     pub(super) fn may_change_rows(&self, statement: &Statement) -> bool {
         match &self.plan {
+            _ if self.calls_routines => true,
             Plan::Empty | Plan::Rows(_) | Plan::Cursor(_) => !self.with.is_empty(),
             Plan::Modify(_) => true,
             Plan::Utility if matches!(**statement.kind, StatementKind::Table(_)) => true,

@@ -27,7 +27,17 @@ const SAVEPOINT_BYTES: usize = 512;
 /// A savepoint that stands.
 pub(super) struct Savepoint {
     name: String,
-    mark: txn::Savepoint,
+    writes: txn::Savepoint,
+    session: SessionMark,
+    /// How many statements were completed.
+    statements: u64,
+    /// What the savepoint itself takes.
+    _hold: Hold,
+}
+
+/// How a session stood at a savepoint, or where a block of PL/pgSQL began that handles exceptions.
+#[derive(Clone)]
+pub(super) struct SessionMark {
     settings: SettingsMark,
     read_only: Option<bool>,
     constraint_modes: ConstraintModes,
@@ -37,10 +47,6 @@ pub(super) struct Savepoint {
     requests: usize,
     /// How many tables were locked.
     locked: usize,
-    /// How many statements were completed.
-    statements: u64,
-    /// What the savepoint itself takes.
-    _hold: Hold,
 }
 
 impl Session {
@@ -54,22 +60,9 @@ impl Session {
         // Where it begins the transaction proper, that may have to wait.
         self.deadline(options).hold(&options.cancel, async { self.handle().await.map(|_| ()) }).await?;
         let hold = self.memory.hold(SAVEPOINT_BYTES + name.value.len() + self.settings.held_bytes())?;
-        let handle = self.handle().await?;
-        let mark = handle.transaction.savepoint()?;
-        let (ddl, requests) = (handle.ddl.clone(), handle.outbox.count());
-        self.open.savepoints.push(Savepoint {
-            name: normalize(name),
-            mark,
-            settings: self.settings.mark(),
-            read_only: self.open.read_only,
-            constraint_modes: self.deferred.modes(),
-            advisory_locks: self.advisory_locks.mark(),
-            ddl,
-            requests,
-            locked: self.open.locked.len(),
-            statements: self.open.statements,
-            _hold: hold,
-        });
+        let (writes, session) = (self.handle().await?.transaction.savepoint()?, self.mark());
+        let statements = self.open.statements;
+        self.open.savepoints.push(Savepoint { name: normalize(name), writes, session, statements, _hold: hold });
         // From here on the transaction cannot be begun anew behind the client's back.
         self.open.statements += 1;
         super::done("SAVEPOINT")
@@ -79,7 +72,7 @@ impl Session {
     pub(super) async fn release_savepoint(&mut self, name: &ast::Ident) -> Result<Outcome, SqlError> {
         self.require_block("RELEASE SAVEPOINT")?;
         let at = self.find_savepoint(name)?;
-        let mark = self.open.savepoints[at].mark;
+        let mark = self.open.savepoints[at].writes;
         self.handle().await?.transaction.release(mark)?;
         self.open.savepoints.truncate(at);
         super::done("RELEASE")
@@ -96,11 +89,9 @@ impl Session {
         let at = self.find_savepoint(name)?;
         self.open.savepoints.truncate(at + 1);
         self.take_cursors_back_to(self.open.savepoints[at].statements);
-        let savepoint = &self.open.savepoints[at];
-        let (mark, locked) = (savepoint.mark, savepoint.locked);
+        let (writes, mark) = (self.open.savepoints[at].writes, self.open.savepoints[at].session.clone());
         let handle = self.open.handle.as_mut().ok_or_else(|| SqlError::internal("a savepoint without transaction"))?;
-        let held = handle.transaction.roll_back_to(mark)?;
-        handle.outbox.go_back(savepoint.requests);
+        let held = handle.transaction.roll_back_to(writes)?;
         let release = async {
             handle.transaction.release_held(held).await;
             Ok(())
@@ -108,35 +99,67 @@ impl Session {
         if let Err(error) = deadline.hold(&options.cancel, release).await {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
-        self.advisory_locks.roll_back_to(savepoint.advisory_locks).await;
-        let undone = std::mem::replace(&mut handle.ddl, savepoint.ddl.clone());
-        if let Some(undone) = undone {
-            let kept = handle.ddl.as_ref().map(|ddl| &ddl.fresh);
-            self.open
-                .abandoned
-                .extend(undone.fresh.into_iter().filter(|index| kept.is_none_or(|kept| !kept.contains(index))));
-        }
-        self.settings.go_back(&savepoint.settings, &mut self.parameter_changes);
-        self.open.read_only = savepoint.read_only;
-        self.deferred.restore(savepoint.constraint_modes.clone());
-        // Tables locked since stay so: what is known of them must say it.
-        let since: Vec<u32> = self.open.locked.tables().skip(locked).collect();
-        for table in since {
-            deadline.hold(&options.cancel, self.take_in_locked(table)).await?;
+        self.go_back(&mark).await;
+        // Else there is nothing to wait for, and its time may be over.
+        if self.open.locked.len() > mark.locked {
+            deadline.hold(&options.cancel, self.take_in_locked_since(&mark)).await?;
         }
         self.open.failed = false;
         super::done("ROLLBACK")
+    }
+
+    /// REQUIRES: the transaction has begun.
+    pub(super) fn mark(&mut self) -> SessionMark {
+        let handle = self.open_handle();
+        let (ddl, requests) = (handle.ddl.clone(), handle.outbox.count());
+        SessionMark {
+            settings: self.settings.mark(),
+            read_only: self.open.read_only,
+            constraint_modes: self.deferred.modes(),
+            advisory_locks: self.advisory_locks.mark(),
+            ddl,
+            requests,
+            locked: self.open.locked.len(),
+        }
+    }
+
+    /// Undoes all since a mark but the writes, which are undone already. [`Session::take_in_locked_since`] has to follow.
+    pub(super) async fn go_back(&mut self, mark: &SessionMark) {
+        self.advisory_locks.roll_back_to(mark.advisory_locks).await;
+        let handle = self.open_handle();
+        handle.outbox.go_back(mark.requests);
+        if let Some(undone) = std::mem::replace(&mut handle.ddl, mark.ddl.clone()) {
+            let is_undone = |index: &(u32, u32)| mark.ddl.as_ref().is_none_or(|kept| !kept.fresh.contains(index));
+            self.open.abandoned.extend(undone.fresh.into_iter().filter(is_undone));
+        }
+        self.settings.go_back(&mark.settings, &mut self.parameter_changes);
+        self.open.read_only = mark.read_only;
+        self.deferred.restore(mark.constraint_modes.clone());
+    }
+
+    /// Tables locked since a mark stay so: what is known of them must say it.
+    pub(super) async fn take_in_locked_since(&mut self, mark: &SessionMark) -> Result<(), SqlError> {
+        for table in self.open.locked.tables().skip(mark.locked).collect::<Vec<_>>() {
+            self.take_in_locked(table).await?;
+        }
+        Ok(())
     }
 
     /// Whether nobody but this transaction can see an index, nor this transaction itself at a savepoint it may go back to.
     pub(crate) fn is_fresh(&self, table_id: u32, index_id: u32) -> bool {
         let made = |ddl: &DdlState| ddl.fresh.contains(&(table_id, index_id));
         let now = self.open.handle.as_ref().and_then(|handle| handle.ddl.as_ref());
-        now.is_some_and(made) && !self.open.savepoints.iter().any(|savepoint| savepoint.ddl.as_ref().is_some_and(made))
+        now.is_some_and(made)
+            && !self.open.savepoints.iter().any(|savepoint| savepoint.session.ddl.as_ref().is_some_and(made))
+    }
+
+    /// Whether the statement in hand is one of several in its transaction: behind BEGIN, or in a routine.
+    pub(super) fn is_in_block(&self) -> bool {
+        self.open.explicit || self.calls.is_within()
     }
 
     pub(super) fn require_block(&self, what: &str) -> Result<(), SqlError> {
-        if self.open.explicit {
+        if self.is_in_block() {
             return Ok(());
         }
         Err(SqlError::new(code::NO_ACTIVE_SQL_TRANSACTION, format!("{what} can only be used in transaction blocks")))

@@ -4,6 +4,7 @@
 //! [`sql_context::settings`].
 
 mod isolation_level;
+mod users;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,13 +14,13 @@ use sql_catalog::{Catalog, pg_catalog};
 use sql_context::activity::Activity;
 use sql_context::names::is_temporary_schema;
 use sql_context::settings::shown_name;
-use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts};
+use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts, User, Users};
 use sql_error::SqlError;
 use sql_types::{Names, TypeSettings};
 
 pub(super) use isolation_level::IsolationLevel;
+pub(super) use users::RoutineSettings;
 
-use super::SessionParams;
 use crate::shared::Shared;
 
 /// Settings told to the client at the start and whenever they change.
@@ -44,36 +45,44 @@ pub(super) struct Settings {
     base: Arc<SessionBase>,
     /// As they were when the open transaction first changed one.
     before: Option<Arc<SessionBase>>,
-    /// As they will be once the open transaction has committed, for those set by SET LOCAL.
-    after_local: BTreeMap<String, String>,
+    after_local: AfterLocal,
+    /// What RESET ROLE goes back to.
+    first_role: Option<User>,
     version: u64,
+    /// Above that after a routine with settings of its own has returned.
+    newest_version: u64,
     /// The names behind OIDs, and the catalog and settings they were made for: most transactions see the same.
     names: Mutex<Option<KnownNames>>,
 }
 
 /// How settings stood at a savepoint.
+#[derive(Clone)]
 pub(super) struct SettingsMark {
     base: Arc<SessionBase>,
     before: Option<Arc<SessionBase>>,
-    after_local: BTreeMap<String, String>,
+    after_local: AfterLocal,
+}
+
+/// What SET LOCAL has changed, as it will be once the open transaction has committed.
+#[derive(Clone, Default)]
+struct AfterLocal {
+    values: BTreeMap<String, String>,
+    users: Option<Users>,
 }
 
 type KnownNames = (Arc<Catalog>, Arc<SessionBase>, Arc<dyn Names>);
 
 impl Settings {
-    pub fn new(params: &SessionParams, activity: &Arc<Activity>, shared: &Shared) -> Result<Settings, SqlError> {
-        let mut values = sql_context::settings::Settings::default();
-        values.tell("session_authorization", &params.user);
-        values.put("application_name", &params.application_name)?;
-        let temporary_schema = shared.temporary_schema(activity.id);
+    /// The defaults, for the session of who has logged in.
+    pub fn new(database: &str, activity: &Arc<Activity>, shared: &Shared) -> Settings {
         let base = SessionBase {
-            user: params.user.clone(),
-            database: params.database.clone(),
+            users: Users::default(),
+            database: database.to_owned(),
             database_id: activity.database_id,
-            search_path: search_path(values.show("search_path")?, &params.user, &temporary_schema),
-            temporary_schema,
+            search_path: Vec::new(),
+            temporary_schema: shared.temporary_schema(activity.id),
             activity: activity.clone(),
-            settings: values,
+            settings: sql_context::settings::Settings::default(),
             asked_settings: AskedSettings::default(),
             random: shared.random.fork(&format!("session {}", activity.backend_pid)),
             row_ids: shared.row_ids.clone(),
@@ -82,18 +91,35 @@ impl Settings {
         let mut settings = Settings {
             base: Arc::new(base),
             before: None,
-            after_local: BTreeMap::new(),
-            version: 1,
+            after_local: AfterLocal::default(),
+            first_role: None,
+            version: 0,
+            newest_version: 0,
             names: Mutex::new(None),
         };
-        for (name, value) in &params.settings {
-            settings.put(name, value)?;
-        }
-        Arc::make_mut(&mut settings.base).settings.begin();
-        Ok(settings)
+        settings.put_users(Users {
+            authenticated: activity.user.clone(),
+            session: activity.user.clone(),
+            ..Users::default()
+        });
+        settings
     }
 
-    /// Rises whenever a setting changes that plans depend on.
+    /// The session begins: what is set so far is what RESET goes back to.
+    pub fn begin(&mut self, has_tls: bool) {
+        self.before = None;
+        let base = Arc::make_mut(&mut self.base);
+        base.settings.tell("ssl", if has_tls { "on" } else { "off" });
+        base.settings.begin();
+        self.first_role = base.users.role.clone();
+    }
+
+    /// All of them as they stand.
+    pub fn base(&self) -> &SessionBase {
+        &self.base
+    }
+
+    /// Differs whenever a setting does that plans depend on.
     pub fn version(&self) -> u64 {
         self.version
     }
@@ -151,6 +177,8 @@ impl Settings {
         let least = match self.base.settings.changed("client_min_messages") {
             Some("error") => return false,
             Some("warning") => Severity::Warning,
+            Some("log") => Severity::Log,
+            Some(level) if level.starts_with("debug") => Severity::Debug,
             _ => Severity::Notice,
         };
         severity >= least
@@ -187,9 +215,9 @@ impl Settings {
         let old = self.show(&name).unwrap_or_default().to_owned();
         self.put(&name, &value)?;
         if local {
-            self.after_local.entry(name.clone()).or_insert(old);
+            self.after_local.values.entry(name.clone()).or_insert(old);
         } else {
-            self.after_local.remove(&name);
+            self.after_local.values.remove(&name);
         }
         self.report(&name, changes);
         Ok(())
@@ -202,15 +230,6 @@ impl Settings {
     /// What all of them hold. Setting one copies the list, and what a transaction began with stays until it ends.
     pub fn held_bytes(&self) -> usize {
         self.base.settings.held_bytes() + self.before.as_ref().map_or(0, |before| before.settings.held_bytes())
-    }
-
-    /// Takes in what `set_config` was called with. Whether it was.
-    pub fn take_asked(&mut self, changes: &mut Vec<(String, String)>) -> Result<bool, SqlError> {
-        let asked = self.base.asked_settings.take();
-        for (name, value, local) in &asked {
-            self.set(name, Some(value), *local, changes)?;
-        }
-        Ok(!asked.is_empty())
     }
 
     /// The settings now, for [`Settings::go_back`] within the same transaction.
@@ -230,7 +249,10 @@ impl Settings {
         let Some(before) = self.before.take() else { return };
         let local = std::mem::take(&mut self.after_local);
         if committed {
-            for (name, value) in local {
+            if let Some(users) = local.users {
+                self.change_users(users, changes);
+            }
+            for (name, value) in local.values {
                 // It was in force before, so it is valid.
                 if self.put(&name, &value).is_ok() {
                     self.report(&name, changes);
@@ -245,10 +267,14 @@ impl Settings {
         if Arc::ptr_eq(&self.base, &with) {
             return;
         }
-        let now = std::mem::replace(&mut self.base, with);
-        self.version += 1;
+        let old = std::mem::replace(&mut self.base, with);
+        self.next_version();
+        self.report_differences(&old, changes);
+    }
+
+    fn report_differences(&self, old: &SessionBase, changes: &mut Vec<(String, String)>) {
         for name in REPORTED {
-            if now.settings.changed(name) != self.base.settings.changed(name) {
+            if old.settings.changed(name) != self.base.settings.changed(name) {
                 self.report(name, changes);
             }
         }
@@ -266,16 +292,23 @@ impl Settings {
         let base = Arc::make_mut(&mut self.base);
         base.settings.put(name, value)?;
         if name.eq_ignore_ascii_case("search_path") {
-            base.search_path = search_path(value, &base.user, &base.temporary_schema);
+            base.search_path = search_path(value, &base.user().name, &base.temporary_schema);
         }
-        self.version += 1;
+        self.next_version();
         Ok(())
+    }
+
+    fn next_version(&mut self) {
+        self.newest_version += 1;
+        self.version = self.newest_version;
     }
 }
 
 /// How much a message is to be minded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
+    Debug,
+    Log,
     Notice,
     Warning,
 }

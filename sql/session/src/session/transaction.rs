@@ -92,12 +92,14 @@ pub(crate) struct DdlState {
     pub fresh: BTreeSet<(u32, u32)>,
     /// Indexes (table, index) that nobody uses after the commit.
     pub stale: BTreeSet<(u32, u32)>,
+    /// It has changed something that has no lock, so that the other nodes may not know of a change: the commit waits until they do.
+    pub is_awaited: bool,
 }
 
 impl DdlState {
     /// Nothing yet.
     pub fn new(writer: CatalogWriter) -> Self {
-        DdlState { writer, created: BTreeSet::new(), fresh: BTreeSet::new(), stale: BTreeSet::new() }
+        DdlState { writer, created: BTreeSet::new(), fresh: BTreeSet::new(), stale: BTreeSet::new(), is_awaited: false }
     }
 
     /// After the commit: the indexes (table, index) that nobody has ever seen, those of statements that were repeated among them.
@@ -234,7 +236,9 @@ impl Session {
             advisory_locks: self.advisory_locks.clone(),
             cursors: self.cursor_positions(),
             is_read_only: self.is_read_only(),
+            is_outermost: !self.calls.is_within(),
             steps: Vec::new(),
+            routines: None,
             resources: self.shared.resources.clone(),
             memory: self.memory.clone(),
             levels: 0,
@@ -281,9 +285,7 @@ impl Session {
                 } else {
                     locked.release().await;
                 }
-                if let Err(error) = Box::pin(self.shared.manager.refresh()).await {
-                    tracing::warn!(%error, "the catalog could not be read after changing it");
-                }
+                Box::pin(self.publish_catalog(ddl.as_ref().is_some_and(|ddl| ddl.is_awaited))).await;
                 self.clear(ddl.map(DdlState::unused).unwrap_or_default());
             }
             Err(error) => {
@@ -295,6 +297,23 @@ impl Session {
             }
         }
         result.map(|()| None)
+    }
+
+    /// Has all nodes read the catalog that was just committed.
+    async fn publish_catalog(&mut self, is_awaited: bool) {
+        let manager = &self.shared.manager;
+        manager.announce();
+        let published = match manager.refresh().await {
+            Ok(()) if is_awaited => manager.wait_until_known().await,
+            read => read,
+        };
+        if let Err(error) = published {
+            tracing::warn!(%error, "the catalog could not be read after changing it");
+            if is_awaited {
+                let message = "the change is committed, but it is not known whether all nodes have heard of it";
+                self.warning(SqlError::new(code::WARNING, message).detail(error.message.clone()));
+            }
+        }
     }
 
     async fn commit_ddl(
@@ -431,7 +450,8 @@ impl Session {
         table: &Table,
         patience: Option<Duration>,
     ) -> Result<(), SqlError> {
-        let statements = self.open.statements;
+        self.calls.refuse_if_in_use(table)?;
+        let is_first = self.open.statements == 0 && !self.calls.is_within();
         let handle = self.open.handle.as_mut().expect("the statement in hand has begun the transaction");
         if handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(&table.id)) {
             return Ok(());
@@ -458,7 +478,7 @@ impl Session {
             return Err(error);
         }
         self.open.locked.join(lock);
-        if statements == 0 && handle.ddl.is_none() {
+        if is_first && handle.ddl.is_none() {
             // Nothing was done yet: a snapshot above the lock saves going over it again.
             let old = self.open.handle.take();
             self.discard(old).await;

@@ -3,13 +3,13 @@
 mod cluster;
 pub(super) mod explain;
 mod maintenance;
+mod rights;
 mod sessions;
 mod show;
 
 use std::sync::Arc;
 
 use sql_bind::{Binder, find_type, normalize};
-use sql_catalog::pg_catalog;
 use sql_context::Column;
 use sql_context::settings::{boolean, definition};
 use sql_error::{SqlError, code};
@@ -41,8 +41,10 @@ impl Session {
         statement: &Statement,
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
+        self.check_operator(&statement.kind)?;
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
+            StatementKind::Do { body } => self.run_do(body).await.and(done("DO")),
             StatementKind::SetTransactionTime => done("SET"),
             StatementKind::Maintenance { tag, why, objects } => {
                 self.find_maintained(objects).await?;
@@ -58,7 +60,7 @@ impl Session {
                 self.check_kept_literals(statement)?;
                 Box::pin(self.run_type_statement(about_type)).await
             }
-            StatementKind::Object(about_object) => Box::pin(self.run_object_statement(about_object)).await,
+            StatementKind::Object(about_object) => Box::pin(self.run_object_statement(statement, about_object)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
@@ -77,6 +79,8 @@ impl Session {
                 let message = "DISCARD ALL cannot run inside a transaction block";
                 return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
             }
+            self.set_setting("session_authorization", None, false)?;
+            self.set_setting("role", None, false)?;
             self.settings.reset_all(&mut self.parameter_changes)?;
             self.close_all_prepared();
             self.discard_channels()?;
@@ -108,9 +112,7 @@ impl Session {
             ast::Statement::Reset(reset) => {
                 match &reset.reset {
                     ast::Reset::ALL => self.settings.reset_all(&mut self.parameter_changes)?,
-                    ast::Reset::ConfigurationParameter(name) => {
-                        self.settings.set(&plain(name), None, false, &mut self.parameter_changes)?;
-                    }
+                    ast::Reset::ConfigurationParameter(name) => self.set_setting(&plain(name), None, false)?,
                 }
                 done("RESET")
             }
@@ -155,26 +157,7 @@ impl Session {
             ast::Set::SingleAssignment { scope, variable, values, .. } => {
                 let local = matches!(scope, Some(ast::ContextModifier::Local));
                 let name = plain(variable);
-                let value = match &values[..] {
-                    [Expr::Identifier(word)]
-                        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") =>
-                    {
-                        None
-                    }
-                    [_, _, ..] if definition(&name).is_none_or(|known| !known.is_list()) => {
-                        return Err(SqlError::new(
-                            code::INVALID_PARAMETER_VALUE,
-                            format!("SET {name} takes only one argument"),
-                        ));
-                    }
-                    values => {
-                        Some(values.iter().map(|value| setting_text(value, &name)).collect::<Vec<_>>().join(", "))
-                    }
-                };
-                if name == "role" || name == "session_authorization" {
-                    self.stay_in_role(value.filter(|value| name != "role" || value != "none"))?;
-                    return done("SET");
-                }
+                let value = setting_value(&name, values)?;
                 if name == "transaction_read_only" {
                     return self.set_read_only(value.as_deref());
                 }
@@ -183,7 +166,7 @@ impl Session {
                     self.set_isolation(level.unwrap_or_else(|| self.settings.default_isolation()))?;
                     return done("SET");
                 }
-                self.settings.set(&name, value.as_deref(), local, &mut self.parameter_changes)?;
+                self.set_setting(&name, value.as_deref(), local)?;
             }
             ast::Set::SetTimeZone { local, value } => {
                 let value = setting_text(value, "timezone");
@@ -196,11 +179,21 @@ impl Session {
             }
             ast::Set::SetTransaction { modes, session: true, .. } => self.set_default_modes(modes)?,
             ast::Set::SetTransaction { modes, .. } => self.set_modes(modes)?,
-            ast::Set::SetRole { role_name, .. } => self.stay_in_role(role_name.as_ref().map(normalize))?,
-            ast::Set::SetSessionAuthorization(wanted) => match &wanted.kind {
-                ast::SetSessionAuthorizationParamKind::Default => {}
-                ast::SetSessionAuthorizationParamKind::User(role) => self.stay_in_role(Some(normalize(role)))?,
-            },
+            ast::Set::SetRole { role_name, context_modifier } => {
+                let role = role_name.as_ref().map_or_else(|| "none".to_owned(), normalize);
+                self.set_setting("role", Some(&role), *context_modifier == Some(ast::ContextModifier::Local))?;
+            }
+            ast::Set::SetSessionAuthorization(wanted) => {
+                let user = match &wanted.kind {
+                    ast::SetSessionAuthorizationParamKind::Default => None,
+                    ast::SetSessionAuthorizationParamKind::User(role) => Some(normalize(role)),
+                };
+                self.set_setting(
+                    "session_authorization",
+                    user.as_deref(),
+                    wanted.scope == ast::ContextModifier::Local,
+                )?;
+            }
             other => return Err(SqlError::unsupported(other)),
         }
         done("SET")
@@ -218,18 +211,6 @@ impl Session {
         done("SET")
     }
 
-    /// A session stays what it was opened as; `None` asks for just that.
-    fn stay_in_role(&self, wanted: Option<String>) -> Result<(), SqlError> {
-        let Some(wanted) = wanted else { return Ok(()) };
-        if wanted == self.view().user {
-            return Ok(());
-        }
-        if pg_catalog::role_id(&wanted).is_some() {
-            return Err(SqlError::unsupported("SET ROLE to another role"));
-        }
-        Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("role \"{wanted}\" does not exist")))
-    }
-
     fn execute_arguments(
         &self,
         statement: &Statement,
@@ -244,7 +225,7 @@ impl Session {
             )));
         }
         let running = self.running(Arc::from([]));
-        let mut binder = Binder::new(running.functions(), &statement.text, &[]);
+        let mut binder = Binder::of_statement(running.functions(), statement, &[]);
         let mut values = Vec::with_capacity(arguments.len());
         for (argument, ty) in arguments.iter().zip(&prepared.params) {
             let value = binder.bind(argument)?;
@@ -273,7 +254,20 @@ pub(super) fn plain(name: &ast::ObjectName) -> String {
     name.0.iter().filter_map(|part| part.as_ident()).map(normalize).collect::<Vec<_>>().join(".")
 }
 
-/// A setting's value as text.
+/// What SET gives a setting; none for DEFAULT.
+pub(super) fn setting_value(name: &str, values: &[Expr]) -> Result<Option<String>, SqlError> {
+    match values {
+        [Expr::Identifier(word)] if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") => {
+            Ok(None)
+        }
+        [_, _, ..] if definition(name).is_none_or(|known| !known.is_list()) => {
+            Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("SET {name} takes only one argument")))
+        }
+        values => Ok(Some(values.iter().map(|value| setting_text(value, name)).collect::<Vec<_>>().join(", "))),
+    }
+}
+
+/// One value of a setting as text.
 pub(super) fn setting_text(value: &Expr, name: &str) -> String {
     match value {
         Expr::Value(value) => match value.value.clone().into_string() {

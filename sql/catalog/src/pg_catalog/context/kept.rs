@@ -1,13 +1,13 @@
 //! What the catalog keeps as text, written as the session's search path needs it.
 //!
-//! An expression is kept with the schemas of the types and relations that it names. The query of a view is kept as it was written.
+//! An expression is kept with the schemas of the types, functions and relations that it names. The query of a view is kept as it was written.
 
 use std::ops::Range;
 
 use sql_types::Names;
 
 use super::{Context, quote_identifier, shown_columns};
-use crate::{Abbreviation, Table};
+use crate::{Abbreviation, Table, ViewDefinition};
 
 /// The functions whose first argument names a sequence, with what follows their names.
 const SEQUENCE_CALLS: [&str; 3] = ["nextval(", "currval(", "setval("];
@@ -17,8 +17,13 @@ impl Context {
     /// A kept expression as the session would write it: what the search path shows stands without its schema.
     pub fn shown_expression(&self, expression: &str) -> String {
         let visible = self.types().filter(|ty| expression.contains(&ty.name) && self.is_type_visible(ty));
-        visible.fold(self.respell_relations(expression, |oid| self.relation_name(oid)), |text, ty| {
+        let text = visible.fold(self.respell_relations(expression, |oid| self.relation_name(oid)), |text, ty| {
             text.replace(&format!("::{}", self.type_qualified_name(ty)), &format!("::{}", quote_identifier(&ty.name)))
+        });
+        let visible =
+            self.functions_in(expression).filter(|(id, schema_id, _)| self.is_function_visible(*id, *schema_id));
+        visible.fold(text, |text, (_, schema_id, name)| {
+            text.replace(&(self.name_in_schema(schema_id, name) + "("), &(quote_identifier(name) + "("))
         })
     }
 
@@ -58,9 +63,24 @@ impl Context {
         text
     }
 
-    /// The query of a view, with what it takes to mean the same here and now.
-    pub(in crate::pg_catalog) fn view_query(&self, table: &Table) -> Option<String> {
-        let view = table.view.as_ref()?;
+    /// The condition of a policy or a trigger as PostgreSQL prints it: in parentheses, if there is an operator at its top.
+    pub(in crate::pg_catalog) fn shown_condition(&self, condition: &ViewDefinition) -> String {
+        let (text, mut depth, mut quote) = (self.shown_text(condition), 0, None);
+        let is_compound = text.chars().any(|next| {
+            match (quote, next) {
+                (Some(open), _) => quote = Some(open).filter(|open| *open != next),
+                (None, '\'' | '"') => quote = Some(next),
+                (None, '(') => depth += 1,
+                (None, ')') => depth -= 1,
+                (None, _) => return depth == 0 && !next.is_alphanumeric() && !"_.".contains(next),
+            }
+            false
+        });
+        if is_compound { format!("({text})") } else { text }
+    }
+
+    /// The query of a view, or a condition, with what it takes to mean the same here and now.
+    pub(in crate::pg_catalog) fn shown_text(&self, view: &ViewDefinition) -> String {
         let mut text = view.query.clone();
         for (at, abbreviation) in view.abbreviations.iter().rev() {
             let schema = match abbreviation {
@@ -81,17 +101,22 @@ impl Context {
                 Abbreviation::Type(oid) => {
                     self.catalog.type_by_id(*oid).filter(|ty| !self.is_type_visible(ty)).map(|ty| ty.schema_id)
                 }
+                Abbreviation::Routine(oid) => {
+                    let schema_id = self.catalog.descriptor(*oid).and_then(|found| found.schema_id());
+                    schema_id.filter(|schema_id| !self.is_function_visible(*oid, *schema_id))
+                }
             };
             if let Some(name) = schema.and_then(|schema| self.schema_name_of(schema)) {
                 text.insert_str(*at, &format!("{}{}.", gap(text[..*at].chars().next_back()), quote_identifier(name)));
             }
         }
-        Some(text)
+        text
     }
 
     /// The same as `pg_get_viewdef` has it: a statement whose columns have the view's names.
     pub(in crate::pg_catalog) fn view_definition(&self, table: &Table) -> Option<String> {
-        let (query, view) = (self.view_query(table)?, table.view.as_ref()?);
+        let view = table.view.as_ref()?;
+        let query = self.shown_text(view);
         if shown_columns(table).zip(&view.output_names).all(|(column, name)| column.name == *name) {
             return Some(format!(" {query};"));
         }

@@ -2,14 +2,20 @@
 
 use sql_types::{Datum, PgType};
 
-use super::{Definition, oid_argument, optional, relation_argument, strict};
-use crate::TablePart;
+use super::{Compute, Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::Relation;
 use crate::pg_catalog::rows::{Signature, comment_on, function_signature};
+use crate::{RoutineDescriptor, TablePart};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
-    Definition { name: "format_type", result: PgType::Text, arguments: (2, 2), takes_null: true, compute: format_type },
+    Definition {
+        name: "format_type",
+        result: PgType::Text,
+        arguments: (2, 2),
+        takes_null: true,
+        compute: Compute::Total(format_type),
+    },
     // Expressions are kept as text.
     strict("pg_get_expr", PgType::Text, (2, 3), |context, arguments| {
         optional(arguments[0].as_str().map(|expression| context.shown_expression(expression)))
@@ -19,14 +25,31 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let pretty = arguments.get(1) == Some(&Datum::Bool(true));
         optional(oid_argument(arguments, 0).and_then(|oid| context.constraint_definition(oid, pretty)))
     }),
-    strict("pg_get_function_result", PgType::Text, (1, 1), |_, arguments| {
-        optional(signature(arguments).map(|signature| signature.result))
+    strict("pg_get_function_result", PgType::Text, (1, 1), |context, arguments| {
+        let of_user = routine(context, arguments).and_then(|routine| context.routine_result(routine));
+        optional(of_user.or_else(|| Some(signature(arguments)?.result.to_owned())))
     }),
-    strict("pg_get_function_arguments", PgType::Text, (1, 1), |_, arguments| {
-        optional(signature(arguments).map(|signature| signature.arguments))
+    strict("pg_get_function_arguments", PgType::Text, (1, 1), |context, arguments| {
+        parameters(context, arguments, true)
     }),
-    strict("pg_get_function_identity_arguments", PgType::Text, (1, 1), |_, arguments| {
-        optional(signature(arguments).map(|signature| signature.arguments))
+    strict("pg_get_function_identity_arguments", PgType::Text, (1, 1), |context, arguments| {
+        parameters(context, arguments, false)
+    }),
+    strict("pg_get_functiondef", PgType::Text, (1, 1), |context, arguments| {
+        optional(routine(context, arguments).map(|routine| context.routine_definition(routine)))
+    }),
+    strict("pg_get_function_arg_default", PgType::Text, (2, 2), |context, arguments| {
+        let place = oid_argument(arguments, 1).and_then(|number| number.checked_sub(1));
+        let parameter =
+            routine(context, arguments).zip(place).and_then(|(found, place)| found.parameters.get(place as usize));
+        optional(parameter.and_then(|parameter| context.parameter_default(parameter)))
+    }),
+    strict("pg_get_triggerdef", PgType::Text, (1, 2), |context, arguments| {
+        let (id, pretty) = (oid_argument(arguments, 0), arguments.get(1) == Some(&Datum::Bool(true)));
+        optional(context.tables().find_map(|table| {
+            let trigger = table.triggers.iter().find(|trigger| Some(trigger.id) == id)?;
+            Some(context.trigger_definition(table, trigger, pretty))
+        }))
     }),
     strict("pg_get_viewdef", PgType::Text, (1, 2), |context, arguments| {
         optional(
@@ -34,12 +57,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
                 .and_then(|oid| context.view_definition(context.catalog.table(oid)?)),
         )
     }),
-    // There are no triggers, rules, partitions, extended statistics or functions of users'.
-    strict("pg_get_triggerdef", PgType::Text, (1, 2), super::null),
+    // There are no rules, partitions or extended statistics, and all bodies of functions are texts.
     strict("pg_get_ruledef", PgType::Text, (1, 2), super::null),
-    strict("pg_get_functiondef", PgType::Text, (1, 1), super::null),
     strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
-    strict("pg_get_function_arg_default", PgType::Text, (2, 2), super::null),
     strict("pg_get_partkeydef", PgType::Text, (1, 1), super::null),
     strict("pg_get_partition_constraintdef", PgType::Text, (1, 1), super::null),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), super::null),
@@ -57,6 +77,15 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 fn object_description(context: &Context, arguments: &[Datum]) -> Datum {
     let class = arguments.get(1).and_then(Datum::as_str);
     optional(oid_argument(arguments, 0).and_then(|oid| comment_on(context, class, oid)))
+}
+
+fn routine<'c>(context: &'c Context, arguments: &[Datum]) -> Option<&'c RoutineDescriptor> {
+    context.catalog.routine(oid_argument(arguments, 0)?).map(|routine| &**routine)
+}
+
+fn parameters(context: &Context, arguments: &[Datum], with_defaults: bool) -> Datum {
+    let of_user = routine(context, arguments).map(|routine| context.routine_arguments(routine, with_defaults));
+    optional(of_user.or_else(|| Some(signature(arguments)?.arguments.to_owned())))
 }
 
 fn signature(arguments: &[Datum]) -> Option<&'static Signature> {

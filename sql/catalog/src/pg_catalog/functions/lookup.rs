@@ -5,8 +5,7 @@ use sql_types::{Datum, Names, PgType};
 
 use super::{Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
-use crate::pg_catalog::context::role_name;
-use crate::pg_catalog::rows::{function_id, function_name};
+use crate::pg_catalog::rows::function_name;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_table_is_visible", PgType::Bool, (1, 1), |context, arguments| {
@@ -18,9 +17,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let of_user = known.and_then(|ty| context.catalog.type_by_id(ty.user_oid()?));
         known.map_or(Datum::Null, |_| Datum::Bool(of_user.is_none_or(|ty| context.is_type_visible(ty))))
     }),
-    strict("pg_function_is_visible", PgType::Bool, (1, 1), |_, arguments| {
-        let known = oid_argument(arguments, 0).and_then(function_name);
-        known.map_or(Datum::Null, |_| Datum::Bool(true))
+    strict("pg_function_is_visible", PgType::Bool, (1, 1), |context, arguments| {
+        let oid = oid_argument(arguments, 0).unwrap_or(0);
+        let of_user = context.catalog.routine(oid).map(|routine| context.is_routine_visible(routine));
+        of_user.or_else(|| function_name(oid).map(|_| true)).map_or(Datum::Null, Datum::Bool)
     }),
     // All of these stand in pg_catalog, which is always searched.
     strict("pg_operator_is_visible", PgType::Bool, (1, 1), visible),
@@ -47,12 +47,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let role = arguments[0].as_str().and_then(|name| context.role_oid(name.trim_matches('"')));
         role.map_or(Datum::Null, Datum::Oid)
     }),
-    strict("to_regproc", PgType::Regproc, (1, 1), |_, arguments| {
-        arguments[0].as_str().and_then(function_id).map_or(Datum::Null, Datum::Oid)
+    strict("to_regproc", PgType::Regproc, (1, 1), |context, arguments| {
+        arguments[0].as_str().and_then(|name| context.function_oid(name)).map_or(Datum::Null, Datum::Oid)
     }),
-    strict("pg_get_userbyid", PgType::Name, (1, 1), |_, arguments| {
-        let oid = oid_argument(arguments, 0).unwrap_or(0);
-        Datum::Text(role_name(oid).map_or_else(|| format!("unknown (OID={oid})"), str::to_owned))
+    strict("pg_get_userbyid", PgType::Name, (1, 1), |context, arguments| {
+        Datum::Text(context.catalog.role_name(oid_argument(arguments, 0).unwrap_or(0)))
     }),
     strict("pg_get_serial_sequence", PgType::Text, (2, 2), serial_sequence),
     strict("current_schemas", PgType::NameArray, (1, 1), |context, arguments| {

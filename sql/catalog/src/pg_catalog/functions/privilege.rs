@@ -1,34 +1,56 @@
-//! Who may do what: everybody may do everything with what there is, all roles being superusers.
+//! Who may do what.
+//!
+//! Each function takes a role, unless it is about the current user; an object; and names of privileges, of which one is enough. Roles and
+//! objects are given by name or by OID. A name that leads to nothing is an error, and such an OID gives NULL.
 
+use sql_error::{SqlError, code};
 use sql_types::{Datum, Names, PgType};
 
-use super::{Definition, oid_argument, strict};
-use crate::pg_catalog::Context;
+use super::{Compute, Definition, oid_argument, relation_argument, strict};
+use crate::pg_catalog::context::Relation;
+use crate::pg_catalog::rows::{acl_text, function_name};
+use crate::pg_catalog::{Context, layout};
+use crate::{Acl, AclItem, EnabledRoles, ObjectKind, PUBLIC, Privileges, SUPERUSER_OID, Securable};
+
+type Answer = Result<Datum, SqlError>;
+
+const fn asking(name: &'static str, own: usize, compute: fn(&Context, &[Datum]) -> Answer) -> Definition {
+    Definition {
+        name,
+        result: PgType::Bool,
+        arguments: (own, own + 1),
+        takes_null: false,
+        compute: Compute::Fallible(compute),
+    }
+}
 
 pub(super) const FUNCTIONS: &[Definition] = &[
-    strict("has_any_column_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_column_privilege", PgType::Bool, (3, 4), granted),
-    strict("has_database_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_foreign_data_wrapper_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_function_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_language_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_schema_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_sequence_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_server_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_table_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_tablespace_privilege", PgType::Bool, (2, 3), granted),
-    strict("has_type_privilege", PgType::Bool, (2, 3), granted),
-    strict("pg_has_role", PgType::Bool, (2, 3), granted),
-    strict("row_security_active", PgType::Bool, (1, 1), |_, _| Datum::Bool(false)),
+    asking("has_any_column_privilege", 2, |context, arguments| on_columns(context, arguments, 2)),
+    asking("has_column_privilege", 3, |context, arguments| on_columns(context, arguments, 3)),
+    asking("has_database_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Database)),
+    asking("has_function_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Routine)),
+    asking("has_schema_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Schema)),
+    asking("has_sequence_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Sequence)),
+    asking("has_table_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Table)),
+    asking("has_type_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Type)),
+    // Nothing is granted on these: all may use a language, and only superusers the rest.
+    asking("has_language_privilege", 2, |context, arguments| asker(context, arguments, 2).map(|_| Datum::Bool(true))),
+    asking("has_foreign_data_wrapper_privilege", 2, of_superusers),
+    asking("has_server_privilege", 2, of_superusers),
+    asking("has_tablespace_privilege", 2, of_superusers),
+    asking("pg_has_role", 2, has_role),
+    strict("row_security_active", PgType::Bool, (1, 1), |context, arguments| {
+        let table = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid));
+        Datum::Bool(table.is_some_and(|table| context.roles().is_subject_to_policies(table)))
+    }),
     strict("acldefault", PgType::TextArray, (2, 2), |context, arguments| {
-        let owner = oid_argument(arguments, 1).map(|oid| context.role_name(oid).unwrap_or_else(|| oid.to_string()));
         let kind = arguments[0].as_str().unwrap_or_default();
-        let found = DEFAULT_PRIVILEGES.iter().find(|(known, ..)| *known == kind).zip(owner);
+        let found = DEFAULT_PRIVILEGES.iter().find(|(known, ..)| *known == kind).zip(oid_argument(arguments, 1));
         found.map_or(Datum::Null, |((_, of_all, of_owner), owner)| {
-            let items = [("", of_all), (&owner, of_owner)].into_iter().filter(|(_, granted)| !granted.is_empty());
+            let items = [(PUBLIC, of_all), (owner, of_owner)].into_iter().filter(|(_, granted)| !granted.is_empty());
             Datum::array(
                 PgType::Text,
-                items.map(|(to, granted)| Datum::Text(format!("{to}={granted}/{owner}"))).collect(),
+                items.map(|(to, granted)| Datum::Text(acl_text(context, to, granted, owner))).collect(),
             )
         })
     }),
@@ -51,6 +73,146 @@ const DEFAULT_PRIVILEGES: [(&str, &str, &str); 13] = [
     ("T", "U", "U"),
 ];
 
-fn granted(_: &Context, _: &[Datum]) -> Datum {
-    Datum::Bool(true)
+fn of_superusers(context: &Context, arguments: &[Datum]) -> Answer {
+    Ok(Datum::Bool(asker(context, arguments, 2)?.0.is_superuser))
+}
+
+/// Whom a call is about, and the `own` other arguments.
+fn asker<'a>(context: &Context, arguments: &'a [Datum], own: usize) -> Result<(EnabledRoles, &'a [Datum]), SqlError> {
+    let (given, rest) = arguments.split_at(arguments.len() - own);
+    let id = match given {
+        [Datum::Text(name)] if name == "public" => PUBLIC,
+        [role] => role_id(context, role)?,
+        _ => context.session.user().id,
+    };
+    Ok((context.catalog.enabled_roles(id, context.session.database_id), rest))
+}
+
+fn role_id(context: &Context, role: &Datum) -> Result<u32, SqlError> {
+    match role {
+        Datum::Text(name) => Ok(context.catalog.role_named(name)?.id),
+        oid => Ok(oid_argument(std::slice::from_ref(oid), 0).unwrap_or(PUBLIC)),
+    }
+}
+
+/// The names in a list of privileges, in upper case, each with whether it asks for the right to pass it on.
+fn names_in(list: &Datum) -> impl Iterator<Item = (String, bool)> {
+    list.as_str().unwrap_or_default().split(',').map(|name| {
+        let name = name.trim().to_uppercase();
+        let plain = name.strip_suffix(" WITH GRANT OPTION").or_else(|| name.strip_suffix(" WITH ADMIN OPTION"));
+        (plain.unwrap_or(&name).to_owned(), plain.is_some())
+    })
+}
+
+fn unrecognized(name: &str) -> SqlError {
+    SqlError::new(code::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{}\"", name.to_lowercase()))
+}
+
+/// Whether a role has one of the privileges of a list, all of this kind, on one of the objects.
+fn has_one(roles: &EnabledRoles, objects: &[Securable<'_>], kind: ObjectKind, list: &Datum) -> Answer {
+    let mut has = false;
+    for (name, to_grant) in names_in(list) {
+        let privilege = Privileges::named(&name).filter(|one| kind.privileges().has_any(*one));
+        let privilege = privilege.ok_or_else(|| unrecognized(&name))?;
+        let held =
+            |object: &Securable<'_>| if to_grant { roles.grantable_on(*object) } else { roles.privileges_on(*object) };
+        has |= objects.iter().any(|object| held(object).has_any(privilege));
+    }
+    Ok(Datum::Bool(has))
+}
+
+/// The OID of an object that is given by name or by OID.
+fn object_id(context: &Context, object: &Datum, kind: ObjectKind) -> Result<u32, SqlError> {
+    let Datum::Text(name) = object else { return Ok(oid_argument(std::slice::from_ref(object), 0).unwrap_or(0)) };
+    let (found, sqlstate, word) = match kind {
+        ObjectKind::Database => {
+            (context.catalog.database(name).map(|found| found.id), code::INVALID_CATALOG_NAME, "database")
+        }
+        ObjectKind::Schema => (context.schema_id_of(name), code::INVALID_SCHEMA_NAME, "schema"),
+        ObjectKind::Type => (context.session.types.type_oid(name), code::UNDEFINED_OBJECT, "type"),
+        ObjectKind::Routine => {
+            let built_in = || context.function_oid(name.split_once('(')?.0);
+            (
+                context.routine_of_signature(name).map(|found| found.id).or_else(built_in),
+                code::UNDEFINED_FUNCTION,
+                "function",
+            )
+        }
+        _ => (context.relation_oid(name), code::UNDEFINED_TABLE, "relation"),
+    };
+    found.ok_or_else(|| SqlError::new(sqlstate, format!("{word} \"{name}\" does not exist")))
+}
+
+/// What is granted on something that is built in, if it is of this kind.
+fn built_in_acl(context: &Context, id: u32, kind: ObjectKind) -> Option<Acl> {
+    let of_all = match kind {
+        ObjectKind::Schema => context.schema_name_of(id).map(|_| Privileges::USAGE),
+        ObjectKind::Type => context.catalog.user_types().by_oid(id).map(|_| Privileges::USAGE),
+        ObjectKind::Routine => function_name(id).map(|_| Privileges::EXECUTE),
+        ObjectKind::Table => match context.relation(id)? {
+            Relation::System(table) if table.is_public() => Some(Privileges::SELECT),
+            _ => Some(Privileges::NONE),
+        },
+        _ => None,
+    };
+    Some(Acl(Some(vec![AclItem::new(PUBLIC, SUPERUSER_OID, of_all?)])))
+}
+
+fn built_in(kind: ObjectKind, acl: &Acl) -> Securable<'_> {
+    Securable { kind, word: "", name: "", owner: SUPERUSER_OID, acl }
+}
+
+fn on_object(context: &Context, arguments: &[Datum], kind: ObjectKind) -> Answer {
+    let (roles, arguments) = asker(context, arguments, 2)?;
+    let id = object_id(context, &arguments[0], kind)?;
+    let found = context.catalog.descriptor(id);
+    match found.as_ref().and_then(|found| found.securable()) {
+        Some(object) if object.kind == kind || (kind, object.kind) == (ObjectKind::Table, ObjectKind::Sequence) => {
+            has_one(&roles, &[object], kind, &arguments[1])
+        }
+        Some(object) if kind == ObjectKind::Sequence => {
+            Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", object.name)))
+        }
+        _ => built_in_acl(context, id, kind)
+            .map_or(Ok(Datum::Null), |acl| has_one(&roles, &[built_in(kind, &acl)], kind, &arguments[1])),
+    }
+}
+
+/// On the column that is given, if `own` leaves room for one, or on any.
+fn on_columns(context: &Context, arguments: &[Datum], own: usize) -> Answer {
+    let ((roles, arguments), kind) = (asker(context, arguments, own)?, ObjectKind::Column);
+    let (id, list) = (object_id(context, &arguments[0], ObjectKind::Table)?, &arguments[own - 1]);
+    let Some(table) = context.catalog.table(id) else {
+        let acl = layout::table_by_oid(id).and_then(|_| built_in_acl(context, id, ObjectKind::Table));
+        return acl.map_or(Ok(Datum::Null), |acl| has_one(&roles, &[built_in(ObjectKind::Table, &acl)], kind, list));
+    };
+    let columns = match &arguments[1..own - 1] {
+        [Datum::Text(name)] => vec![table.column(name).ok_or_else(|| {
+            SqlError::new(
+                code::UNDEFINED_COLUMN,
+                format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
+            )
+        })?],
+        [_] => match oid_argument(arguments, 1).and_then(|id| table.column_by_id(id)) {
+            Some(column) => vec![column],
+            None => return Ok(Datum::Null),
+        },
+        _ => table.columns.iter().collect(),
+    };
+    let objects = columns.into_iter().map(|column| table.securable_column(column)).chain([table.securable()]);
+    has_one(&roles, &objects.collect::<Vec<_>>(), kind, list)
+}
+
+fn has_role(context: &Context, arguments: &[Datum]) -> Answer {
+    let (roles, arguments) = asker(context, arguments, 2)?;
+    let (other, mut has) = (role_id(context, &arguments[0])?, roles.is_superuser);
+    for (name, to_grant) in names_in(&arguments[1]) {
+        has |= match &*name {
+            "USAGE" | "MEMBER" if to_grant => context.catalog.is_admin_of(roles.id, other),
+            "USAGE" => roles.has(other),
+            "MEMBER" => context.catalog.may_become(roles.id, other, context.session.database_id),
+            _ => return Err(unrecognized(&name)),
+        };
+    }
+    Ok(Datum::Bool(has))
 }

@@ -5,8 +5,9 @@ use sql_types::{Datum, PgType, Type};
 
 use super::super::context::{collation_id, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable, layout};
+use super::roles::acl;
 use super::{Rows, TRUE, char, int2, int4, oid, text};
-use crate::{ColumnDescriptor, Identity};
+use crate::{Acl, ColumnDescriptor, Identity};
 
 /// A sequence's columns, as `SELECT * FROM sequence` shows them.
 const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
@@ -23,6 +24,7 @@ struct Attribute<'a> {
     has_missing: bool,
     identity: &'static str,
     is_generated: bool,
+    acl: &'a Acl,
 }
 
 impl<'a> Attribute<'a> {
@@ -37,6 +39,7 @@ impl<'a> Attribute<'a> {
             has_missing: false,
             identity: "",
             is_generated: false,
+            acl: &Acl(None),
         }
     }
 
@@ -46,6 +49,7 @@ impl<'a> Attribute<'a> {
             has_default: has_default(column) || column.generated.is_some(),
             is_generated: column.generated.is_some(),
             has_missing: column.missing.is_some(),
+            acl: &column.acl,
             identity: match column.identity {
                 Some(Identity::Always) => "a",
                 Some(Identity::ByDefault) => "d",
@@ -84,6 +88,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             "attgenerated",
             "attislocal",
             "attcollation",
+            "attacl",
         ],
     );
     for attribute in attributes(context) {
@@ -109,6 +114,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             text(if attribute.is_generated { "s" } else { "" }),
             TRUE,
             oid(collation_id(attribute.ty.base)),
+            acl(context, attribute.acl),
         ]);
     }
     rows.finish().into_iter().chain(dropped(table, context)).collect()

@@ -1,13 +1,13 @@
-//! What stands outside tables: databases, schemas, roles, settings, sessions.
+//! What stands outside tables: databases, schemas, settings, sessions.
 
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-use super::super::context::owner_id;
-use super::super::{Context, ROLES, SUPERUSER_OID, SystemTable};
+use super::super::{Context, SystemTable};
+use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, oid, optional, text};
 use crate::peer_message::SessionReport;
-use crate::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID};
+use crate::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
 
 /// PostgreSQL's number for UTF-8.
 pub(super) const UTF8: i32 = 6;
@@ -19,10 +19,7 @@ pub(super) fn pg_namespace(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.push([oid(PG_CATALOG_OID), text("pg_catalog"), oid(SUPERUSER_OID), Datum::Null]);
     rows.push([oid(INFORMATION_SCHEMA_OID), text("information_schema"), oid(SUPERUSER_OID), Datum::Null]);
     for schema in context.schemas() {
-        // Everybody may use `public`. pg_dump would write a REVOKE for a list that says less.
-        let granted = [format!("{0}=UC/{0}", schema.owner), format!("=U/{}", schema.owner)].map(text);
-        let granted = if schema.name == "public" { Datum::array(PgType::Text, granted.into()) } else { Datum::Null };
-        rows.push([oid(schema.id), text(schema.name.as_str()), oid(owner_id(&schema.owner)), granted]);
+        rows.push([oid(schema.id), text(schema.name.as_str()), oid(schema.owner), acl(context, &schema.acl)]);
     }
     rows.finish()
 }
@@ -41,13 +38,14 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "dattablespace",
             "datcollate",
             "datctype",
+            "datacl",
         ],
     );
     for database in context.catalog.databases() {
         rows.push([
             oid(database.id),
             text(database.name.as_str()),
-            oid(owner_id(&database.owner)),
+            oid(database.owner),
             Datum::Int4(UTF8),
             char('c'),
             TRUE,
@@ -55,39 +53,8 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(DEFAULT_TABLESPACE),
             text("C.UTF-8"),
             text("C.UTF-8"),
+            acl(context, &database.acl),
         ]);
-    }
-    rows.finish()
-}
-
-/// `pg_roles` and `pg_authid`, which share these columns; nobody has a password.
-pub(super) fn roles(table: &SystemTable, _: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(
-        table,
-        [
-            "oid",
-            "rolname",
-            "rolsuper",
-            "rolinherit",
-            "rolcreaterole",
-            "rolcreatedb",
-            "rolcanlogin",
-            "rolreplication",
-            "rolbypassrls",
-            "rolconnlimit",
-        ],
-    );
-    for (id, name) in ROLES {
-        rows.push([oid(id), text(name), TRUE, TRUE, TRUE, TRUE, TRUE, FALSE, TRUE, Datum::Int4(-1)]);
-    }
-    rows.finish()
-}
-
-/// `pg_user` and `pg_shadow`.
-pub(super) fn users(table: &SystemTable, _: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["usename", "usesysid", "usecreatedb", "usesuper", "userepl", "usebypassrls"]);
-    for (id, name) in ROLES {
-        rows.push([text(name), oid(id), TRUE, TRUE, FALSE, TRUE]);
     }
     rows.finish()
 }
@@ -159,7 +126,10 @@ pub fn pg_stat_activity(table: &SystemTable, context: &Context, sessions: Vec<Se
             "backend_type",
         ],
     );
+    let roles = context.roles();
     for session in sessions {
+        let is_shown = roles.sees_sessions_of(session.user_id);
+        let shown = |value: Datum| if is_shown { value } else { Datum::Null };
         rows.push([
             oid(session.database_id),
             context
@@ -167,14 +137,14 @@ pub fn pg_stat_activity(table: &SystemTable, context: &Context, sessions: Vec<Se
                 .database_by_id(session.database_id)
                 .map_or(Datum::Null, |database| text(database.name.as_str())),
             Datum::Int4(session.backend_pid as i32),
-            oid(owner_id(&session.user)),
+            oid(session.user_id),
             text(session.user),
             text(session.application_name),
-            session.transaction_micros.map_or(Datum::Null, Datum::TimestampTz),
-            session.statement_micros.map_or(Datum::Null, Datum::TimestampTz),
-            text(session.state),
-            text(session.statement),
-            text("client backend"),
+            shown(session.transaction_micros.map_or(Datum::Null, Datum::TimestampTz)),
+            shown(session.statement_micros.map_or(Datum::Null, Datum::TimestampTz)),
+            shown(text(session.state)),
+            text(if is_shown { &session.statement } else { "<insufficient privilege>" }),
+            shown(text("client backend")),
         ]);
     }
     rows.finish()

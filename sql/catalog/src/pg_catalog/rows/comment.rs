@@ -4,7 +4,7 @@ use sql_context::Row;
 
 use super::super::{Context, SystemTable};
 use super::{Rows, class_id, int4, oid, text};
-use crate::{Table, TablePart};
+use crate::{PLPGSQL, Table, TablePart};
 
 /// The system table that has the object, its OID, the number of a column or 0, and the text.
 type Comment<'c> = (&'static str, u32, u32, &'c str);
@@ -15,6 +15,8 @@ fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
         TablePart::Column(id) => ("pg_class", table.id, id, &**text),
         TablePart::Index(id) => ("pg_class", id, 0, &**text),
         TablePart::Constraint(id) => ("pg_constraint", id, 0, &**text),
+        TablePart::Trigger(id) => ("pg_trigger", id, 0, &**text),
+        TablePart::Policy(id) => ("pg_policy", id, 0, &**text),
     })
 }
 
@@ -23,15 +25,17 @@ fn local(context: &Context) -> impl Iterator<Item = Comment<'_>> {
     let schemas = context.schemas().map(|schema| ("pg_namespace", schema.id, &schema.comment));
     let sequences = context.sequences().map(|sequence| ("pg_class", sequence.id, &sequence.comment));
     let others = schemas.chain(sequences).chain(context.types().map(|ty| ("pg_type", ty.id, &ty.comment)));
+    let others = others.chain(context.routines().map(|routine| ("pg_proc", routine.id, &routine.comment)));
+    let others = others.chain(context.extensions().map(|extension| ("pg_extension", extension.id, &extension.comment)));
     let others = others.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)));
+    let others = others.chain([("pg_extension", PLPGSQL.1, 0, PLPGSQL.0.comment)]);
     others.chain(context.tables().flat_map(|table| of_table(table)))
 }
 
 fn shared(context: &Context) -> impl Iterator<Item = Comment<'_>> {
-    context
-        .catalog
-        .databases()
-        .filter_map(|database| Some(("pg_database", database.id, 0, database.comment.as_deref()?)))
+    let databases = context.catalog.databases().map(|database| ("pg_database", database.id, &database.comment));
+    let all = databases.chain(context.catalog.roles().map(|role| ("pg_authid", role.id, &role.comment)));
+    all.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)))
 }
 
 /// The comment on the object of an OID in a system table, or in any.

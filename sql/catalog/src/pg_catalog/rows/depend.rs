@@ -6,7 +6,7 @@ use super::super::context::{attribute_number, index_columns, shown_columns, show
 use super::super::{Context, SystemTable};
 use super::attribute::default_id;
 use super::{Rows, char, class_id, int4, oid};
-use crate::Table;
+use crate::{RoutineType, Table, TablePart};
 
 /// The system table that has an object, its OID, and the number of a column or 0.
 type Object = (&'static str, u32, u32);
@@ -33,12 +33,28 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
         ty.dependencies().for_each(|on| note(("pg_type", ty.id, 0), ("pg_type", on, 0), 'n'));
         let named = ty.domain().and_then(|domain| domain.default.as_ref()).map(|text| context.named_relations(text));
         named.into_iter().flatten().for_each(|(_, on)| note(("pg_type", ty.id, 0), ("pg_class", on, 0), 'n'));
+        if let Some(domain) = ty.domain() {
+            let texts = domain.default.iter().chain(domain.checks.iter().map(|check| &check.expression));
+            texts.for_each(|text| of_calls(("pg_type", ty.id, 0), text, context, note));
+        }
     }
+    for routine in context.routines() {
+        let own = ("pg_proc", routine.id, 0);
+        note(own, ("pg_namespace", routine.schema_id, 0), 'n');
+        routine.user_types().for_each(|on| note(own, ("pg_type", on, 0), 'n'));
+        for ty in routine.types() {
+            if let RoutineType::Row(table) = ty {
+                note(own, ("pg_class", table, 0), 'n');
+            }
+        }
+    }
+    context.extensions().for_each(|own| note(("pg_extension", own.id, 0), ("pg_namespace", own.schema_id, 0), 'n'));
     for user in context.tables() {
         note(("pg_class", user.id, 0), ("pg_namespace", user.schema_id, 0), 'n');
         of_columns(user, context, note);
         of_constraints(user, note);
-        of_view(user, note);
+        user.checks.iter().for_each(|check| of_calls(("pg_constraint", check.id, 0), &check.expression, context, note));
+        of_definitions(user, context, note);
     }
     rows.finish()
 }
@@ -52,6 +68,7 @@ fn of_columns(table: &Table, context: &Context, note: Note<'_>) {
         if let Some(text) = &column.default {
             note(default, own, 'a');
             context.named_relations(text).into_iter().for_each(|(_, on)| note(default, ("pg_class", on, 0), 'n'));
+            of_calls(default, text, context, note);
         }
     }
 }
@@ -80,13 +97,35 @@ fn of_constraints(table: &Table, note: Note<'_>) {
     }
 }
 
-/// It is the view's rule that depends on what the query names.
-fn of_view(table: &Table, note: Note<'_>) {
-    let (Some(view), rule) = (&table.view, ("pg_rewrite", table.id, 0)) else { return };
-    note(rule, ("pg_class", table.id, 0), 'i');
-    for read in &view.reads {
-        let columns = if read.columns.is_empty() { &[0][..] } else { &read.columns };
-        columns.iter().for_each(|column| note(rule, ("pg_class", read.table, *column), 'n'));
+/// A routine or an extension.
+fn function(context: &Context, id: u32) -> Object {
+    (if context.catalog.routine(id).is_some() { "pg_proc" } else { "pg_extension" }, id, 0)
+}
+
+fn of_calls(dependent: Object, expression: &str, context: &Context, note: Note<'_>) {
+    context.functions_in(expression).for_each(|(id, ..)| note(dependent, function(context, id), 'n'));
+}
+
+/// Of its triggers, its policies and its query. It is a view's rule that depends on what the query names.
+fn of_definitions(table: &Table, context: &Context, note: Note<'_>) {
+    let own = ("pg_class", table.id, 0);
+    for trigger in &table.triggers {
+        note(("pg_trigger", trigger.id, 0), own, 'a');
+        note(("pg_trigger", trigger.id, 0), ("pg_proc", trigger.function, 0), 'n');
     }
-    view.types.iter().for_each(|ty| note(rule, ("pg_type", *ty, 0), 'n'));
+    table.row_security.policies.iter().for_each(|policy| note(("pg_policy", policy.id, 0), own, 'a'));
+    table.view.iter().for_each(|_| note(("pg_rewrite", table.id, 0), own, 'i'));
+    for (part, definition) in table.definitions() {
+        let dependent = match part {
+            TablePart::Trigger(id) => ("pg_trigger", id, 0),
+            TablePart::Policy(id) => ("pg_policy", id, 0),
+            _ => ("pg_rewrite", table.id, 0),
+        };
+        for read in &definition.reads {
+            let columns = if read.columns.is_empty() { &[0][..] } else { &read.columns };
+            columns.iter().for_each(|column| note(dependent, ("pg_class", read.table, *column), 'n'));
+        }
+        definition.types.iter().for_each(|ty| note(dependent, ("pg_type", *ty, 0), 'n'));
+        definition.routines.iter().for_each(|id| note(dependent, function(context, *id), 'n'));
+    }
 }

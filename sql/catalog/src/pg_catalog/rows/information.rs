@@ -2,15 +2,17 @@
 
 mod columns;
 mod constraints;
+mod privileges;
+mod routines;
 mod user_types;
 
 use sql_context::Row;
 use sql_types::{Datum, format_type};
 
 use super::super::context::shown_columns;
-use super::super::{Context, ROLES, SystemTable, layout};
+use super::super::{Context, SystemTable, layout};
 use super::{Maker, Rows, optional, text};
-use crate::Table;
+use crate::{ObjectKind, SUPERUSER_OID, Table};
 
 /// What makes the rows of an `information_schema` table.
 pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
@@ -32,8 +34,14 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "referential_constraints" => constraints::referential_constraints,
         "check_constraints" => constraints::check_constraints,
         "information_schema_catalog_name" => catalog_name,
-        "enabled_roles" => enabled_roles,
-        "table_privileges" | "role_table_grants" => table_privileges,
+        "enabled_roles" => privileges::enabled_roles,
+        "applicable_roles" => privileges::applicable_roles,
+        "table_privileges" | "role_table_grants" => privileges::table_privileges,
+        "column_privileges" | "role_column_grants" => privileges::column_privileges,
+        "routine_privileges" | "role_routine_grants" => privileges::routine_privileges,
+        "routines" => routines::routines,
+        "parameters" => routines::parameters,
+        "triggers" => routines::triggers,
         "character_sets" => character_sets,
         _ => return None,
     })
@@ -48,9 +56,11 @@ fn schema(context: &Context, schema_id: u32) -> Datum {
     optional(context.schema_name_of(schema_id))
 }
 
-/// The tables and views but for materialized ones, which the standard does not know.
+/// The tables and views that the current user has to do with, but for materialized ones, which the standard does not know.
 fn standard_tables(context: &Context) -> impl Iterator<Item = &Table> {
-    context.tables().map(|table| &**table).filter(|table| table.view.as_ref().is_none_or(|view| !view.is_materialized))
+    let (roles, all) = (context.roles(), context.tables().map(|table| &**table));
+    all.filter(|table| table.view.as_ref().is_none_or(|view| !view.is_materialized))
+        .filter(move |table| roles.has(table.owner) || roles.may_on_any_column(table, ObjectKind::Table.privileges()))
 }
 
 /// The standard's booleans.
@@ -94,7 +104,7 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
     for system in layout::tables().filter(|system| system.kind == 'v') {
         push(text(system.schema), system.name, None);
     }
-    for view in context.tables().filter(|table| table.is_plain_view()) {
+    for view in standard_tables(context).filter(|table| table.is_plain_view()) {
         push(schema(context, view.schema_id), &view.name, context.view_definition(view));
     }
     rows.finish()
@@ -103,10 +113,14 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
 fn schemata(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["catalog_name", "schema_name", "schema_owner"]);
     for built_in in ["pg_catalog", "information_schema"] {
-        rows.push([catalog(context), text(built_in), text(ROLES[0].1)]);
+        rows.push([catalog(context), text(built_in), text(context.catalog.role_name(SUPERUSER_OID))]);
     }
-    for schema in context.schemas() {
-        rows.push([catalog(context), text(schema.name.as_str()), text(schema.owner.as_str())]);
+    let roles = context.roles();
+    for schema in context
+        .schemas()
+        .filter(|schema| roles.has(schema.owner) || roles.may(schema.securable(), ObjectKind::Schema.privileges()))
+    {
+        rows.push([catalog(context), text(schema.name.as_str()), text(context.catalog.role_name(schema.owner))]);
     }
     rows.finish()
 }
@@ -130,7 +144,10 @@ fn sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
             "cycle_option",
         ],
     );
-    for sequence in context.sequences() {
+    let roles = context.roles();
+    for sequence in
+        context.sequences().filter(|sequence| roles.may(sequence.securable(), ObjectKind::Sequence.privileges()))
+    {
         let owner = sequence.owned_by.and_then(|(table_id, column_id)| {
             context.catalog.table(table_id).and_then(|table| table.column_by_id(column_id))
         });
@@ -158,46 +175,6 @@ fn sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
 fn catalog_name(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["catalog_name"]);
     rows.push([catalog(context)]);
-    rows.finish()
-}
-
-fn enabled_roles(table: &SystemTable, _: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["role_name"]);
-    for (_, name) in ROLES {
-        rows.push([text(name)]);
-    }
-    rows.finish()
-}
-
-/// What owners may do with their tables; everybody else is a superuser anyway.
-fn table_privileges(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(
-        table,
-        [
-            "grantor",
-            "grantee",
-            "table_catalog",
-            "table_schema",
-            "table_name",
-            "privilege_type",
-            "is_grantable",
-            "with_hierarchy",
-        ],
-    );
-    for user in standard_tables(context) {
-        for privilege in ["INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER"] {
-            rows.push([
-                text(user.owner.as_str()),
-                text(user.owner.as_str()),
-                catalog(context),
-                schema(context, user.schema_id),
-                text(user.name.as_str()),
-                text(privilege),
-                yes_or_no(true),
-                yes_or_no(privilege == "SELECT"),
-            ]);
-        }
-    }
     rows.finish()
 }
 

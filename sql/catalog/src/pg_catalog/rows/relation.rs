@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-use super::super::context::{owner_id, shown_columns, shown_indexes, system_schema_id};
-use super::super::{Context, SUPERUSER_OID, SystemTable, layout};
+use super::super::context::{shown_columns, shown_indexes, system_schema_id};
+use super::super::{Context, SystemTable, layout};
+use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, int2, oid, optional, text};
-use crate::{FIRST_INDEX_ID, Table};
+use crate::{FIRST_INDEX_ID, SUPERUSER_OID, Table};
 
 /// The access method of tables.
 const HEAP: u32 = 2;
@@ -53,11 +54,17 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             "reltype",
             "relhastriggers",
             "relhasrules",
+            "relrowsecurity",
+            "relforcerowsecurity",
+            "relacl",
         ],
     );
     let row_types: BTreeMap<u32, u32> = context.composites().map(|ty| (ty.relation_id(), ty.id)).collect();
     for class in classes(context) {
-        let view = context.catalog.table(class.id).and_then(|table| table.view.as_ref());
+        let user = context.catalog.table(class.id);
+        let view = user.and_then(|table| table.view.as_ref());
+        let granted =
+            user.map(|table| &table.acl).or_else(|| context.catalog.sequence(class.id).map(|found| &found.acl));
         rows.push([
             oid(class.id),
             text(class.name),
@@ -78,6 +85,9 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(row_types.get(&class.id).copied().unwrap_or(0)),
             Datum::Bool(has_triggers(context, class.id)),
             Datum::Bool(view.is_some()),
+            Datum::Bool(user.is_some_and(|table| table.row_security.is_enabled)),
+            Datum::Bool(user.is_some_and(|table| table.row_security.is_forced)),
+            granted.map_or(Datum::Null, |granted| acl(context, granted)),
         ]);
     }
     rows.finish()
@@ -86,7 +96,8 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// Whether a table would have triggers in PostgreSQL, which checks some constraints by them. psql shows foreign keys only if it has.
 fn has_triggers(context: &Context, id: u32) -> bool {
     context.catalog.table(id).is_some_and(|table| {
-        !table.foreign_keys.is_empty()
+        !table.triggers.is_empty()
+            || !table.foreign_keys.is_empty()
             || context.catalog.references_to(id).next().is_some()
             || table.indexes.iter().any(|index| !index.deferrability.is_immediate())
     })
@@ -95,14 +106,13 @@ fn has_triggers(context: &Context, id: u32) -> bool {
 fn classes(context: &Context) -> Vec<Class<'_>> {
     let mut classes: Vec<Class<'_>> = layout::tables().map(system).collect();
     for table in context.tables() {
-        let owner = owner_id(&table.owner);
-        classes.push(user_table(table, owner));
+        classes.push(user_table(table));
         classes.extend(shown_indexes(table).map(|index| Class {
             id: index.id,
             place: if index.index_id == FIRST_INDEX_ID { index.id } else { index.index_id },
             name: &index.name,
             schema_id: table.schema_id,
-            owner,
+            owner: table.owner,
             access_method: BTREE,
             kind: 'i',
             columns: index.columns.len(),
@@ -116,7 +126,7 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
         place: sequence.id,
         name: &sequence.name,
         schema_id: sequence.schema_id,
-        owner: owner_id(&sequence.owner),
+        owner: sequence.owner,
         access_method: 0,
         kind: 'S',
         columns: 3,
@@ -129,7 +139,7 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
         place: 0,
         name: &ty.name,
         schema_id: ty.schema_id,
-        owner: owner_id(&ty.owner),
+        owner: ty.owner,
         access_method: 0,
         kind: 'c',
         columns: ty.attributes().len(),
@@ -156,7 +166,7 @@ fn system(table: &'static SystemTable) -> Class<'static> {
     }
 }
 
-fn user_table(table: &Table, owner: u32) -> Class<'_> {
+fn user_table(table: &Table) -> Class<'_> {
     let options = table.options.iter().map(|(name, value)| text(format!("{name}={value}"))).collect();
     Class {
         id: table.id,
@@ -167,7 +177,7 @@ fn user_table(table: &Table, owner: u32) -> Class<'_> {
         },
         name: &table.name,
         schema_id: table.schema_id,
-        owner,
+        owner: table.owner,
         access_method: if table.is_plain_view() { 0 } else { HEAP },
         kind: table.view.as_ref().map_or('r', |view| if view.is_materialized { 'm' } else { 'v' }),
         columns: shown_columns(table).map(|column| column.id as usize).max().unwrap_or(0),
@@ -186,11 +196,11 @@ pub(super) fn pg_tables(table: &SystemTable, context: &Context) -> Vec<Row> {
         rows.push([
             optional(context.schema_name_of(class.schema_id)),
             text(class.name),
-            optional(super::super::context::role_name(class.owner)),
+            text(context.catalog.role_name(class.owner)),
             Datum::Bool(class.has_indexes),
             FALSE,
             Datum::Bool(has_triggers(context, class.id)),
-            FALSE,
+            Datum::Bool(context.catalog.table(class.id).is_some_and(|table| table.row_security.is_enabled)),
         ]);
     }
     rows.finish()
@@ -200,7 +210,12 @@ pub(super) fn pg_views(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["schemaname", "viewname", "viewowner", "definition"]);
     for view in context.tables().filter(|table| table.is_plain_view()) {
         let schema = optional(context.schema_name_of(view.schema_id));
-        rows.push([schema, text(&*view.name), text(&*view.owner), optional(context.view_definition(view))]);
+        rows.push([
+            schema,
+            text(&*view.name),
+            text(context.catalog.role_name(view.owner)),
+            optional(context.view_definition(view)),
+        ]);
     }
     rows.finish()
 }
@@ -213,7 +228,7 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
         rows.push([
             optional(context.schema_name_of(user.schema_id)),
             text(&*user.name),
-            text(&*user.owner),
+            text(context.catalog.role_name(user.owner)),
             Datum::Bool(!user.indexes.is_empty()),
             Datum::Bool(view.is_populated),
             optional(context.view_definition(user)),

@@ -47,7 +47,7 @@ pub(super) fn pg_sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
         rows.push([
             optional(context.schema_name_of(sequence.schema_id)),
             text(sequence.name.as_str()),
-            text(sequence.owner.as_str()),
+            text(context.catalog.role_name(sequence.owner)),
             oid(sequence.ty.oid()),
             Datum::Int8(sequence.start),
             Datum::Int8(sequence.min),

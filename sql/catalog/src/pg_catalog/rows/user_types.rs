@@ -3,9 +3,10 @@
 use sql_context::Row;
 use sql_types::{Datum, PgType, Type};
 
-use super::super::context::{collation_id, owner_id};
+use super::super::context::collation_id;
 use super::super::{Context, SystemTable};
 use super::attribute::{declared_typmod, physical};
+use super::roles::acl;
 use super::{Rows, TRUE, builtin, char, int4, oid, optional, shown_default, text};
 use crate::{TypeDefinition, TypeDescriptor};
 
@@ -18,7 +19,7 @@ const DOMAIN_INPUT: [u32; 2] = [2597, 2598];
 /// `array_subscript_handler`.
 const ARRAY_SUBSCRIPTS: u32 = 6179;
 
-const TYPE_COLUMNS: [&str; 27] = [
+const TYPE_COLUMNS: [&str; 28] = [
     "oid",
     "typname",
     "typnamespace",
@@ -46,6 +47,7 @@ const TYPE_COLUMNS: [&str; 27] = [
     "typcollation",
     "typdefaultbin",
     "typdefault",
+    "typacl",
 ];
 
 pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -95,7 +97,7 @@ fn type_row(
         oid(declared.oid()),
         text(context.type_place(declared).1),
         oid(ty.schema_id),
-        oid(owner_id(&ty.owner)),
+        oid(ty.owner),
         Datum::Int2(base.typlen()),
         Datum::Bool(by_value),
         char(kind),
@@ -119,6 +121,7 @@ fn type_row(
         oid(ty.domain().map_or(0, |domain| collation_id(domain.over.base))),
         default.clone(),
         default,
+        if is_array { Datum::Null } else { acl(context, &ty.acl) },
     ]
 }
 

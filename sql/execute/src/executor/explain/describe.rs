@@ -15,7 +15,7 @@ impl Printer<'_, '_> {
             Node::Cte(cte, _) => cte_scan(&cte.name),
             Node::Step(_, name, _) => cte_scan(name),
             Node::Lock(..) => PlanNode::new("LockRows"),
-            Node::Unit | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
+            Node::Unit | Node::Barrier | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
             Node::Values(..) => PlanNode::new("Values Scan"),
             Node::Functions(..) => PlanNode::new("Function Scan"),
             Node::WorkTable(..) => PlanNode::new("WorkTable Scan"),

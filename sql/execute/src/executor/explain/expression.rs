@@ -91,6 +91,8 @@ impl Printer<'_, '_> {
             Op::In { .. } => format!("({} = ANY ({}))", args[0], args[1]),
             Op::Field(place) => format!("({}).f{}", args[0], place + 1),
             Op::WithField(_) => infix(":="),
+            Op::Routine(called) => call(&called.routine.name),
+            Op::Effect(Effect::NextIdentity) => call("nextval"),
             Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),
             Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
             Op::Subquery(subquery) if subquery.kind == SubqueryKind::In => {

@@ -10,7 +10,7 @@ mod identity;
 use std::sync::Arc;
 
 use sql_bind::{find_relation, name_parts, normalize};
-use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table};
+use sql_catalog::{Descriptor, Privileges, RelationRef, SequenceDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
 use sql_parser::{IdentityChange, SequenceChange, Statement, TableChange};
@@ -21,9 +21,9 @@ use sqlparser::ast::{
 
 pub(super) use constraint::named as constraint_named;
 
-use super::create::storage_parameters;
+use super::create::relation_options;
 use super::index_definition::IndexDefinition;
-use super::kept::renamed;
+use super::kept::{renamed, verify_conditions};
 use super::{exists_already, resolve};
 use crate::session::{Outcome, Session, done};
 
@@ -70,6 +70,19 @@ impl Session {
                 }
                 TableChange::Identity(column, change) => {
                     self.alter_identity(statement, &table, &normalize(column), change).await?
+                }
+                TableChange::Triggers(words, which) => self.set_firing(&table, words, which).await?,
+                TableChange::RowSecurity(is_on) => {
+                    self.put_changed(&table, |table| table.row_security.is_enabled = *is_on).await?
+                }
+                TableChange::ForceRowSecurity(is_on) => {
+                    self.put_changed(&table, |table| table.row_security.is_forced = *is_on).await?
+                }
+                TableChange::ResetOptions(names) => {
+                    self.put_changed(&table, |table| {
+                        table.options.retain(|(own, _)| names.iter().all(|name| normalize(name) != *own))
+                    })
+                    .await?
                 }
                 TableChange::Sql(operation) => self.alter_once(statement, table, operation).await?,
             };
@@ -123,7 +136,12 @@ impl Session {
                 self.rename_table(&table, name_parts(name)?.pop().unwrap_or_default()).await
             }
             Operation::OwnerTo { new_owner } => self.set_owner(&table, new_owner).await,
-            Operation::SetOptionsParens { options } => storage_parameters(options).map(|_| table),
+            Operation::SetOptionsParens { options } => {
+                let new = relation_options(options, table.is_plain_view())?;
+                let kept = table.options.iter().filter(|(own, _)| new.iter().all(|(name, _)| name != own));
+                let options = kept.chain(&new).cloned().collect();
+                self.put_changed(&table, |table| table.options = options).await
+            }
             Operation::ReplicaIdentity { identity: ast::ReplicaIdentity::Default } => Ok(table),
             other => Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),
         }
@@ -135,22 +153,44 @@ impl Session {
             return Err(exists_already(&name));
         }
         super::user_type::check_no_type(&context.catalog, table.schema_id, &name)?;
-        self.refuse_under_views(table, None, "renaming a relation")?;
-        self.put_table(renamed(table, &context, |table| table.name = name)?).await
+        if let Some(schema) =
+            context.catalog.schema_by_id(table.schema_id).filter(|schema| !context.catalog.is_temporary(schema.id))
+        {
+            self.roles().require(schema.securable(), Privileges::CREATE)?;
+        }
+        self.refuse_if_read(table, None, "renaming a relation")?;
+        self.put_renamed(table, |table| table.name = name).await
     }
 
     async fn set_owner(&mut self, table: &Arc<Table>, owner: &ast::Owner) -> Result<Arc<Table>, SqlError> {
-        let mut descriptor = table.descriptor().clone();
-        descriptor.owner = self.new_owner(owner)?;
-        for sequence in self.context().catalog.owned_sequences(table.id, None) {
-            let owner = descriptor.owner.clone();
-            self.put_descriptor(Descriptor::Sequence(SequenceDescriptor {
-                owner,
-                ..SequenceDescriptor::clone(sequence)
-            }))
-            .await?;
+        let owner = self.new_owner(owner, table.schema_id)?;
+        for sequence in self.catalog().owned_sequences(table.id, None) {
+            self.put_with_owner(Descriptor::Sequence(SequenceDescriptor::clone(sequence)), owner).await?;
         }
+        self.put_with_owner(Descriptor::Table(Box::new(table.descriptor().clone())), owner).await?;
+        self.locked_table(table.id).await
+    }
+
+    /// Writes a table with a change that touches no row.
+    async fn put_changed(
+        &mut self,
+        table: &Table,
+        change: impl FnOnce(&mut TableDescriptor),
+    ) -> Result<Arc<Table>, SqlError> {
+        let mut descriptor = table.descriptor().clone();
+        change(&mut descriptor);
         self.put_table(descriptor).await
+    }
+
+    /// Writes a table that has a new name, or a column of which has.
+    async fn put_renamed(
+        &mut self,
+        table: &Table,
+        rename: impl FnOnce(&mut TableDescriptor),
+    ) -> Result<Arc<Table>, SqlError> {
+        let descriptor = renamed(table, &self.context(), rename)?;
+        let new = self.put_table(descriptor).await?;
+        verify_conditions(&new, &self.context()).map(|()| new)
     }
 }
 
@@ -172,7 +212,7 @@ fn pass_of(change: &TableChange) -> Pass {
         TableChange::Sql(operation) => operation,
         TableChange::AddExclusion(_) => return Pass::Key,
         TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
-        TableChange::Identity(..) => return Pass::Rest,
+        _ => return Pass::Rest,
     };
     match operation {
         Operation::DropColumn { .. } | Operation::DropConstraint { .. } => Pass::Drop,
@@ -184,15 +224,19 @@ fn pass_of(change: &TableChange) -> Pass {
     }
 }
 
-/// ALTER TABLE takes any relation; of a view only names and the owner can be changed.
+/// ALTER TABLE takes any relation; of a view only names, options and the owner can be changed.
 fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Result<(), SqlError> {
     let (asked, name) = (kind.to_string().to_lowercase(), &table.name);
     if kind != ObjectType::Table && asked != table.kind() {
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a {asked}")));
     }
     let fits_views = |change: &TableChange| {
-        use Operation::{OwnerTo, RenameColumn, RenameTable};
-        matches!(change, TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. }))
+        use Operation::{OwnerTo, RenameColumn, RenameTable, SetOptionsParens};
+        matches!(
+            change,
+            TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
+                | TableChange::ResetOptions(_)
+        )
     };
     if table.view.is_none() || changes.iter().all(fits_views) {
         return Ok(());

@@ -45,20 +45,27 @@ impl Session {
         values: BTreeMap<u32, Expr>,
     ) -> Result<Arc<Table>, SqlError> {
         descriptor.columns.iter_mut().for_each(|column| column.missing = None);
-        let (new, running) = (self.put_emptied(descriptor).await?, self.running(Arc::from([])));
+        let (new, running) = (
+            self.put_emptied(descriptor).await?,
+            Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) },
+        );
         let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
         let (mut primary, mut pages) = (Filling::new(&new.primary), Pages::new(&running, old, &old.primary));
         let mut secondary: Vec<_> = new.indexes.iter().map(Filling::new).collect();
-        while let Some(rows) = pages.next_rows().await? {
-            for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
-                rules.admit(&mut row, running.functions()).map_err(|error| of_existing_row(error, &new))?;
-                let entry = Entry { key: row_key(&new, &row)?, value: row_value(&new, &row), is_exclusive: true };
-                primary.put(&running, Some(entry)).await?;
-                for filling in &mut secondary {
-                    filling.put(&running, index_entry(&new, filling.index, &row)?).await?;
+        let written = Box::pin(async {
+            while let Some(rows) = pages.next_rows().await? {
+                for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
+                    rules.admit(&running, None, &mut row).await.map_err(|error| of_existing_row(error, &new))?;
+                    let entry = Entry { key: row_key(&new, &row)?, value: row_value(&new, &row), is_exclusive: true };
+                    primary.put(&running, Some(entry)).await?;
+                    for filling in &mut secondary {
+                        filling.put(&running, index_entry(&new, filling.index, &row)?).await?;
+                    }
                 }
             }
-        }
+            Ok(())
+        });
+        self.serve_alteration(&running, new.id, written).await?;
         for filling in std::iter::once(primary).chain(secondary) {
             filling.finish(&running, &new).await?;
             self.verify_exclusion(&new, filling.index).await?;

@@ -62,7 +62,7 @@ impl Session {
 
     /// That of a new table or view, which has nothing yet.
     pub(super) async fn blank_table(&self, schema_id: u32, name: String) -> Result<TableDescriptor, SqlError> {
-        let (id, owner) = (self.shared.manager.allocate_id().await?, self.view().user.clone());
+        let (id, owner) = (self.shared.manager.allocate_id().await?, self.view().user().id);
         let primary =
             IndexDescriptor { index_id: FIRST_INDEX_ID, unique: true, constraint: true, ..Default::default() };
         Ok(TableDescriptor { id, schema_id, name, owner, next_column_id: 1, primary, ..Default::default() })
@@ -96,6 +96,7 @@ impl TableBuilder<'_> {
         if self.table.column(name).is_some() {
             return Err(SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
         }
+        super::user_type::require_usage(&self.context.catalog, &self.context.session, ty)?;
         if is_pseudo_type(ty.base) {
             let message = format!("column \"{name}\" has pseudo-type {}", ty.base);
             return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));

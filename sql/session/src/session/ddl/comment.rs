@@ -2,7 +2,8 @@
 
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{
-    DatabaseDescriptor, Descriptor, RelationRef, SchemaDescriptor, SequenceDescriptor, Table, TablePart,
+    DatabaseDescriptor, Descriptor, ExtensionDescriptor, PLPGSQL, RelationRef, RoutineDescriptor, SchemaDescriptor,
+    SequenceDescriptor, Table, TablePart,
 };
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
@@ -41,6 +42,22 @@ impl Session {
                 .await?;
             }
             CommentTarget::Type(name, is_domain) => self.comment_on_type(name, *is_domain, comment).await?,
+            CommentTarget::Role(name) => self.comment_on_role(name, comment).await?,
+            CommentTarget::Routine(name) => {
+                let routine = self.routine_to_change(name).await?;
+                self.put_descriptor(Descriptor::Routine(RoutineDescriptor { comment, ..routine })).await?;
+            }
+            // Dumps say again what it says.
+            CommentTarget::Extension(name)
+                if normalize(name) == PLPGSQL.0.name && comment.as_deref() == Some(PLPGSQL.0.comment) => {}
+            CommentTarget::Extension(name) => {
+                let extension = self.extension_to_change(name).await?;
+                self.put_descriptor(Descriptor::Extension(ExtensionDescriptor { comment, ..extension })).await?;
+            }
+            CommentTarget::Part(part) => {
+                let (table, part) = self.part_to_change(part).await?;
+                self.comment_on_part(table.id, comment, |_| Ok(part)).await?;
+            }
             CommentTarget::Schema(name) => {
                 let schema = self.schema_to_change(name).await?;
                 self.put_descriptor(Descriptor::Schema(SchemaDescriptor { comment, ..schema })).await?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::{Descriptor, OnCommit, Table, TableDescriptor};
+use sql_context::settings::boolean;
 use sql_error::{SqlError, code};
 use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
@@ -22,7 +23,7 @@ impl Session {
         new: &NewRelation,
         elements: &[TableElement],
     ) -> Result<Outcome, SqlError> {
-        if let Some(blank) = self.begin_relation(new, new.is_temporary).await? {
+        if let Some(blank) = self.begin_relation(new, new.is_temporary, false).await? {
             let mut builder = self.builder(&blank, statement);
             builder.add_elements(elements).await?;
             self.put_new_table(builder).await?;
@@ -38,7 +39,9 @@ impl Session {
         query: &ast::Query,
         params: Option<&Arc<[Datum]>>,
     ) -> Result<Outcome, SqlError> {
-        let Some(blank) = self.begin_relation(new, new.is_temporary).await? else { return done("CREATE TABLE AS") };
+        let Some(blank) = self.begin_relation(new, new.is_temporary, false).await? else {
+            return done("CREATE TABLE AS");
+        };
         let given: Vec<_> = params.iter().flat_map(|params| params.iter()).map(Datum::natural_type).collect();
         let planned = self.plan(&statement.inner(ast::Statement::Query(Box::new(query.clone()))), &given).await?;
         self.use_tables(&planned.tables).await?;
@@ -51,8 +54,10 @@ impl Session {
         let table = self.put_new_table(builder).await?;
         let Some(params) = params else { return done("CREATE TABLE AS") };
         let running = self.running_plan(&planned, params);
+        let tables = [&planned.tables[..], &[table.id]].concat();
         let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
-        done(format!("SELECT {}", planned.with.modify(running, &insert).await?.rows))
+        let (routines, inserted) = (running.routines.clone(), Box::pin(planned.with.modify(running, &insert)));
+        done(format!("SELECT {}", self.serve(routines, &tables, inserted).await?.rows))
     }
 
     /// The descriptor, with nothing in it yet, of a table or a view that is to be made; none if it exists and may.
@@ -60,8 +65,9 @@ impl Session {
         &mut self,
         new: &NewRelation,
         is_temporary: bool,
+        is_view: bool,
     ) -> Result<Option<TableDescriptor>, SqlError> {
-        let options = storage_parameters(&new.options)?;
+        let options = relation_options(&new.options, is_view)?;
         let (schema_id, name) = self.place_relation(&new.name, is_temporary).await?;
         let (_, catalog, _) = self.ddl();
         if new.on_commit.is_some() && !catalog.is_temporary(schema_id) {
@@ -142,11 +148,11 @@ const PARAMETERS: [&str; 8] = [
     "vacuum_",
 ];
 
-/// Storage parameters as they are kept: without effect, but shown.
+/// The options of a plain view, or else storage parameters, as they are kept. The latter are without effect, but shown.
 ///
 /// # Errors
 /// 22023 for those that PostgreSQL does not have either.
-pub(super) fn storage_parameters(options: &[SqlOption]) -> Result<Vec<(String, String)>, SqlError> {
+pub(super) fn relation_options(options: &[SqlOption], is_view: bool) -> Result<Vec<(String, String)>, SqlError> {
     let kept = options.iter().map(|option| {
         let (name, value) = match option {
             SqlOption::KeyValue { key, value } => (key.value.to_lowercase(), value.to_string()),
@@ -154,7 +160,13 @@ pub(super) fn storage_parameters(options: &[SqlOption]) -> Result<Vec<(String, S
             SqlOption::TableSpace(space) => return check_tablespace(&space.name).map(|()| None),
             other => return Err(SqlError::unsupported(other)),
         };
-        if PARAMETERS.iter().any(|known| name.starts_with(known)) {
+        if is_view && matches!(&*name, "security_invoker" | "security_barrier") {
+            return boolean(&name, value.trim_matches('\'')).map(|is_on| Some((name, is_on.to_string())));
+        }
+        if is_view && name == "check_option" {
+            return Err(SqlError::unsupported("the option check_option of a view"));
+        }
+        if !is_view && PARAMETERS.iter().any(|known| name.starts_with(known)) {
             return Ok(Some((name, value)));
         }
         Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("unrecognized parameter \"{name}\"")))

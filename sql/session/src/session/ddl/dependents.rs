@@ -1,19 +1,21 @@
-//! What cannot stay when a table, a view, a column, an index or a sequence goes: it is refused then, or dropped too by CASCADE.
+//! What cannot stay when a table, a view, a column, an index, a sequence or a routine goes: it is refused then, or dropped too by CASCADE.
 
 use sql_bind::Binder;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Catalog, ColumnDescriptor, ForeignKeyDescriptor, Table};
+use sql_catalog::{
+    Catalog, ColumnDescriptor, Descriptor, ForeignKeyDescriptor, RoutineType, Table, TablePart, ViewDefinition,
+};
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code};
 use sql_execute::dml::rules::default_of;
 
-use super::kept::functions;
+use super::kept::{calls_routine, functions};
 use crate::session::Session;
 
 /// Something that depends on what is dropped.
 pub(super) struct Dependent {
-    /// The OID of the view or the table that it is, or is a part of.
-    pub table: u32,
+    /// The OID of the view, the table, the routine or the domain that it is, or is a part of.
+    pub object: u32,
     part: Part,
     /// What it is, and what it depends on, in words.
     words: [String; 2],
@@ -22,24 +24,122 @@ pub(super) struct Dependent {
 #[derive(PartialEq)]
 enum Part {
     Whole,
-    /// By OID.
-    ForeignKey(u32),
-    /// Of the column of this ID.
+    /// A foreign key or a check, by OID.
+    Constraint(u32),
+    /// Of the column of this ID; 0 in a domain.
     Default(u32),
+    /// A generated column, or one of an index, by ID.
+    Column(u32),
+    /// A trigger or a policy.
+    Named(TablePart),
 }
 
-/// The views that read a relation, or its column of this ID.
-pub(super) fn views(catalog: &Catalog, table: &Table, column_id: Option<u32>, on: &str) -> Vec<Dependent> {
-    let uses = |view: &&std::sync::Arc<Table>| {
-        let read = view.view.as_ref().and_then(|definition| definition.dependency_on(table.id));
-        column_id.is_none_or(|id| read.is_some_and(|read| read.columns.contains(&id)))
+impl Dependent {
+    /// A view, a trigger or a policy.
+    fn of_part(table: &Table, part: TablePart, on: &str) -> Dependent {
+        let trigger = table
+            .triggers
+            .iter()
+            .find(|trigger| part == TablePart::Trigger(trigger.id))
+            .map(|trigger| format!("trigger {} on ", trigger.name));
+        let policy = table.row_security.policies.iter().find(|policy| part == TablePart::Policy(policy.id));
+        let within = trigger.or_else(|| policy.map(|policy| format!("policy {} on ", policy.name))).unwrap_or_default();
+        let part = if part == TablePart::Whole { Part::Whole } else { Part::Named(part) };
+        Dependent { object: table.id, part, words: [format!("{within}{} {}", table.kind(), table.name), on.to_owned()] }
+    }
+}
+
+/// The views, and the triggers and policies with a condition, that are such.
+fn definitions(catalog: &Catalog, on: &str, is_such: impl Fn(&Table, &ViewDefinition) -> bool) -> Vec<Dependent> {
+    let mut all = Vec::new();
+    for table in catalog.tables() {
+        all.extend(
+            table
+                .definitions()
+                .filter(|(_, definition)| is_such(table, definition))
+                .map(|(part, _)| Dependent::of_part(table, part, on)),
+        );
+    }
+    all.dedup_by(|one, other| (one.object, &one.part) == (other.object, &other.part));
+    all
+}
+
+/// The views, triggers and policies that read a relation, or its column of this ID.
+pub(super) fn readers(catalog: &Catalog, table: &Table, column_id: Option<u32>, on: &str) -> Vec<Dependent> {
+    let mut all = definitions(catalog, on, |_, definition| {
+        definition.dependency_on(table.id).is_some_and(|read| column_id.is_none_or(|id| read.columns.contains(&id)))
+    });
+    let fired = table.triggers.iter().filter(|trigger| column_id.is_some_and(|id| trigger.columns.contains(&id)));
+    all.extend(fired.map(|trigger| Dependent::of_part(table, TablePart::Trigger(trigger.id), on)));
+    all
+}
+
+/// What calls the routine of this OID, or a function of the extension.
+fn of_function(context: &Context, id: u32, on: &str) -> Vec<Dependent> {
+    let (catalog, is_named) = (&context.catalog, |text: &String| context.functions_in(text).any(|(own, ..)| own == id));
+    let mut all = definitions(catalog, on, |_, definition| definition.routines.contains(&id));
+    for table in catalog.tables_of(context.session.database_id) {
+        let fired = table.triggers.iter().filter(|trigger| trigger.function == id);
+        all.extend(fired.map(|trigger| Dependent::of_part(table, TablePart::Trigger(trigger.id), on)));
+        let calls = |text: &String| {
+            is_named(text) && (catalog.routine(id).is_none() || calls_routine(table, text, id, context))
+        };
+        let mut add = |part, what: String| {
+            all.push(Dependent {
+                object: table.id,
+                part,
+                words: [format!("{what} table {}", table.name), on.to_owned()],
+            })
+        };
+        for column in &table.columns {
+            column
+                .default
+                .iter()
+                .filter(|text| calls(text))
+                .for_each(|_| add(Part::Default(column.id), format!("default value for column {} of", column.name)));
+            column
+                .generated
+                .iter()
+                .filter(|text| calls(text))
+                .for_each(|_| add(Part::Column(column.id), format!("column {} of", column.label())));
+        }
+        table
+            .checks
+            .iter()
+            .filter(|check| calls(&check.expression))
+            .for_each(|check| add(Part::Constraint(check.id), format!("constraint {} on", check.name)));
+    }
+    for (ty, domain) in catalog.types().filter_map(|ty| Some((ty, ty.domain()?))) {
+        let checks =
+            domain.checks.iter().filter(|check| is_named(&check.expression)).map(|check| Part::Constraint(check.id));
+        let parts = checks.chain(domain.default.iter().filter(|text| is_named(text)).map(|_| Part::Default(0)));
+        all.extend(parts.map(|part| Dependent {
+            object: ty.id,
+            part,
+            words: [format!("type {}", ty.name), on.to_owned()],
+        }));
+    }
+    all
+}
+
+/// Refuses to give a routine another name, if something keeps the one that it has.
+pub(super) fn refuse_if_called_by_name(context: &Context, id: u32) -> Result<(), SqlError> {
+    let fires = |one: &Dependent| {
+        let triggers = context.catalog.table(one.object).into_iter().flat_map(|table| &table.triggers);
+        triggers
+            .filter(|trigger| trigger.function == id)
+            .any(|trigger| one.part == Part::Named(TablePart::Trigger(trigger.id)))
     };
-    let words = |view: &Table| [format!("{} {}", view.kind(), view.name), on.to_owned()];
-    catalog
-        .views_on(table.id)
-        .filter(uses)
-        .map(|view| Dependent { table: view.id, part: Part::Whole, words: words(view) })
-        .collect()
+    of_function(context, id, "")
+        .into_iter()
+        .find(|one| !fires(one))
+        .map_or(Ok(()), |one| Err(cannot_follow("renaming a routine", &one)))
+}
+
+fn cannot_follow(what: &str, dependent: &Dependent) -> SqlError {
+    SqlError::unsupported(format!("{what} that another object depends on"))
+        .detail(format!("The {} depends on it.", dependent.words[0]))
+        .hint("Drop that, and create it again afterwards.")
 }
 
 /// Such foreign keys as refer to a table.
@@ -50,8 +150,8 @@ pub(super) fn foreign_keys(
     is_such: impl Fn(&ForeignKeyDescriptor) -> bool,
 ) -> Vec<Dependent> {
     let dependent = |(of, key): (&std::sync::Arc<Table>, &ForeignKeyDescriptor)| Dependent {
-        table: of.id,
-        part: Part::ForeignKey(key.id),
+        object: of.id,
+        part: Part::Constraint(key.id),
         words: [format!("constraint {} on table {}", key.name, of.name), on.to_owned()],
     };
     catalog.references_to(table.id).filter(|(_, key)| is_such(key)).map(dependent).collect()
@@ -76,13 +176,13 @@ pub(super) fn of_sequence(context: &Context, id: u32) -> Vec<Dependent> {
     // In other databases the names stand for other sequences.
     for table in context.catalog.tables_of(context.session.database_id) {
         let mut add = |part, what| {
-            all.push(Dependent { table: table.id, part, words: [what, format!("sequence {}", sequence.name)] })
+            all.push(Dependent { object: table.id, part, words: [what, format!("sequence {}", sequence.name)] })
         };
         for column in table.columns.iter().filter(draws) {
             add(Part::Default(column.id), format!("default value for column {} of table {}", column.name, table.name));
         }
         if let Some(view) = table.view.as_ref().filter(|view| spells(&view.query)) {
-            let mut binder = Binder::new(functions(context), "", &[]);
+            let mut binder = Binder::new(functions(context), "", &[]).unchecked();
             if with_room(KEPT_LEVELS_MAX, || binder.view_query(table.id, view).is_ok())
                 && binder.sequences.contains(&id)
             {
@@ -93,13 +193,34 @@ pub(super) fn of_sequence(context: &Context, id: u32) -> Vec<Dependent> {
     all
 }
 
-/// All else that depends on a whole table or view, or on a sequence that goes with it.
-pub(super) fn of_relation(context: &Context, table: &Table) -> Vec<Dependent> {
-    let (catalog, on) = (&context.catalog, format!("{} {}", table.kind(), table.name));
+/// What an object is, in words.
+pub(super) fn describe(context: &Context, id: u32) -> String {
+    match (context.catalog.routine(id), context.catalog.descriptor(id)) {
+        (Some(routine), _) => format!("{} {}", routine.kind(), context.routine_signature(routine)),
+        (_, object) => object
+            .as_ref()
+            .and_then(Descriptor::securable)
+            .map(|object| format!("{} {}", object.word, object.name))
+            .unwrap_or_default(),
+    }
+}
+
+/// All else that depends on a relation, on a sequence that goes with it, on a routine or on an extension.
+pub(super) fn of_object(context: &Context, id: u32) -> Vec<Dependent> {
+    let (catalog, on) = (&context.catalog, describe(context, id));
+    let Some(table) = catalog.table(id) else {
+        return if catalog.sequence(id).is_some() { of_sequence(context, id) } else { of_function(context, id, &on) };
+    };
     let mut all = foreign_keys(catalog, table, &on, |_| true);
-    all.extend(views(catalog, table, None, &on));
-    all.extend(catalog.owned_sequences(table.id, None).flat_map(|owned| of_sequence(context, owned.id)));
-    all.retain(|dependent| dependent.table != table.id);
+    all.extend(readers(catalog, table, None, &on));
+    all.extend(catalog.owned_sequences(id, None).flat_map(|owned| of_sequence(context, owned.id)));
+    let routines = catalog.routines().filter(|routine| routine.types().any(|ty| ty == RoutineType::Row(id)));
+    all.extend(routines.map(|routine| Dependent {
+        object: routine.id,
+        part: Part::Whole,
+        words: [describe(context, routine.id), on.clone()],
+    }));
+    all.retain(|dependent| dependent.object != id);
     all
 }
 
@@ -107,7 +228,7 @@ pub(super) fn of_relation(context: &Context, table: &Table) -> Vec<Dependent> {
 pub(super) fn of_counter(context: &Context, table: &Table, column: &ColumnDescriptor) -> Vec<Dependent> {
     let all =
         context.catalog.owned_sequences(table.id, Some(column.id)).flat_map(|owned| of_sequence(context, owned.id));
-    all.filter(|dependent| (dependent.table, &dependent.part) != (table.id, &Part::Default(column.id))).collect()
+    all.filter(|dependent| (dependent.object, &dependent.part) != (table.id, &Part::Default(column.id))).collect()
 }
 
 /// 2BP01 for dropping `what`, with what depends on it.
@@ -136,29 +257,36 @@ impl Session {
         }
         for dependent in all {
             if dependent.part == Part::Whole {
-                self.drop_with_dependents(dependent.table).await?;
+                self.drop_with_dependents(dependent.object).await?;
             }
             self.drop_part(&dependent).await?;
         }
         Ok(())
     }
 
-    /// Drops a table or a view, if it is still there, with all that depends on it.
+    /// Drops a relation, a routine or an extension, if it is still there, with all that depends on it.
     pub(super) async fn drop_with_dependents(&mut self, id: u32) -> Result<(), SqlError> {
         let mut todo = vec![id];
         while let Some(id) = todo.pop() {
-            if self.table_by_id(id).is_none() {
+            if self.descriptor_to_change(id).await?.is_none() {
                 continue;
             }
-            let (table, context) = (self.table_to_change_by_id(id).await?, self.context());
-            for dependent in of_relation(&context, &table) {
-                todo.extend((dependent.part == Part::Whole).then_some(dependent.table));
+            let context = self.context();
+            for dependent in of_object(&context, id) {
+                todo.extend((dependent.part == Part::Whole).then_some(dependent.object));
                 self.drop_part(&dependent).await?;
             }
             for sequence in context.catalog.owned_sequences(id, None) {
                 self.delete_descriptor(sequence.id).await?;
             }
-            for index in table.all_indexes().filter(|_| !table.is_plain_view()) {
+            for index in context
+                .catalog
+                .table(id)
+                .into_iter()
+                .filter(|table| !table.is_plain_view())
+                .flat_map(|table| table.all_indexes())
+                .collect::<Vec<_>>()
+            {
                 self.mark_stale(id, index.index_id);
             }
             self.delete_descriptor(id).await?;
@@ -166,28 +294,39 @@ impl Session {
         Ok(())
     }
 
-    async fn drop_part(&mut self, dependent: &Dependent) -> Result<(), SqlError> {
-        if dependent.part == Part::Whole || self.table_by_id(dependent.table).is_none() {
+    async fn drop_part(&mut self, Dependent { object, part, .. }: &Dependent) -> Result<(), SqlError> {
+        if let Some(domain) = self.catalog().type_by_id(*object) {
+            return self
+                .drop_from_domain(domain.pg_type(), if let Part::Constraint(id) = part { Some(*id) } else { None })
+                .await;
+        }
+        if *part == Part::Whole || self.table_by_id(*object).is_none() {
             return Ok(());
         }
-        let mut table = self.table_to_change_by_id(dependent.table).await?.descriptor().clone();
-        table.foreign_keys.retain(|key| dependent.part != Part::ForeignKey(key.id));
-        for column in table.columns.iter_mut().filter(|column| dependent.part == Part::Default(column.id)) {
-            (column.sequence_id, column.default, column.identity) = (None, None, None);
+        let table = self.locked_table(*object).await?;
+        let mut descriptor = table.descriptor().clone();
+        match part {
+            Part::Column(id) => return Box::pin(self.drop_column(table, *id, true)).await.map(drop),
+            Part::Named(named) => descriptor.remove_part(*named),
+            Part::Constraint(id) => {
+                descriptor.foreign_keys.retain(|key| key.id != *id);
+                descriptor.checks.retain(|check| check.id != *id);
+            }
+            _ => {
+                for column in descriptor.columns.iter_mut().filter(|column| *part == Part::Default(column.id)) {
+                    (column.sequence_id, column.default, column.identity) = (None, None, None);
+                }
+            }
         }
-        self.put_table(table).await.map(drop)
+        self.put_table(descriptor).await.map(drop)
     }
 
-    /// Refuses to do something to a relation, or to its column of this ID, that a view depends on.
-    pub(super) fn refuse_under_views(
-        &mut self,
-        table: &Table,
-        column_id: Option<u32>,
-        what: &str,
-    ) -> Result<(), SqlError> {
-        let Some(view) = views(&self.context().catalog, table, column_id, "").pop() else { return Ok(()) };
-        Err(SqlError::unsupported(format!("{what} that a view depends on"))
-            .detail(format!("The {} depends on it.", view.words[0]))
-            .hint("Drop the view, and create it again afterwards."))
+    /// Refuses to do something to a relation, or to its column of this ID, that a view, a trigger or a policy reads. Without a column,
+    /// the table's own triggers and policies do not count.
+    pub(super) fn refuse_if_read(&mut self, table: &Table, column_id: Option<u32>, what: &str) -> Result<(), SqlError> {
+        let all = readers(&self.catalog(), table, column_id, "");
+        all.iter()
+            .find(|one| column_id.is_some() || one.object != table.id)
+            .map_or(Ok(()), |one| Err(cannot_follow(what, one)))
     }
 }

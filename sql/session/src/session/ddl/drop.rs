@@ -1,10 +1,11 @@
 //! DROP.
 
 use sql_bind::name_parts;
-use sql_catalog::{CatalogPart, RelationRef};
+use sql_catalog::{CatalogPart, Descriptor, RelationRef, RoleDescriptor};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, ObjectName, ObjectType};
 
+use super::ownership::objects_in;
 use super::{dependents, resolve};
 use crate::session::{Outcome, Session, done};
 
@@ -42,7 +43,7 @@ impl Session {
                 self.notice(format!("{message}, skipping"));
             }
         }
-        self.drop_tables(&tables, *cascade).await?;
+        self.drop_objects_by_id(&tables, *cascade).await?;
         done(format!("DROP {object_type}"))
     }
 
@@ -60,27 +61,37 @@ impl Session {
         let (found, kind) = (self.find(name).await?, kind.to_string().to_lowercase());
         match found {
             None => Ok(None),
-            Some(RelationRef::Table(id)) if self.table_by_id(id).is_some_and(|table| table.kind() == kind) => {
-                self.table_to_change_by_id(id).await.map(|_| Some(id))
+            Some(RelationRef::Table(id))
+                if let Some(table) = self.table_by_id(id).filter(|table| table.kind() == kind) =>
+            {
+                self.require_to_drop(table.securable(), table.schema_id)?;
+                let table = self.locked_table(id).await?;
+                self.require_to_drop(table.securable(), table.schema_id).map(|()| Some(id))
             }
             Some(_) => Err(wrong_kind(name, &kind)),
         }
     }
 
-    /// Drops locked tables or views, which may depend on each other.
-    async fn drop_tables(&mut self, ids: &[u32], cascade: bool) -> Result<(), SqlError> {
+    /// Drops objects of any kind that schemas hold, and schemas. They may depend on each other.
+    pub(super) async fn drop_objects_by_id(&mut self, ids: &[u32], cascade: bool) -> Result<(), SqlError> {
         let context = self.context();
-        let tables: Vec<_> = ids.iter().filter_map(|id| context.catalog.table(*id)).collect();
-        let all = tables.iter().flat_map(|table| dependents::of_relation(&context, table));
-        let others = all.filter(|dependent| !ids.contains(&dependent.table)).collect();
-        let what = if let [only] = tables[..] {
-            format!("{} {}", only.kind(), only.name)
-        } else {
-            "desired object(s)".to_owned()
-        };
+        let (schemas, rest): (Vec<u32>, Vec<u32>) =
+            ids.iter().partition(|id| context.catalog.schema_by_id(**id).is_some());
+        let (types, rest): (Vec<u32>, Vec<u32>) =
+            rest.iter().partition(|id| context.catalog.type_by_id(**id).is_some());
+        let all = rest.iter().flat_map(|id| dependents::of_object(&context, *id));
+        let others = all.filter(|dependent| !ids.contains(&dependent.object)).collect();
+        let what =
+            if let [only] = ids { dependents::describe(&context, *only) } else { "desired object(s)".to_owned() };
         self.drop_dependents(&what, others, cascade).await?;
-        for id in ids {
-            self.drop_with_dependents(*id).await?;
+        for id in rest {
+            self.drop_with_dependents(id).await?;
+        }
+        if !types.is_empty() {
+            self.drop_types_if(types.into_iter().collect(), cascade).await?;
+        }
+        for id in schemas {
+            self.drop_schema_if(id, cascade).await?;
         }
         Ok(())
     }
@@ -110,10 +121,11 @@ impl Session {
             Some(_) => return Err(wrong_kind(name, "sequence")),
         };
         self.begin_ddl().await?;
-        let users = dependents::of_sequence(&self.context(), id);
-        self.drop_dependents(&format!("sequence {name}"), users, cascade).await?;
-        self.delete_descriptor(id).await?;
-        Ok(true)
+        self.catalog()
+            .sequence(id)
+            .iter()
+            .try_for_each(|sequence| self.require_to_drop(sequence.securable(), sequence.schema_id))?;
+        self.drop_objects_by_id(&[id], cascade).await.map(|()| true)
     }
 
     async fn drop_schema(&mut self, name: &ObjectName, cascade: bool) -> Result<bool, SqlError> {
@@ -121,68 +133,53 @@ impl Session {
         let (_, catalog, view) = self.ddl();
         let name = name_parts(name)?.pop().unwrap_or_default();
         let Some(schema) = catalog.schema(view.database_id, &name).cloned() else { return Ok(false) };
-        let is_empty =
-            catalog.relations_in(schema.id).next().is_none() && catalog.types().all(|ty| ty.schema_id != schema.id);
-        if !(cascade || is_empty) {
-            return Err(SqlError::new(
-                code::DEPENDENT_OBJECTS_STILL_EXIST,
-                format!("cannot drop schema {name} because other objects depend on it"),
-            )
-            .hint("Use DROP ... CASCADE to drop the dependent objects too."));
-        }
-        self.drop_schema_with_contents(schema.id).await.map(|()| true)
+        self.roles().require_ownership(schema.securable())?;
+        self.drop_schema_if(schema.id, cascade).await.map(|()| true)
     }
 
-    /// REQUIRES: `begin_ddl`.
-    pub(super) async fn drop_schema_with_contents(&mut self, schema_id: u32) -> Result<(), SqlError> {
-        let catalog = self.context().catalog;
-        let relations: Vec<RelationRef> = catalog.relations_in(schema_id).map(|(_, relation)| relation).collect();
-        for relation in &relations {
-            if let RelationRef::Sequence(id) = relation {
-                let is_outside = |table| catalog.table(table).is_some_and(|table| table.schema_id != schema_id);
-                let mut users = dependents::of_sequence(&self.context(), *id);
-                users.retain(|user| is_outside(user.table));
-                self.drop_dependents("a sequence", users, true).await?;
-            }
+    /// Drops a schema if it is empty, or with all that is in it. REQUIRES: `begin_ddl`.
+    pub(super) async fn drop_schema_if(&mut self, schema_id: u32, cascade: bool) -> Result<(), SqlError> {
+        let context = self.context();
+        let (types, rest): (Vec<u32>, Vec<u32>) =
+            context.catalog.contents_of(schema_id).partition(|id| context.catalog.type_by_id(*id).is_some());
+        if let Some(first) = rest.first().or(types.first()).filter(|_| !cascade) {
+            let [what, first] = [schema_id, *first].map(|id| dependents::describe(&context, id));
+            return Err(dependents::still_needed(&what, format!("{first} depends on {what}")));
         }
-        self.drop_relations(&relations).await?;
-        self.drop_types(catalog.types().filter(|ty| ty.schema_id == schema_id).map(|ty| ty.id).collect()).await?;
+        for id in rest {
+            self.drop_with_dependents(id).await?;
+        }
+        self.drop_types(types.into_iter().collect()).await?;
+        let mut database = self.own_database()?;
+        if database.default_privileges.extract_if(.., |entry| entry.schema_id == schema_id).count() > 0 {
+            self.put_descriptor(Descriptor::Database(database)).await?;
+        }
         self.delete_descriptor(schema_id).await
-    }
-
-    async fn drop_relations(&mut self, relations: &[RelationRef]) -> Result<(), SqlError> {
-        for relation in relations {
-            if let RelationRef::Table(id) = relation {
-                self.drop_with_dependents(*id).await?;
-            }
-        }
-        for relation in relations {
-            if let RelationRef::Sequence(id) = relation {
-                self.delete_descriptor(*id).await?;
-            }
-        }
-        Ok(())
     }
 
     async fn drop_database(&mut self, name: &ObjectName) -> Result<bool, SqlError> {
         self.begin_ddl_of(CatalogPart::Databases).await?;
-        let (_, catalog, view) = self.ddl();
-        let name = name_parts(name)?.pop().unwrap_or_default();
-        let Some(database) = catalog.database(&name).cloned() else { return Ok(false) };
-        if database.id == view.database_id {
-            return Err(SqlError::new("55006", "cannot drop the currently open database"));
+        let Ok(database) = self.database_named(&name_parts(name)?.pop().unwrap_or_default()) else { return Ok(false) };
+        self.roles().require_ownership(database.securable())?;
+        if database.id == self.activity.database_id {
+            return Err(SqlError::new(code::OBJECT_IN_USE, "cannot drop the currently open database"));
         }
         self.begin_ddl_of(CatalogPart::Database(database.id)).await?;
-        let (_, catalog, _) = self.ddl();
-        let schemas: Vec<u32> =
-            catalog.schemas().filter(|schema| schema.database_id == database.id).map(|schema| schema.id).collect();
-        for schema in schemas {
-            let relations: Vec<RelationRef> = catalog.relations_in(schema).map(|(_, relation)| relation).collect();
-            self.drop_relations(&relations).await?;
-            for ty in catalog.types().filter(|ty| ty.schema_id == schema) {
-                self.delete_descriptor(ty.id).await?;
+        // Nothing outside depends on what is in it.
+        for id in Vec::from_iter(objects_in(&self.catalog(), database.id)) {
+            if self.table_by_id(id).is_some() {
+                let table = self.locked_table(id).await?;
+                table
+                    .all_indexes()
+                    .filter(|_| !table.is_plain_view())
+                    .for_each(|index| self.mark_stale(id, index.index_id));
             }
-            self.delete_descriptor(schema).await?;
+            self.delete_descriptor(id).await?;
+        }
+        for role in self.catalog().roles().filter(|role| role.settings.iter().any(|(id, ..)| *id == database.id)) {
+            let mut role = RoleDescriptor::clone(role);
+            role.settings.retain(|(id, ..)| *id != database.id);
+            self.put_descriptor(Descriptor::Role(role)).await?;
         }
         self.delete_descriptor(database.id).await?;
         Ok(true)

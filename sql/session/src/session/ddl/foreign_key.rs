@@ -4,8 +4,10 @@
 
 use std::sync::Arc;
 
-use sql_bind::{name_parts, normalize};
-use sql_catalog::{ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table, TableDescriptor};
+use sql_bind::{find_table, name_parts, normalize};
+use sql_catalog::{
+    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, Privileges, ReferentialAction, Table, TableDescriptor,
+};
 use sql_error::{SqlError, code};
 use sql_types::{PgType, common_type};
 use sqlparser::ast::{self, Ident};
@@ -36,10 +38,16 @@ impl Session {
         key: &ast::ForeignKeyConstraint,
         not_valid: bool,
     ) -> Result<Arc<Table>, SqlError> {
-        let referenced = self.table_to_change(&name_parts(&key.foreign_table)?).await?;
+        let parts = name_parts(&key.foreign_table)?;
+        let id = self.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
+        let referenced = self
+            .locked_table_if(id, |roles, table| roles.require_on_columns(table, &[], Privileges::REFERENCES))
+            .await?;
         self.check_kinds(table, &referenced)?;
         let columns = column_ids(table, &key.columns)?;
         let (index, referenced_columns) = referenced_key(&referenced, &key.referred_columns)?;
+        let positions: Vec<usize> = referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)).collect();
+        self.roles().require_on_columns(&referenced, &positions, Privileges::REFERENCES)?;
         if columns.len() != referenced_columns.len() {
             return Err(invalid("number of referencing and referenced columns for foreign key disagree"));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{RelationRef, Table, TableDescriptor};
+use sql_catalog::{Privileges, RelationRef, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sqlparser::ast::{self, AlterIndexOperation};
@@ -27,6 +27,9 @@ impl Session {
         }
         let table = self.table_to_change(&name_parts(&create.table_name)?).await?;
         let (_, catalog, _) = self.ddl();
+        if let Some(schema) = catalog.schema_by_id(table.schema_id).filter(|schema| !catalog.is_temporary(schema.id)) {
+            self.roles().require(schema.securable(), Privileges::CREATE)?;
+        }
         let name = match &create.name {
             Some(name) => name_parts(name)?.pop(),
             None => None,

@@ -1,14 +1,16 @@
 //! The expressions over a row that a table keeps as text: checks, generated columns, and those of indexes.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use sql_bind::tree;
-use sql_bind::{Binder, normalize};
+use sql_bind::{Binder, Clause, normalize};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Table, TableDescriptor};
+use sql_catalog::{Table, TableDescriptor, TablePart};
 use sql_error::SqlError;
+use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_functions::FunctionContext;
 use sql_parser::{Statement, StatementKind, TableStatement, check_kept, parse_expression, string_literals};
 use sql_types::{PgType, parse_text};
@@ -114,11 +116,37 @@ pub(super) fn renamed(
     Ok(new)
 }
 
-fn bind(table: &TableDescriptor, text: &str, context: &Context) -> Result<tree::Expr, SqlError> {
+/// Whether an expression of a table calls the routine of this OID, and not only another of its name.
+pub(super) fn calls_routine(table: &TableDescriptor, text: &str, id: u32, context: &Context) -> bool {
+    bind(table, text, context).ok().is_none_or(|(_, routines)| routines.contains(&id))
+}
+
+/// Binds the conditions of the triggers and policies of a table, so that one shows now that no longer can be.
+pub(super) fn verify_conditions(table: &Arc<Table>, context: &Context) -> Result<(), SqlError> {
+    for (part, condition) in table.definitions().filter(|(part, _)| *part != TablePart::Whole) {
+        let mut binder = Binder::new(functions(context), "", &[]).unchecked();
+        let (one, other) = (binder.row_of(table), binder.row_of(table));
+        let rows = if matches!(part, TablePart::Policy(_)) {
+            &[(&*table.name, &one[..])][..]
+        } else {
+            &[("old", &one[..]), ("new", &other[..])]
+        };
+        with_room(KEPT_LEVELS_MAX, || binder.kept_condition(table, condition, rows, Clause::Row("POLICY")).map(drop))
+            .map_err(|error| {
+            SqlError::unsupported("a change that a policy or a trigger cannot follow")
+                .detail(format!("It would fail with: {}.", error.message))
+                .hint("Drop that, and create it again afterwards.")
+        })?;
+    }
+    Ok(())
+}
+
+/// An expression of a table, and the OIDs of the routines that it calls.
+fn bind(table: &TableDescriptor, text: &str, context: &Context) -> Result<(tree::Expr, BTreeSet<u32>), SqlError> {
     let session = &*context.session.in_default_style();
-    let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]);
+    let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]).unchecked();
     binder.add_table(&bare_draft(table), &table.name)?;
-    binder.bind(&parse_expression(text)?)
+    Ok((binder.bind(&parse_expression(text)?)?, binder.routines))
 }
 
 /// Visits an expression and all that it is made of.

@@ -11,6 +11,7 @@
 use std::time::Duration;
 
 use sql_bind::{find_table, name_parts};
+use sql_catalog::Privileges;
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Lock, LockTableMode};
 
@@ -27,9 +28,16 @@ impl Session {
         let is_weak = matches!(lock.lock_mode, Some(AccessShare | RowShare | RowExclusive));
         for target in &lock.tables {
             let parts = name_parts(&target.name)?;
+            let table = self.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+            let letters = match lock.lock_mode {
+                Some(AccessShare) => "r",
+                Some(RowExclusive) => "awdD",
+                _ => "wdD",
+            };
+            self.roles().require(table.securable(), Privileges::of_letters(letters))?;
             match (is_weak, lock.nowait) {
                 (true, nowait) => self.lock_weakly(&parts, nowait).await?,
-                (false, false) => self.table_to_change(&parts).await.map(|_| ())?,
+                (false, false) => self.locked_table(table.id).await.map(|_| ())?,
                 (false, true) => match self.try_lock_strongly(&parts).await {
                     Err(error) if error.code == code::LOCK_NOT_AVAILABLE => return Err(not_available(&parts)),
                     locked => locked?,

@@ -1,11 +1,10 @@
 //! CREATE and ALTER of schemas and databases.
 
 use sql_bind::{name_parts, normalize};
-use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, SchemaDescriptor};
+use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, Privileges, SchemaDescriptor};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, SchemaName};
 
-use super::role_named;
 use crate::session::utility::setting_text;
 use crate::session::{Outcome, Session, done};
 
@@ -16,15 +15,15 @@ impl Session {
         };
         let (name, owner) = match schema_name {
             SchemaName::Simple(name) => (name_parts(name)?.pop().unwrap_or_default(), None),
-            SchemaName::NamedAuthorization(name, owner) => {
-                (name_parts(name)?.pop().unwrap_or_default(), Some(role_named(owner)?))
-            }
-            SchemaName::UnnamedAuthorization(owner) => (normalize(owner), Some(role_named(owner)?)),
+            SchemaName::NamedAuthorization(name, owner) => (name_parts(name)?.pop().unwrap_or_default(), Some(owner)),
+            SchemaName::UnnamedAuthorization(owner) => (normalize(owner), Some(owner)),
         };
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
+        let owner = owner.map_or(Ok(view.user().id), |owner| self.own_role(&ast::Owner::Ident(owner.clone())))?;
+        self.require_on_database(Privileges::CREATE)?;
         if name.starts_with("pg_") || name == "information_schema" {
-            return Err(SqlError::new("42939", format!("unacceptable schema name \"{name}\""))
+            return Err(SqlError::new(code::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
                 .detail("The prefix \"pg_\" is reserved for system schemas."));
         }
         if catalog.schema(view.database_id, &name).is_some() {
@@ -35,23 +34,26 @@ impl Session {
             return Err(SqlError::new(code::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists")));
         }
         let id = self.shared.manager.allocate_id().await?;
-        let owner = owner.unwrap_or_else(|| view.user.clone());
-        let schema = SchemaDescriptor { id, database_id: view.database_id, name, owner, comment: None };
-        self.put_descriptor(Descriptor::Schema(schema)).await?;
+        self.put_descriptor(Descriptor::Schema(SchemaDescriptor::new(id, view.database_id, &name, owner))).await?;
         done("CREATE SCHEMA")
     }
 
-    /// The schema of a name, for a statement that is about to change it.
-    pub(super) async fn schema_to_change(&mut self, name: &ast::Ident) -> Result<SchemaDescriptor, SqlError> {
-        self.begin_ddl().await?;
-        let ((_, catalog, view), name) = (self.ddl(), normalize(name));
-        match catalog.schema(view.database_id, &name) {
+    /// A copy of the schema of a name.
+    pub(super) fn schema_named(&self, name: &str) -> Result<SchemaDescriptor, SqlError> {
+        match self.catalog().schema(self.activity.database_id, name) {
             Some(schema) => Ok(SchemaDescriptor::clone(schema)),
-            None if matches!(&*name, "pg_catalog" | "information_schema") => {
+            None if matches!(name, "pg_catalog" | "information_schema") => {
                 Err(SqlError::unsupported("changing a system schema"))
             }
             None => Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"))),
         }
+    }
+
+    /// The same for its owner to change it.
+    pub(super) async fn schema_to_change(&mut self, name: &ast::Ident) -> Result<SchemaDescriptor, SqlError> {
+        self.begin_ddl().await?;
+        let schema = self.schema_named(&normalize(name))?;
+        self.roles().require_ownership(schema.securable()).map(|()| schema)
     }
 
     pub(super) async fn set_schema_owner(
@@ -59,22 +61,34 @@ impl Session {
         name: &ast::Ident,
         owner: &ast::Owner,
     ) -> Result<Outcome, SqlError> {
-        let (schema, owner) = (self.schema_to_change(name).await?, self.new_owner(owner)?);
-        self.put_descriptor(Descriptor::Schema(SchemaDescriptor { owner, ..schema })).await?;
-        done("ALTER SCHEMA")
+        let (schema, owner) = (self.schema_to_change(name).await?, self.own_role(owner)?);
+        self.require_on_database(Privileges::CREATE)?;
+        self.put_with_owner(Descriptor::Schema(schema), owner).await.and(done("ALTER SCHEMA"))
     }
 
-    /// The database of a name, likewise.
+    /// A copy of the database of a name.
+    pub(super) fn database_named(&self, name: &str) -> Result<DatabaseDescriptor, SqlError> {
+        let missing = || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
+        self.catalog().database(name).map(|found| DatabaseDescriptor::clone(found)).ok_or_else(missing)
+    }
+
+    /// The same of the session's.
+    pub(super) fn own_database(&self) -> Result<DatabaseDescriptor, SqlError> {
+        let dropped = || SqlError::new(code::INVALID_CATALOG_NAME, "the database of this session was dropped");
+        self.catalog()
+            .database_by_id(self.activity.database_id)
+            .map(|found| DatabaseDescriptor::clone(found))
+            .ok_or_else(dropped)
+    }
+
+    /// The database of a name, for its owner to change it.
     pub(super) async fn database_to_change(&mut self, name: &ast::Ident) -> Result<DatabaseDescriptor, SqlError> {
-        let find = |session: &mut Session, name: String| {
-            let missing = || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
-            session.context().catalog.database(&name).map(|found| DatabaseDescriptor::clone(found)).ok_or_else(missing)
-        };
         self.begin_ddl_of(CatalogPart::Databases).await?;
-        let id = find(self, normalize(name))?.id;
-        // Its zone is changed by whoever has entered the database itself.
-        self.begin_ddl_of(CatalogPart::Database(id)).await?;
-        find(self, normalize(name))
+        let database = self.database_named(&normalize(name))?;
+        self.roles().require_ownership(database.securable())?;
+        // Its zone and its default privileges are changed by whoever has entered the database itself.
+        self.begin_ddl_of(CatalogPart::Database(database.id)).await?;
+        self.database_named(&database.name)
     }
 
     pub(super) async fn set_database_owner(
@@ -82,9 +96,11 @@ impl Session {
         name: &ast::Ident,
         owner: &ast::Owner,
     ) -> Result<Outcome, SqlError> {
-        let (database, owner) = (self.database_to_change(name).await?, self.new_owner(owner)?);
-        self.put_descriptor(Descriptor::Database(DatabaseDescriptor { owner, ..database })).await?;
-        done("ALTER DATABASE")
+        let (database, owner) = (self.database_to_change(name).await?, self.own_role(owner)?);
+        if !self.has_attribute(|role| role.creates_databases) {
+            return Err(SqlError::denied("permission denied to change owner of database"));
+        }
+        self.put_with_owner(Descriptor::Database(database), owner).await.and(done("ALTER DATABASE"))
     }
 
     pub(super) async fn create_database(
@@ -93,10 +109,13 @@ impl Session {
         if_not_exists: bool,
         options: &[(ast::Ident, ast::Expr)],
     ) -> Result<Outcome, SqlError> {
-        let mut owner = self.view().user.clone();
+        if !self.has_attribute(|role| role.creates_databases) {
+            return Err(SqlError::denied("permission denied to create database"));
+        }
+        let mut owner = self.view().user().id;
         for (option, value) in options {
             match (&*normalize(option), setting_text(value, "")) {
-                ("owner", role) => owner = role_named(&ast::Ident::with_quote('"', role))?,
+                ("owner", role) => owner = self.own_role(&ast::Owner::Ident(ast::Ident::with_quote('"', role)))?,
                 (option, value) => check_database_option(option, &value)?,
             }
         }
@@ -111,7 +130,7 @@ impl Session {
         let id = self.shared.manager.allocate_id().await?;
         let public = self.shared.manager.allocate_id().await?;
         self.begin_ddl_of(CatalogPart::Database(id)).await?;
-        let database = DatabaseDescriptor::new(id, &name, &owner);
+        let database = DatabaseDescriptor::new(id, &name, owner);
         let schema = database.public_schema(public);
         self.put_descriptor(Descriptor::Database(database)).await?;
         self.put_descriptor(Descriptor::Schema(schema)).await?;

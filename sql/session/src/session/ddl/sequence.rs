@@ -1,7 +1,7 @@
 //! CREATE SEQUENCE, ALTER SEQUENCE, and the sequences of serial and identity columns.
 
 use sql_bind::{name_parts, normalize};
-use sql_catalog::{Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
+use sql_catalog::{Acl, Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{SequenceChange, SequenceClauses};
 use sql_types::{PgType, from_sqlparser};
@@ -31,9 +31,9 @@ impl Session {
             None => PgType::Int8,
         };
         let id = self.shared.manager.allocate_id().await?;
-        let mut sequence = with_options(plain(id, schema_id, &name, &view.user, ty)?, sequence_options, true)?;
+        let mut sequence = with_options(plain(id, schema_id, &name, view.user().id, ty)?, sequence_options, true)?;
         if let Some(owner) = owned_by {
-            sequence.owned_by = owner_of(&catalog, &view, owner, schema_id)?;
+            sequence.owned_by = owner_of(&catalog, &view, owner, &sequence)?;
         }
         self.put_descriptor(Descriptor::Sequence(sequence)).await?;
         done("CREATE SEQUENCE")
@@ -45,7 +45,7 @@ impl Session {
         let (_, catalog, view) = self.ddl();
         match resolve(&catalog, &view, name)? {
             (Some(RelationRef::Sequence(id)), _) if let Some(found) = catalog.sequence(id) => {
-                Ok(SequenceDescriptor::clone(found))
+                self.roles().require_ownership(found.securable()).map(|()| SequenceDescriptor::clone(found))
             }
             (Some(_), name) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence"))),
             (None, name) => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))),
@@ -67,7 +67,14 @@ impl Session {
         };
         match change {
             SequenceChange::Clauses(clauses) => sequence = self.altered(sequence, clauses).await?,
-            SequenceChange::SetOwner(owner) => sequence.owner = self.new_owner(owner)?,
+            SequenceChange::SetOwner(owner) => {
+                let new = self.new_owner(owner, sequence.schema_id)?;
+                if new != sequence.owner && sequence.owned_by.is_some() {
+                    let message = format!("cannot change owner of sequence \"{}\"", sequence.name);
+                    return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message).detail("It is linked to a table."));
+                }
+                sequence.acl.change_owner(std::mem::replace(&mut sequence.owner, new), new);
+            }
             SequenceChange::Rename(name) => {
                 sequence.name = normalize(name);
                 self.follow_new_name(&sequence).await?;
@@ -89,7 +96,7 @@ impl Session {
             return refusal("a domain");
         }
         for dependent in dependents::of_sequence(&context, sequence.id) {
-            let mut table = self.table_to_change_by_id(dependent.table).await?.descriptor().clone();
+            let mut table = self.locked_table(dependent.object).await?.descriptor().clone();
             if table.view.is_some() {
                 return refusal("a view");
             }
@@ -115,7 +122,7 @@ impl Session {
             if column.is_some_and(|column| column.identity.and(column.sequence_id) == Some(old.id)) {
                 return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot change ownership of identity sequence"));
             }
-            new.owned_by = owner_of(&catalog, &view, owner, old.schema_id)?;
+            new.owned_by = owner_of(&catalog, &view, owner, &old)?;
         }
         let (value, is_called) = match &clauses.restart {
             Some(value) => (value.as_ref().map_or(Ok(new.start), integer)?, false),
@@ -148,7 +155,7 @@ fn owner_of(
     catalog: &sql_catalog::Catalog,
     view: &sql_context::SessionView,
     owner: &ast::ObjectName,
-    schema_id: u32,
+    sequence: &SequenceDescriptor,
 ) -> Result<Option<(u32, u32)>, SqlError> {
     let mut parts = name_parts(owner)?;
     let Some(column) = parts.pop() else { return Ok(None) };
@@ -159,10 +166,11 @@ fn owner_of(
         return Err(SqlError::syntax("invalid OWNED BY option").hint("Specify OWNED BY table.column or OWNED BY NONE."));
     }
     let table = sql_bind::find_table(catalog, view, &parts)?;
-    if table.schema_id != schema_id {
+    if (table.owner, table.schema_id) != (sequence.owner, sequence.schema_id) {
+        let same = if table.owner == sequence.owner { "be in same schema" } else { "have same owner" };
         return Err(SqlError::new(
             code::OBJECT_NOT_IN_PREREQUISITE_STATE,
-            "sequence must be in same schema as table it is linked to",
+            format!("sequence must {same} as table it is linked to"),
         ));
     }
     let column = table.column(&column).ok_or_else(|| {
@@ -183,7 +191,7 @@ pub(super) fn sequence_of_column(
     ty: PgType,
     options: &[SequenceOptions],
 ) -> Result<SequenceDescriptor, SqlError> {
-    let mut sequence = with_options(plain(id, table.schema_id, name, &table.owner, ty)?, options, true)?;
+    let mut sequence = with_options(plain(id, table.schema_id, name, table.owner, ty)?, options, true)?;
     sequence.owned_by = Some((table.id, column_id));
     Ok(sequence)
 }
@@ -209,12 +217,13 @@ fn largest(ty: PgType) -> Result<i64, SqlError> {
     })
 }
 
-fn plain(id: u32, schema_id: u32, name: &str, owner: &str, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
+fn plain(id: u32, schema_id: u32, name: &str, owner: u32, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
     Ok(SequenceDescriptor {
         id,
         schema_id,
         name: name.to_owned(),
-        owner: owner.to_owned(),
+        owner,
+        acl: Acl::default(),
         ty,
         start: 1,
         increment: 1,

@@ -10,12 +10,12 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{Descriptor, OnCommit, RelationRef, SchemaDescriptor};
+use sql_catalog::{Descriptor, OnCommit, Privileges, RelationRef, SUPERUSER_OID, SchemaDescriptor};
 use sql_error::{SqlError, code};
 use sqlparser::ast::ObjectName;
 
 use super::place;
-use crate::session::{Session, SessionParams};
+use crate::session::Session;
 use crate::shared::Shared;
 
 impl Session {
@@ -34,20 +34,19 @@ impl Session {
                 return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
             }
             Some(false) | None if !is_temporary => return place(&catalog, &view, name),
-            _ => self.has_temporary = true,
+            _ => self.require_on_database(Privileges::TEMPORARY)?,
         }
+        self.has_temporary = true;
         if let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) {
             return Ok((schema.id, own));
         }
-        let (id, name, owner) =
-            (self.shared.manager.allocate_id().await?, view.temporary_schema.clone(), view.user.clone());
-        self.put_descriptor(Descriptor::Schema(SchemaDescriptor {
+        let id = self.shared.manager.allocate_id().await?;
+        self.put_descriptor(Descriptor::Schema(SchemaDescriptor::new(
             id,
-            database_id: view.database_id,
-            name,
-            owner,
-            comment: None,
-        }))
+            view.database_id,
+            &view.temporary_schema,
+            SUPERUSER_OID,
+        )))
         .await?;
         Ok((id, own))
     }
@@ -72,7 +71,7 @@ impl Session {
             if table.on_commit == Some(OnCommit::Drop) {
                 self.drop_with_dependents(table.id).await?;
             } else {
-                let table = self.table_to_change_by_id(table.id).await?;
+                let table = self.locked_table(table.id).await?;
                 self.put_emptied(table.descriptor().clone()).await?;
             }
         }
@@ -84,7 +83,7 @@ impl Session {
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
         match catalog.schema(view.database_id, name) {
-            Some(schema) => self.drop_schema_with_contents(schema.id).await,
+            Some(schema) => self.drop_schema_if(schema.id, true).await,
             None => Ok(()),
         }
     }
@@ -110,10 +109,9 @@ impl Session {
                 let Some(shared) = node.upgrade() else { return };
                 let catalog = shared.manager.current();
                 for schema in catalog.schemas().filter(|schema| shared.is_orphaned(&schema.name)) {
-                    let database = catalog.database_by_id(schema.database_id).map(|database| database.name.clone());
-                    let (user, database) = (schema.owner.clone(), database.unwrap_or_default());
-                    if let Ok(session) =
-                        Session::open(shared.clone(), SessionParams { user, database, ..Default::default() }).await
+                    if let Some((database, role)) =
+                        catalog.database_by_id(schema.database_id).zip(catalog.role(SUPERUSER_OID))
+                        && let Ok(session) = Session::new(shared.clone(), role.user(), database)
                     {
                         session.drop_temporary_schema_alone(&schema.name).await;
                     }

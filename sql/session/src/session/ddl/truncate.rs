@@ -1,9 +1,13 @@
 //! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY gives sequences new
 //! counters. Either is undone by a rollback.
 
-use sql_bind::name_parts;
-use sql_catalog::{Descriptor, SequenceDescriptor};
+use std::sync::Arc;
+
+use sql_bind::{find_table, name_parts};
+use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
+use sql_execute::Running;
+use sql_execute::dml::triggers::Triggers;
 use sqlparser::ast;
 
 use crate::session::{Outcome, Session, done};
@@ -12,17 +16,24 @@ impl Session {
     pub(super) async fn truncate(&mut self, truncate: &ast::Truncate) -> Result<Outcome, SqlError> {
         let mut tables = Vec::new();
         for target in &truncate.table_names {
-            let table = self.table_to_change(&name_parts(&target.name)?).await?;
+            let parts = name_parts(&target.name)?;
+            let id = self.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
+            let table = self.locked_table_if(id, may_truncate).await?;
             if table.view.is_some() {
                 return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)));
             }
             tables.extend(Some(table.id).filter(|id| !tables.contains(id)));
         }
         self.add_referencing(&mut tables, truncate.cascade == Some(ast::CascadeOption::Cascade))?;
-        for id in tables {
-            let descriptor = self.table_to_change_by_id(id).await?.descriptor().clone();
+        for id in &tables {
+            self.locked_table_if(*id, may_truncate).await?;
+        }
+        self.fire_for_truncation(&tables, true).await?;
+        for id in tables.clone() {
+            let descriptor = self.locked_table(id).await?.descriptor().clone();
             if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
                 for owned in self.context().catalog.owned_sequences(id, None) {
+                    self.roles().require_ownership(owned.securable())?;
                     let mut sequence = SequenceDescriptor::clone(owned);
                     sequence.restart(self.shared.manager.allocate_id().await?, owned.start);
                     self.put_descriptor(Descriptor::Sequence(sequence)).await?;
@@ -30,7 +41,23 @@ impl Session {
             }
             self.put_emptied(descriptor).await?;
         }
-        done("TRUNCATE TABLE")
+        self.fire_for_truncation(&tables, false).await.and(done("TRUNCATE TABLE"))
+    }
+
+    async fn fire_for_truncation(&mut self, tables: &[u32], is_before: bool) -> Result<(), SqlError> {
+        for id in tables {
+            let running = Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
+            if let Some(table) = running.catalog.table(*id) {
+                let triggers = Triggers::bind(table, Command::Truncate, &[], running.functions())?;
+                self.serve(
+                    running.routines.clone(),
+                    tables,
+                    Box::pin(triggers.fire_for_statement(&running, is_before)),
+                )
+                .await?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds the tables whose foreign keys refer to these, or refuses to.
@@ -57,4 +84,8 @@ impl Session {
         }
         Ok(())
     }
+}
+
+fn may_truncate(roles: &EnabledRoles, table: &Table) -> Result<(), SqlError> {
+    roles.require(table.securable(), Privileges::TRUNCATE)
 }

@@ -20,10 +20,13 @@ mod expressions;
 use std::collections::BTreeMap;
 
 use sql_bind::{find_type_named, name_parts};
-use sql_catalog::{Catalog, ColumnDescriptor, Descriptor, RelationRef, TypeDefinition, TypeDescriptor};
+use sql_catalog::{
+    Acl, Catalog, ColumnDescriptor, Descriptor, Privileges, RelationRef, TypeDefinition, TypeDescriptor,
+};
+use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::TypeStatement;
-use sql_types::PgType;
+use sql_types::{PgType, Type};
 use sqlparser::ast::ObjectName;
 
 pub(super) use expressions::note_dependencies;
@@ -70,7 +73,8 @@ impl Session {
             id,
             schema_id,
             name,
-            owner: view.user.clone(),
+            owner: view.user().id,
+            acl: Acl::default(),
             definition,
             named_types: Vec::new(),
             comment: None,
@@ -92,6 +96,7 @@ impl Session {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a domain", ty.name)))
             }
             Some(ty) => {
+                self.roles().require_ownership(ty.securable())?;
                 self.put_descriptor(Descriptor::Type(TypeDescriptor { comment, ..TypeDescriptor::clone(ty) })).await
             }
             None => Err(SqlError::unsupported("a comment on an array type")),
@@ -124,7 +129,9 @@ impl Session {
     async fn type_named(&mut self, name: &ObjectName, locks_tables: bool) -> Result<Option<PgType>, SqlError> {
         let parts = name_parts(name)?;
         let (_, catalog, view) = self.ddl();
-        if let (true, Ok(Some(ty))) = (locks_tables, find_type_named(&catalog, &view, &parts)) {
+        if let (true, Ok(Some(ty))) = (locks_tables, find_type_named(&catalog, &view, &parts))
+            && catalog.type_by_id(ty.oid()).is_some_and(|ty| self.roles().has(ty.owner))
+        {
             for table in catalog.tables().filter(|table| table.uses_type(ty.oid())) {
                 match self.lock_for_ddl(table).await {
                     Err(error) if error.code == code::UNDEFINED_TABLE => {}
@@ -142,6 +149,12 @@ impl Session {
 pub(super) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Result<(), SqlError> {
     let hint = "A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.";
     catalog.type_in(schema_id, name).map_or(Ok(()), |_| Err(type_exists(name).hint(hint)))
+}
+
+/// Refuses to make something of a type that the session may not use.
+pub(super) fn require_usage(catalog: &Catalog, view: &SessionView, ty: &Type) -> Result<(), SqlError> {
+    let made = ty.declared().user_oid().and_then(|id| catalog.type_by_id(id));
+    made.map_or(Ok(()), |ty| catalog.enabled_in(view).require(ty.securable(), Privileges::USAGE))
 }
 
 /// Refuses an index on a composite type with JSON in it, as one on JSON itself is refused.

@@ -69,14 +69,18 @@ impl Session {
 
     /// NOT NULL, and the checks that are valid.
     pub(super) async fn verify_rows(&mut self, table: &Arc<Table>) -> Result<(), SqlError> {
-        let running = self.running(Arc::from([]));
+        let running = Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
         let (rules, mut pages) =
             (Rules::of_valid(table, running.functions())?, Pages::new(&running, table, &table.primary));
-        while let Some(rows) = pages.next_rows().await? {
-            let verified = rows.iter().try_for_each(|(_, row)| rules.verify(row, running.functions()));
-            verified.map_err(|error| of_existing_row(error, table))?;
-        }
-        Ok(())
+        let verified = Box::pin(async {
+            while let Some(rows) = pages.next_rows().await? {
+                for (_, row) in rows {
+                    rules.verify(&running, &row).await.map_err(|error| of_existing_row(error, table))?;
+                }
+            }
+            Ok(())
+        });
+        self.serve_alteration(&running, table.id, verified).await
     }
 
     pub(super) async fn verify_foreign_key(

@@ -14,7 +14,7 @@ use sql_plan::QueryPlan;
 use sqlparser::ast::ObjectName;
 
 use super::build::TableBuilder;
-use super::create::add_columns_of_query;
+use super::create::{add_columns_of_query, relation_options};
 use super::kept::functions;
 use crate::session::{Outcome, Session, done};
 
@@ -41,12 +41,20 @@ impl Session {
             Some(old) if !old.is_plain_view() => {
                 return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
             }
-            Some(old) => TableDescriptor { columns: Vec::new(), next_column_id: 1, ..old.descriptor().clone() },
-            None => self.begin_relation(new, is_temporary).await?.ok_or_else(|| super::exists_already(&name))?,
+            Some(old) => TableDescriptor {
+                columns: Vec::new(),
+                next_column_id: 1,
+                options: relation_options(&new.options, true)?,
+                ..old.descriptor().clone()
+            },
+            None => self.begin_relation(new, is_temporary, true).await?.ok_or_else(|| super::exists_already(&name))?,
         };
-        let view = self.view_of(statement, &blank, new, query)?.table;
+        let mut view = self.view_of(statement, &blank, new, query)?.table;
         match old {
-            Some(old) => self.check_replacement(&old, &view)?,
+            Some(old) => {
+                self.check_replacement(&old, &view)?;
+                view.columns.iter_mut().zip(&old.columns).for_each(|(new, old)| new.acl = old.acl.clone());
+            }
             None => self.mark_created(view.id),
         }
         self.put_table(view).await?;
@@ -61,7 +69,7 @@ impl Session {
         with_data: bool,
     ) -> Result<Outcome, SqlError> {
         let without_rows = || done("CREATE MATERIALIZED VIEW");
-        let Some(blank) = self.begin_relation(new, false).await? else { return without_rows() };
+        let Some(blank) = self.begin_relation(new, false, false).await? else { return without_rows() };
         let mut builder = self.view_of(statement, &blank, new, query)?;
         if let Some(view) = &mut builder.table.view {
             (view.is_materialized, view.is_populated) = (true, with_data);
@@ -88,19 +96,33 @@ impl Session {
         done("REFRESH MATERIALIZED VIEW")
     }
 
-    /// Gives a materialized view the rows of its query. Returns how many.
+    /// Gives a materialized view the rows of its query, acting as its owner. Returns how many.
     async fn populate(&mut self, table: Arc<Table>) -> Result<u64, SqlError> {
-        let running = Running { levels: KEPT_LEVELS_MAX, ..self.running(Arc::from([])) };
-        let (source, used) = {
+        let entered = self.settings.enter_routine(Some(self.user_of(table.owner)?), &[], None)?;
+        let settings = self.settings.mark();
+        let count = self.insert_rows_of_query(table).await;
+        // What the owner's functions have set is not for whoever refreshes it.
+        self.settings.base().asked_settings.take();
+        self.settings.go_back(&settings, &mut self.parameter_changes);
+        self.settings.leave_routine(entered, &[]);
+        count
+    }
+
+    async fn insert_rows_of_query(&mut self, table: Arc<Table>) -> Result<u64, SqlError> {
+        let mut running = Running { levels: KEPT_LEVELS_MAX, ..self.running(Arc::from([])) };
+        let (source, mut used, calls_routines) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
             let view = table.view.as_ref().ok_or_else(|| SqlError::internal("a table has no query"))?;
             let Query { rel, outputs } = binder.view_query(table.id, view)?;
             let outputs = outputs.into_iter().map(|output| output.expr).collect();
-            (QueryPlan::new(rel, outputs, binder.columns), Vec::from_iter(binder.tables))
+            (QueryPlan::new(rel, outputs, binder.columns), Vec::from_iter(binder.tables), binder.calls_routines)
         };
         self.use_tables(&used).await?;
+        used.push(table.id);
+        running.routines = calls_routines.then(Arc::default);
         let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
-        Ok(WithSteps::default().modify(running, &insert).await?.rows)
+        let (routines, with) = (running.routines.clone(), WithSteps::default());
+        Ok(self.serve(routines, &used, Box::pin(with.modify(running, &insert))).await?.rows)
     }
 
     /// A blank descriptor with the columns and the definition that a query gives it.

@@ -35,7 +35,10 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         match self.zone_owner(target)? {
             Owner::Range(_) => self.begin_ddl_of(CatalogPart::Databases).await?,
-            Owner::Database(database) => self.begin_ddl_of(CatalogPart::Database(database.id)).await?,
+            Owner::Database(database) => {
+                self.roles().require_ownership(database.securable())?;
+                self.begin_ddl_of(CatalogPart::Database(database.id)).await?;
+            }
             Owner::Table(table) | Owner::Index(table, _) | Owner::Partition(table, ..) => {
                 drop(self.table_to_change_by_id(table.id).await?)
             }

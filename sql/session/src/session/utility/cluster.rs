@@ -101,7 +101,7 @@ impl Session {
             StatementKind::ExplainRange { range_id } => (self.explain_range(*range_id).await?, "SHOW"),
             StatementKind::ShowClusterSettings { name } => (self.cluster_settings(name.as_deref())?, "SHOW"),
             StatementKind::SetClusterSetting { name, value } => {
-                if self.open.explicit {
+                if self.is_in_block() {
                     let message = "SET CLUSTER SETTING cannot run inside a transaction block";
                     return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
                 }

@@ -100,14 +100,19 @@ impl Session {
         }
         report.nodes = match &planned.plan {
             Plan::Rows(plan) if options.analyze => {
-                Box::pin(planned.with.before_query(&mut running)).await?;
-                Box::pin(executor::analyze(plan, &running)).await?
+                let routines = running.routines.clone();
+                let analyzed = Box::pin(async {
+                    planned.with.before_query(&mut running).await?;
+                    executor::analyze(plan, &running).await
+                });
+                self.serve(routines, &planned.tables, analyzed).await?
             }
             Plan::Rows(plan) => executor::explain(plan, &running),
             Plan::Modify(modification) => {
                 let ((table, source), mut done) = (modification.parts(), None);
                 if options.analyze {
-                    let changed = Box::pin(planned.with.modify(running.clone(), modification)).await?;
+                    let changed = Box::pin(planned.with.modify(running.clone(), modification));
+                    let changed = self.serve(running.routines.clone(), &planned.tables, changed).await?;
                     done = Some((self.since(begun), changed.rows));
                 }
                 modifying(executor::explain(source, &running), modification.verb(), &table.name, done)

@@ -9,6 +9,7 @@ use sql_catalog::peer_message::{SessionReport, Signal};
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
 use sql_execute::RowStream;
+use sql_functions::FunctionContext;
 use sql_parser::SessionsStatement;
 use sql_types::PgType::{Int4, Int8, Text};
 use sql_types::{Datum, Interval, PgType};
@@ -82,6 +83,11 @@ impl Session {
 
     async fn signal(&mut self, pid: u64, signal: Signal, tag: &str) -> Result<Outcome, SqlError> {
         let peers = &self.shared.resources.peers;
+        if let Ok(pid) = u32::try_from(pid) {
+            peers
+                .check_signal(FunctionContext { catalog: &self.catalog(), session: &self.view() }, pid, signal)
+                .await?;
+        }
         match u32::try_from(pid) {
             Ok(pid) if peers.signal(pid, signal).await? => match pid == self.activity.backend_pid {
                 true => Err(SqlError::cancelled()),
@@ -102,8 +108,12 @@ impl Session {
             Datum::Text(session.application_name),
             self.age(session.statement_micros),
             Datum::Text(session.state),
-            Datum::Text(session.statement),
+            self.statement_of(session.user_id, session.statement),
         ]
+    }
+
+    fn statement_of(&self, user_id: u32, statement: String) -> Datum {
+        if self.roles().sees_sessions_of(user_id) { Datum::Text(statement) } else { "<insufficient privilege>".into() }
     }
 
     fn transaction_row(&self, session: SessionReport) -> Row {
@@ -115,7 +125,7 @@ impl Session {
             transaction,
             self.age(session.transaction_micros),
             Datum::Text(session.state),
-            Datum::Text(session.statement),
+            self.statement_of(session.user_id, session.statement),
         ]
     }
 

@@ -1,10 +1,11 @@
 //! SHOW.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_bind::{find_table, name_parts};
-use sql_catalog::{RelationRef, Table, readable_end, readable_key};
+use sql_catalog::{Catalog, RelationRef, Table, readable_end, readable_key};
 use sql_context::settings::{Definition, definitions, shown_name};
 use sql_context::{Column, Row};
 use sql_error::SqlError;
@@ -162,14 +163,15 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (catalog, database) = (&running.catalog, running.view.database_id);
         let schemas = || catalog.schemas().filter(move |schema| schema.database_id == database);
+        let owner = |id: u32| Datum::Text(catalog.role_name(id));
         Ok(match what {
             "databases" => {
                 let mut rows: Vec<Row> =
-                    catalog.databases().map(|database| vec![text(&database.name), text(&database.owner)]).collect();
+                    catalog.databases().map(|database| vec![text(&database.name), owner(database.owner)]).collect();
                 rows.sort_by(|left, right| left[0].as_str().cmp(&right[0].as_str()));
                 rows
             }
-            "schemas" => schemas().map(|schema| vec![text(&schema.name), text(&schema.owner)]).collect(),
+            "schemas" => schemas().map(|schema| vec![text(&schema.name), owner(schema.owner)]).collect(),
             "tables" | "sequences" => {
                 let mut rows = Vec::new();
                 for schema in schemas() {
@@ -183,19 +185,31 @@ impl Session {
                             _ => continue,
                         };
                         if what == "tables" || kind == "sequence" {
-                            rows.push(vec![text(&schema.name), text(name), text(kind), text(&schema.owner)]);
+                            let owner = owner_of(catalog, relation).map_or(Datum::Null, owner);
+                            rows.push(vec![text(&schema.name), text(name), text(kind), owner]);
                         }
                     }
                 }
                 rows
             }
-            "users" | "roles" => vec![vec![text("postgres")], vec![text("root")]],
+            "users" | "roles" => {
+                let roles = catalog.roles().filter(|role| !role.name.starts_with("pg_"));
+                roles.map(|role| &role.name).collect::<BTreeSet<_>>().into_iter().map(|name| vec![text(name)]).collect()
+            }
             _ => {
                 let name = table.ok_or_else(|| SqlError::syntax(format!("SHOW {what} needs FROM and a table")))?;
                 let table = sql_bind::find_relation(catalog, &running.view, &name_parts(name)?)?;
                 about_table(&table, what, &running.functions().to_owned())
             }
         })
+    }
+}
+
+fn owner_of(catalog: &Catalog, relation: RelationRef) -> Option<u32> {
+    match relation {
+        RelationRef::Table(id) | RelationRef::Index { table: id, .. } => catalog.table(id).map(|table| table.owner),
+        RelationRef::Sequence(id) => catalog.sequence(id).map(|sequence| sequence.owner),
+        RelationRef::Composite(id) => catalog.type_by_id(id).map(|ty| ty.owner),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::tree::{EvalContext, Expr, Traits};
 use sql_bind::{Binder, Clause, find_type, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Descriptor, Table, TableDescriptor};
@@ -18,7 +18,7 @@ use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation as Operatio
 use crate::session::Session;
 use crate::session::ddl::build::name_of_column;
 use crate::session::ddl::foreign_key::check_columns;
-use crate::session::ddl::kept::{functions, needs_column, renamed};
+use crate::session::ddl::kept::{functions, needs_column};
 use crate::session::ddl::verify::null_in;
 use crate::session::ddl::{dependents, sequence};
 
@@ -49,7 +49,11 @@ impl Session {
         let has_new_key = descriptor.primary.id != table.primary.id || descriptor.indexes.len() > table.indexes.len();
         let column = descriptor.columns.last_mut().ok_or_else(|| SqlError::internal("no column was added"))?;
         let default = default_of(column, &context.catalog, &context.session)?;
-        let mut new = if default.is_volatile() || has_new_key || column.generated.is_some() {
+        let mut new = if default.is_volatile()
+            || default.traits.has(Traits::WAITS)
+            || has_new_key
+            || column.generated.is_some()
+        {
             self.rewrite(&table, descriptor, BTreeMap::new()).await?
         } else {
             column.missing = self.missing_value(&table, column, &default).await?;
@@ -109,10 +113,10 @@ impl Session {
         let mut all = dependents::foreign_keys(&catalog, &table, &what, |key| {
             key.referenced_columns.contains(&id) && !is_own(key)
         });
-        all.append(&mut dependents::views(&catalog, &table, Some(id), &what));
+        all.append(&mut dependents::readers(&catalog, &table, Some(id), &what));
         all.append(&mut dependents::of_counter(&self.context(), &table, &column));
         self.drop_dependents(&what, all, cascade).await?;
-        table = self.table_to_change_by_id(table.id).await?;
+        table = self.locked_table(table.id).await?;
         if table.primary.column_ids().any(|own| own == id) {
             table = self.drop_constraint(&table, table.primary.id, true).await?;
         }
@@ -140,9 +144,13 @@ impl Session {
         let position = find_column(table, &old).map_err(missing)?;
         check_column_name(table, &new)?;
         // Even one that it does not use could take the name of one that it finds elsewhere.
-        self.refuse_under_views(table, None, "renaming a column of a relation")?;
-        let descriptor = renamed(table, &self.context(), |table| table.columns[position].name = new)?;
-        self.put_table(descriptor).await
+        self.refuse_if_read(table, None, "renaming a column of a relation")?;
+        if table.definitions().any(|(_, own)| {
+            own.dependency_on(table.id).is_some_and(|read| read.columns.contains(&table.columns[position].id))
+        }) {
+            self.refuse_if_read(table, Some(table.columns[position].id), "renaming a column")?;
+        }
+        self.put_renamed(table, |table| table.columns[position].name = new).await
     }
 
     pub(super) async fn alter_column(
@@ -206,7 +214,7 @@ impl Session {
             let AlterColumnOperation::SetDataType { data_type, using, .. } = op else { continue };
             let position = find_column(table, &normalize(column_name))?;
             let (old, column) = (&table.columns[position], &mut builder.table.columns[position]);
-            self.refuse_under_views(table, Some(old.id), "changing the type of a column")?;
+            self.refuse_if_read(table, Some(old.id), "changing the type of a column")?;
             let Type { base, typmod, domain, .. } = find_type(&context.catalog, &context.session, data_type)?;
             (column.ty, column.typmod, column.domain) = (base, typmod, domain);
             if values.insert(old.id, new_value(statement, table, column, using.as_ref(), &context)?).is_some() {
@@ -238,8 +246,7 @@ impl Session {
         let own = table.foreign_keys.iter().filter(|key| has_any(&key.columns)).map(|key| (table, key));
         let referring = catalog.references_to(table.id).filter(|(_, key)| has_any(&key.referenced_columns));
         for (of, key) in own.chain(referring).collect::<Vec<_>>() {
-            let (of, referenced) =
-                (self.table_to_change_by_id(of.id).await?, self.table_to_change_by_id(key.referenced_table).await?);
+            let (of, referenced) = (self.locked_table(of.id).await?, self.locked_table(key.referenced_table).await?);
             check_columns(key, &of, &referenced)?;
             if have_new_values && !key.not_valid {
                 self.verify_foreign_key(&of, key).await?;

@@ -124,10 +124,9 @@ impl Session {
     /// A view may group by a primary key alone, and select what that determines.
     fn verify_views(&mut self, table: &Table) -> Result<(), SqlError> {
         let context = self.context();
-        for (view, definition) in
-            context.catalog.views_on(table.id).filter_map(|view| Some((view, view.view.as_ref()?)))
-        {
-            let bound = Binder::new(functions(&context), "", &[]).view_query(view.id, definition);
+        let views = context.catalog.tables().filter_map(|view| Some((view, view.view.as_ref()?)));
+        for (view, definition) in views.filter(|(_, definition)| definition.dependency_on(table.id).is_some()) {
+            let bound = Binder::new(functions(&context), "", &[]).unchecked().view_query(view.id, definition);
             if bound.is_err_and(|error| error.code == code::GROUPING_ERROR) {
                 let message = format!(
                     "cannot drop the primary key of table {} because view {} depends on it",

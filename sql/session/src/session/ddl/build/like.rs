@@ -1,7 +1,7 @@
 //! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no statistics or kinds of storage to include.
 
 use sql_bind::{find_relation, name_parts};
-use sql_catalog::{IndexDescriptor, SequenceDescriptor, Table, TablePart};
+use sql_catalog::{IndexDescriptor, Privileges, SequenceDescriptor, Table, TablePart};
 use sql_error::SqlError;
 use sql_parser::parse_expression;
 use sqlparser::ast::{Expr, Ident, ObjectName};
@@ -13,6 +13,7 @@ impl TableBuilder<'_> {
     /// Adds the columns of another table, and what else is included of it.
     pub(super) async fn add_like(&mut self, name: &ObjectName, included: &[&str]) -> Result<(), SqlError> {
         let model = find_relation(&self.context.catalog, &self.context.session, &name_parts(name)?)?;
+        self.context.roles().require(model.securable(), Privileges::SELECT)?;
         // The parts of the model with those that are made like them.
         let mut copies = Vec::new();
         for of_model in model.columns.iter().filter(|column| !column.hidden) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_bind::normalize;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Descriptor, Table, TableDescriptor, TypeDescriptor};
+use sql_catalog::{Descriptor, Privileges, Table, TableDescriptor, TypeDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{AttributeChange, TypeChange};
 use sql_types::{PgType, TypeSettings, to_text};
@@ -33,6 +33,7 @@ impl Session {
         change: &TypeChange,
     ) -> Result<(), SqlError> {
         let Some(ty) = self.type_named(name, true).await? else { return Err(undefined_type(name)?) };
+        self.catalog().type_by_id(ty.oid()).iter().try_for_each(|ty| self.roles().require_ownership(ty.securable()))?;
         let mut alteration = self.begin_alteration(ty).await?;
         if is_domain && alteration.ty.domain().is_none() {
             return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{ty} is not a domain")));
@@ -40,7 +41,10 @@ impl Session {
         match change {
             TypeChange::Rename(name) => alteration.rename(alteration.ty.schema_id, normalize(name))?,
             TypeChange::SetSchema(schema) => alteration.move_to(&normalize(schema))?,
-            TypeChange::SetOwner(owner) => alteration.ty.owner = self.new_owner(owner)?,
+            TypeChange::SetOwner(owner) => {
+                let (new, ty) = (self.new_owner(owner, alteration.ty.schema_id)?, &mut alteration.ty);
+                ty.acl.change_owner(std::mem::replace(&mut ty.owner, new), new);
+            }
             TypeChange::AddValue { if_not_exists, label, is_before, neighbor } => {
                 let id = self.shared.manager.allocate_id().await?;
                 match alteration.add_label(id, label, *is_before, neighbor.as_deref()) {
@@ -78,7 +82,7 @@ impl Session {
         let (id, mut tables) = (ty.oid(), Vec::new());
         let (_, catalog, _) = self.ddl();
         for table in catalog.tables().filter(|table| table.uses_type(id)) {
-            tables.push(self.table_to_change_by_id(table.id).await?);
+            tables.push(self.locked_table(table.id).await?);
         }
         let (_, catalog, session) = self.ddl();
         let domains = catalog.types().filter(|ty| ty.domain().is_some());
@@ -108,7 +112,8 @@ impl Session {
         }
         let (_, catalog, session) = self.ddl();
         let context = Context { catalog, session };
-        let is_view = |object: &Descriptor| matches!(object, Descriptor::Table(table) if table.view.is_some());
+        let is_view =
+            |object: &Descriptor| matches!(object, Descriptor::Table(table) if table.definitions().next().is_some());
         let mut doubtful = dependents.iter().filter(|object| verifies || is_view(object));
         doubtful.try_for_each(|object| verify(object, &context)).map_err(|error| {
             SqlError::unsupported("changing a type in a way that a default, a check constraint or a view cannot follow")
@@ -127,9 +132,12 @@ impl Alteration {
     }
 
     fn move_to(&mut self, schema: &str) -> Result<(), SqlError> {
-        match self.context.catalog.schema(self.context.session.database_id, schema).map(|schema| schema.id) {
-            Some(id) if id == self.ty.schema_id => Ok(()),
-            Some(id) => self.rename(id, self.ty.name.clone()),
+        match self.context.catalog.schema(self.context.session.database_id, schema).cloned() {
+            Some(schema) if schema.id == self.ty.schema_id => Ok(()),
+            Some(schema) => {
+                self.context.roles().require(schema.securable(), Privileges::CREATE)?;
+                self.rename(schema.id, self.ty.name.clone())
+            }
             None => Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"))),
         }
     }

@@ -30,6 +30,7 @@ impl Session {
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
         let (name, over) = (name_parts(name)?.pop().unwrap_or_default(), find_type(&catalog, &view, over)?);
+        super::require_usage(&catalog, &view, &over)?;
         if is_pseudo_type(over.base) {
             let message = format!("\"{}\" is not a valid base type for a domain", over.base);
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message));

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | a domain, by its base or its default | the domain, and what depends on that |
 //! | a column, an attribute | that alone |
-//! | a check, a column's default | that alone |
-//! | a view, a generated column, an index | that, and what depends on it |
+//! | a check, a column's default, a policy, a trigger | that alone |
+//! | a view, a routine, a generated column, an index | that, and what depends on it |
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,7 @@ use sql_error::{SqlError, code};
 use sql_types::{PgType, Type, from_sql_name};
 use sqlparser::ast::ObjectName;
 
+use super::super::dependents::describe;
 use super::super::resolve;
 use super::expressions::respell_types;
 use super::undefined_type;
@@ -44,6 +45,15 @@ impl Session {
                 id => drop(ids.insert(id?)),
             }
         }
+        self.drop_types_if(ids, cascade).await
+    }
+
+    /// Drops types if nothing depends on them, or with all that does. REQUIRES: `begin_ddl`.
+    pub(in crate::session::ddl) async fn drop_types_if(
+        &mut self,
+        ids: BTreeSet<u32>,
+        cascade: bool,
+    ) -> Result<(), SqlError> {
         let doomed = self.doomed(ids.clone());
         let dependents = doomed.dependents(&ids);
         if !dependents.is_empty() && !cascade {
@@ -71,12 +81,15 @@ impl Session {
     pub(in crate::session::ddl) async fn drop_types(&mut self, ids: BTreeSet<u32>) -> Result<(), SqlError> {
         let doomed = self.doomed(ids);
         let catalog = &doomed.context.catalog;
+        for routine in catalog.routines().filter(|routine| routine.user_types().any(|id| doomed.ids.contains(&id))) {
+            self.drop_with_dependents(routine.id).await?;
+        }
         for table in catalog.tables().filter(|table| table.types.iter().any(|ty| doomed.ids.contains(&ty.id))) {
             // It may have gone with what it read.
             if self.table_by_id(table.id).is_none() {
                 continue;
             }
-            let mut table = self.table_to_change_by_id(table.id).await?;
+            let mut table = self.locked_table(table.id).await?;
             if table.view.is_some() {
                 self.drop_with_dependents(table.id).await?;
                 continue;
@@ -84,7 +97,10 @@ impl Session {
             for column in table.clone().columns.iter().filter(|column| doomed.of_column(column).is_some()) {
                 table = self.drop_column(table, column.id, true).await?;
             }
-            let mut table = table.descriptor().clone();
+            let (old, mut table) = (&table, table.descriptor().clone());
+            old.definitions()
+                .filter(|(_, condition)| doomed.one_of(&condition.types).is_some())
+                .for_each(|(part, _)| table.remove_part(part));
             table.checks.retain(|check| doomed.named_in(&check.expression).is_none());
             for column in &mut table.columns {
                 column.default.take_if(|default| doomed.named_in(default).is_some());
@@ -108,6 +124,20 @@ impl Session {
         Ok(())
     }
 
+    /// Takes the check of this OID from a domain, or else its default.
+    pub(in crate::session::ddl) async fn drop_from_domain(
+        &mut self,
+        ty: PgType,
+        check: Option<u32>,
+    ) -> Result<(), SqlError> {
+        let mut alteration = self.begin_alteration(ty).await?;
+        if let TypeDefinition::Domain(domain) = &mut alteration.ty.definition {
+            domain.checks.retain(|own| Some(own.id) != check);
+            domain.default.take_if(|_| check.is_none());
+        }
+        self.finish_alteration(alteration, false).await
+    }
+
     async fn type_to_drop(&mut self, name: &ObjectName, is_domain: bool, cascade: bool) -> Result<u32, SqlError> {
         let found = self.type_named(name, cascade).await?;
         let (_, catalog, view) = self.ddl();
@@ -116,7 +146,9 @@ impl Session {
             Some(ty) if is_domain && catalog.domains_of(ty).next().is_none() => {
                 return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{written}\" is not a domain")));
             }
-            Some(PgType::User(_, id)) => return Ok(id),
+            Some(PgType::User(_, id)) if let Some(ty) = catalog.type_by_id(id) => {
+                return self.require_to_drop(ty.securable(), ty.schema_id).map(|()| id);
+            }
             Some(ty @ PgType::UserArray(kind, id)) => {
                 (ty.to_string(), format!("type {} requires it", PgType::User(kind, id)))
             }
@@ -179,6 +211,15 @@ impl Doomed {
                 all.extend(self.of_column(column).map(|on| (words.clone(), on)).or_else(of_default));
             }
             all.extend(of_checks(&table.checks, &format!(" on table {}", table.name)));
+            let words = || format!("a policy or a trigger on table {}", table.name);
+            all.extend(
+                table.definitions().filter_map(|(_, condition)| Some((words(), self.one_of(&condition.types)?))),
+            );
+        }
+        for routine in catalog.routines() {
+            all.extend(
+                self.one_of(&Vec::from_iter(routine.user_types())).map(|on| (describe(&self.context, routine.id), on)),
+            );
         }
         all
     }
@@ -201,8 +242,11 @@ impl Doomed {
 
     /// One of them that an expression names.
     fn named_in(&self, expression: &str) -> Option<PgType> {
-        let named = respell_types(&mut expression.to_owned(), &self.context, None).ok()?;
-        let id = named.into_iter().find(|id| self.ids.contains(id))?;
-        self.context.catalog.type_by_id(id).map(|ty| ty.pg_type())
+        self.one_of(&respell_types(&mut expression.to_owned(), &self.context, None).ok()?)
+    }
+
+    /// One of them that is among these.
+    fn one_of(&self, ids: &[u32]) -> Option<PgType> {
+        self.context.catalog.type_by_id(*ids.iter().find(|id| self.ids.contains(id))?).map(|ty| ty.pg_type())
     }
 }

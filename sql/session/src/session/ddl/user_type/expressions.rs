@@ -1,45 +1,84 @@
 //! The defaults and checks of tables and domains, which are kept as text, and the types that they name.
 //!
-//! The name of a type or a sequence is kept with its schema, so that it means the same under every search path.
+//! The name of a type, a sequence or a routine is kept with its schema, so that it means the same under every search path.
 
-use sql_bind::{Binder, Clause, find_type};
+use sql_bind::{Binder, Clause, find_type, is_built_in, name_parts};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Descriptor, DomainDefinition, TypeDefinition, TypeDescriptor};
+use sql_catalog::{Acl, Descriptor, DomainDefinition, TypeDefinition, TypeDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::dml::rules::{Rules, default_of};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sqlparser::ast::{self, DataType, Expr, Ident};
 
-use crate::session::ddl::kept::{draft, for_each_part};
+use crate::session::ddl::kept::{draft, for_each_part, verify_conditions};
 
 /// Qualifies the names in an object's expressions, and notes in it what it depends on.
 pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, context: &Context) -> Result<(), SqlError> {
     let (catalog, mut named) = (&context.catalog, Vec::new());
     for text in texts(object) {
         *text = context.qualify_relations(text, None);
+        if catalog.routines().next().is_some() || catalog.extensions().next().is_some() {
+            qualify_functions(text, context)?;
+        }
         if catalog.types().next().is_some() {
             named.extend(respell_types(text, context, None)?);
         }
     }
     match object {
         Descriptor::Type(ty) => ty.named_types = named,
+        Descriptor::Routine(routine) => routine.named_types = named,
         Descriptor::Table(table) => {
             named.extend(table.columns.iter().filter_map(|column| column.full_type().declared().user_oid()));
-            named.extend(table.view.iter().flat_map(|view| &view.types));
+            named.extend(table.definitions().flat_map(|(_, definition)| &definition.types));
             let all = catalog.with_dependencies(named);
             table.types = all
                 .iter()
                 .filter_map(|id| catalog.type_by_id(*id))
-                .map(|ty| TypeDescriptor { comment: None, ..TypeDescriptor::clone(ty) })
+                .map(|ty| TypeDescriptor { comment: None, acl: Acl::default(), ..TypeDescriptor::clone(ty) })
                 .collect();
+            let domains =
+                table.types.iter().filter_map(TypeDescriptor::domain).filter_map(|domain| domain.default.as_ref());
+            let own = table
+                .columns
+                .iter()
+                .filter_map(|column| column.default.as_ref())
+                .chain(table.checks.iter().map(|check| &check.expression));
+            table.names_routines =
+                own.chain(domains).any(|text| context.functions_in(text).any(|(id, ..)| catalog.routine(id).is_some()));
         }
         _ => {}
     }
     Ok(())
 }
 
-/// The expressions of a table or a domain.
+/// Writes the name of each function that a user or an extension has made with its schema.
+fn qualify_functions(text: &mut String, context: &Context) -> Result<(), SqlError> {
+    let (catalog, mut expr, mut is_changed) = (&context.catalog, parse_expression(text)?, false);
+    for_each_part(&mut expr, |part| {
+        let Expr::Function(call) = part else { return };
+        let parts = name_parts(&call.name).unwrap_or_default();
+        let (schemas, name) = match &parts[..] {
+            [name] if !is_built_in(name) => (context.function_schemas(), name),
+            [.., schema, name] => {
+                (Vec::from_iter(catalog.schema(context.session.database_id, schema).map(|schema| schema.id)), name)
+            }
+            _ => return,
+        };
+        let of_routine = catalog.routines_named(&schemas, name).first().map(|routine| routine.schema_id);
+        if let Some(schema_id) =
+            of_routine.or_else(|| catalog.extension_with(&schemas, name).map(|extension| extension.schema_id))
+        {
+            (call.name, is_changed) = (vec![Ident::new(context.name_in_schema(schema_id, name))].into(), true);
+        }
+    });
+    if is_changed {
+        *text = expr.to_string();
+    }
+    Ok(())
+}
+
+/// The expressions of a table, a domain or a routine.
 pub(super) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
     match object {
         Descriptor::Table(table) => {
@@ -49,6 +88,9 @@ pub(super) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
         }
         Descriptor::Type(TypeDescriptor { definition: TypeDefinition::Domain(domain), .. }) => {
             domain.default.iter_mut().chain(domain.checks.iter_mut().map(|check| &mut check.expression)).collect()
+        }
+        Descriptor::Routine(routine) => {
+            routine.parameters.iter_mut().filter_map(|parameter| parameter.default.as_mut()).collect()
         }
         _ => Vec::new(),
     }
@@ -97,16 +139,17 @@ pub(super) fn respell_literal(text: &str, old: &str, place: usize, new: &str) ->
 }
 
 /// Binds all expressions of a table, a view or a domain, so that a wrong one shows now.
-pub(super) fn verify(object: &Descriptor, Context { catalog, session }: &Context) -> Result<(), SqlError> {
+pub(super) fn verify(object: &Descriptor, names @ Context { catalog, session }: &Context) -> Result<(), SqlError> {
     let context = FunctionContext { catalog, session };
     match object {
         Descriptor::Table(table) => {
             if let Some(view) = &table.view {
-                Binder::new(context, "", &[]).view_query(table.id, view)?;
+                Binder::new(context, "", &[]).unchecked().view_query(table.id, view)?;
             }
             let mut with_default =
                 table.columns.iter().filter(|column| column.default.is_some() && column.sequence_id.is_none());
             with_default.try_for_each(|column| default_of(column, catalog, session).map(drop))?;
+            verify_conditions(&draft(table), names)?;
             Rules::bind(&draft(table), context).map(drop)
         }
         Descriptor::Type(ty) => ty.domain().map_or(Ok(()), |domain| verify_domain(&ty.name, domain, context)),

@@ -1,0 +1,189 @@
+//! What the statement's user may read, and which rows are there for it.
+//!
+//! ```text
+//!   scan ─▶ the conditions of its policies ─▶ barrier ─▶ the statement's own
+//! ```
+//!
+//! What a view reads is read by its owner, unless the view is a `security_invoker`.
+//!
+//! Source: PostgreSQL 15 manual, 5.8 (row security policies) and CREATE POLICY, table 287.
+
+use std::sync::Arc;
+
+use sql_catalog::{Command, EnabledRoles, Privileges, Table};
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+
+use super::scope::Item;
+use super::{Binder, Clause, Result, fail};
+use crate::tree::{ColumnId, Expr, Node, Op, Rel};
+
+/// As whom names are looked for and relations are read.
+#[derive(Clone)]
+pub(super) struct Rights {
+    pub roles: EnabledRoles,
+    /// Unless what is bound is never going to be executed.
+    pub is_checked: bool,
+    /// A client has just written the names. Those that the catalog keeps were checked when it got them.
+    pub checks_names: bool,
+}
+
+impl Rights {
+    pub fn of_session(context: FunctionContext<'_>) -> Self {
+        Rights { roles: context.catalog.enabled_in(context.session), is_checked: true, checks_names: false }
+    }
+}
+
+impl Binder<'_> {
+    /// For what is bound only to be defined or looked at: no relation is refused, and no policy applied.
+    #[must_use]
+    pub fn unchecked(mut self) -> Self {
+        self.rights.is_checked = false;
+        self
+    }
+
+    /// Whose privileges count.
+    pub fn roles(&self) -> EnabledRoles {
+        if self.rights.is_checked { self.rights.roles.clone() } else { EnabledRoles::unchecked() }
+    }
+
+    /// The rights with which the query of a view is bound.
+    pub(super) fn rights_within(&self, view_id: u32) -> Rights {
+        let FunctionContext { catalog, session } = self.context;
+        let owner = catalog.table(view_id).filter(|view| !view.has_option("security_invoker")).map(|view| view.owner);
+        let roles = catalog.enabled_roles(owner.unwrap_or(session.user().id), session.database_id);
+        Rights { roles, checks_names: false, ..self.rights }
+    }
+
+    pub(super) fn may_use_schema(&self, schema_id: u32) -> bool {
+        !self.rights.checks_names || self.context.catalog.may_use_schema(&self.rights.roles, schema_id)
+    }
+
+    pub(super) fn require_schema_usage(&self, schema_id: u32) -> Result<()> {
+        if self.rights.checks_names {
+            self.context.catalog.require_schema_usage(&self.rights.roles, schema_id)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Refuses to read a relation of which no column may be read, or to lock one of which none may be changed. The columns of its item
+    /// that may not be read are refused when they are named.
+    pub(super) fn restrict(&mut self, table: &Table, item: &Item, is_locked: bool) -> Result<()> {
+        let roles = self.roles();
+        if is_locked {
+            roles.require_on_columns(table, &[], Privileges::UPDATE)?;
+        }
+        if roles.may(table.securable(), Privileges::SELECT) {
+            return Ok(());
+        }
+        roles.require_on_columns(table, &[], Privileges::SELECT)?;
+        for id in item.columns.iter().filter_map(|column| column.expr.as_column()) {
+            let column = &mut self.columns[id];
+            let position = column.origin.as_ref().map(|(_, position)| *position);
+            column.is_forbidden =
+                position.is_none_or(|at| !roles.may_on_column(table, &table.columns[at], Privileges::SELECT));
+        }
+        Ok(())
+    }
+
+    /// The columns of an expression are named.
+    pub(super) fn use_columns(&self, expr: &Expr) -> Result<()> {
+        self.note_use(expr);
+        let mut forbidden = None;
+        expr.for_each_column(|id| {
+            forbidden = forbidden.or(Some(&self.columns[id]).filter(|column| column.is_forbidden))
+        });
+        forbidden.and_then(|column| column.origin.as_ref()).map_or(Ok(()), |(table, _)| Err(table.securable().denied()))
+    }
+
+    /// The rows of a table that are there for all of these commands. `columns` are those of its scan.
+    pub fn behind_policies(
+        &mut self,
+        rel: Rel,
+        table: &Arc<Table>,
+        columns: &[ColumnId],
+        commands: &[Command],
+    ) -> Result<Rel> {
+        if !self.is_subject_to_policies(table)? {
+            return Ok(rel);
+        }
+        let conditions = commands.iter().map(|command| self.policies(table, columns, *command, false));
+        Ok(rel.filter(conditions.collect::<Result<_>>()?).then(Node::Barrier))
+    }
+
+    /// What the policies of a table demand of a row that a command writes, or that it comes upon if that is `None`, and that must be
+    /// there for the commands `seen_by`. Answers the columns of the row and the condition, unless there is no such demand.
+    pub fn row_check(
+        &mut self,
+        table: &Arc<Table>,
+        written_by: Option<Command>,
+        seen_by: &[Command],
+    ) -> Result<Option<(Vec<ColumnId>, Expr)>> {
+        if !self.is_subject_to_policies(table)? {
+            return Ok(None);
+        }
+        let columns = self.row_of(table);
+        let commands = written_by
+            .map(|command| (command, true))
+            .into_iter()
+            .chain(seen_by.iter().map(|command| (*command, false)));
+        let conditions = commands.map(|(command, is_written)| self.policies(table, &columns, command, is_written));
+        let condition = Expr::connect(Op::And, conditions.collect::<Result<_>>()?);
+        Ok(Some((columns, condition)))
+    }
+
+    /// New columns for a row of a table.
+    pub fn row_of(&mut self, table: &Arc<Table>) -> Vec<ColumnId> {
+        let column = |(position, column): (usize, &sql_catalog::ColumnDescriptor)| {
+            let id = self.new_column(column.full_type());
+            self.columns[id].origin = Some((table.clone(), position));
+            id
+        };
+        table.columns.iter().enumerate().map(column).collect()
+    }
+
+    /// Whether policies decide which rows of a table are there.
+    ///
+    /// # Errors
+    /// 42501 if they do, and the session has said that they must not.
+    pub fn is_subject_to_policies(&self, table: &Table) -> Result<bool> {
+        let is_subject = self.rights.is_checked && self.rights.roles.is_subject_to_policies(table);
+        if is_subject && self.context.session.settings.changed("row_security") == Some("off") {
+            return Err(SqlError::denied(format!(
+                "query would be affected by row-level security policy for table \"{}\"",
+                table.name
+            )));
+        }
+        Ok(is_subject)
+    }
+
+    /// One of the permissive policies for a command, and all the restrictive ones.
+    fn policies(
+        &mut self,
+        table: &Arc<Table>,
+        columns: &[ColumnId],
+        command: Command,
+        is_written: bool,
+    ) -> Result<Expr> {
+        // A policy for writing may read its own table, under a policy that does not.
+        if self.times_within(table.id) > 1 {
+            let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
+            return fail(code::INVALID_OBJECT_DEFINITION, message);
+        }
+        let (mut permissive, mut all) = (Vec::new(), Vec::new());
+        for policy in
+            table.row_security.policies.iter().filter(|policy| policy.command.is_none_or(|own| own == command))
+        {
+            let condition = policy.check.as_ref().filter(|_| is_written).or(policy.using.as_ref());
+            if let Some(condition) =
+                condition.filter(|_| policy.roles.iter().any(|role| self.rights.roles.is_among(*role)))
+            {
+                let bound = self.kept_condition(table, condition, &[(&table.name, columns)], Clause::Row("POLICY"))?;
+                if policy.is_permissive { permissive.push(bound) } else { all.push(bound) }
+            }
+        }
+        all.insert(0, Expr::connect(Op::Or, permissive));
+        Ok(Expr::connect(Op::And, all))
+    }
+}

@@ -1,0 +1,383 @@
+//! Calls of the functions and procedures that users have made, and of the functions of extensions.
+//!
+//! A function in SQL that is only an expression is put in the place of its call. Any other is left to the session that executes the
+//! statement.
+//!
+//! Source: PostgreSQL 15 manual, 4.3 (calling functions), 10.3 (functions) and 38.5 (query language functions).
+
+use std::sync::Arc;
+
+use sql_catalog::{Extension, Language, Parameter, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
+use sql_error::stack::with_room;
+use sql_error::{SqlError, code};
+use sql_functions::{FunctionContext, choose_routine, no_function};
+use sql_parser::plpgsql::NameConflict;
+use sql_parser::{parse, parse_expression};
+use sql_types::{CastContext, Datum, Field, PgType, Type};
+use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
+
+use super::call::is_built_in;
+use super::expression::fields_of;
+use super::query::only_expression;
+use super::variable::{Known, VariableName, Variables};
+use super::{Binder, Clause, Output, Query, Result, fail, name_parts, normalize};
+use crate::tree::{Expr, Op, Rel, RoutineCall, Traits};
+
+/// Within how many others a function is put in the place of its call, and how many operations each argument may have then.
+const INLINED_DEPTH_MAX: usize = 4;
+const INLINED_ARGUMENT_MAX: usize = 16;
+
+/// An argument, with its name if it has one.
+type Argument = (Option<String>, Expr);
+
+/// A routine that takes the arguments of a call, and the place of the parameter that each is for.
+type Candidate = (Arc<RoutineDescriptor>, Vec<usize>);
+
+/// CALL, bound.
+pub struct ProcedureCall {
+    /// Gives one row of the procedure's outputs.
+    pub query: Query,
+    /// The call itself, which has to be computed though there are none.
+    pub value: Expr,
+    /// For each of those, the parameter of the statement that its argument is, if it is one.
+    pub targets: Vec<Option<usize>>,
+}
+
+impl Binder<'_> {
+    /// Binds CALL.
+    pub fn procedure_call(&mut self, call: &ast::Function) -> Result<ProcedureCall> {
+        let ast::FunctionArguments::List(list) = &call.args else {
+            return Err(SqlError::internal("CALL has no arguments"));
+        };
+        let (parts, args) = (
+            name_parts(&call.name)?,
+            self.in_clause(Clause::Plain("CALL arguments"), |binder| binder.named_arguments(&list.args))?,
+        );
+        let found = self.routines_of(&parts)?;
+        let Some(((routine, places), types)) = choose(&parts.join("."), found, &args, false, self.context)? else {
+            return Err(
+                no_function(&parts.join("."), &given(&args)).reworded(|text| text.replacen("function", "procedure", 1))
+            );
+        };
+        if !routine.is_procedure {
+            return Err(SqlError::new(
+                code::WRONG_OBJECT_TYPE,
+                format!("{} is not a procedure", written(&parts, &args)),
+            )
+            .hint("To call a function, use SELECT."));
+        }
+        let target = |place: usize| match args[places.iter().position(|own| *own == place)?].1.op {
+            Op::Param(number) => Some(number),
+            _ => None,
+        };
+        let targets: Vec<_> =
+            (0..routine.parameters.len()).filter(|at| routine.parameters[*at].mode.is_output()).map(target).collect();
+        let call = self.routine_call((routine, places), args, &types)?;
+        let (rel, value) = self.add_column(Rel::default(), call);
+        let outputs = if targets.is_empty() { Vec::new() } else { fields_of(self, &value)? };
+        Ok(ProcedureCall { query: Query { rel, outputs }, value, targets })
+    }
+
+    /// The call of a function by its name, if a user or an extension has made one of that name.
+    pub(super) fn made_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Option<Expr>> {
+        let parts = name_parts(name)?;
+        let Some(own) = parts.last().filter(|own| self.context.catalog.may_have_function(own)) else { return Ok(None) };
+        let extension =
+            self.context.catalog.extension_with(&self.function_schemas(&parts)?, own).map(|extension| extension.id);
+        let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
+        // What a table keeps means the same under every search path: there, a routine's name has its schema.
+        let is_passed =
+            is_built_in && !(sql_functions::exists(own) && (self.rights.checks_names || self.is_within_view()));
+        let found = if is_passed { Vec::new() } else { self.routines_of(&parts)? };
+        if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {
+            return Ok(None);
+        }
+        let args = self.named_arguments(args)?;
+        match (choose(own, found, &args, is_built_in || extension.is_some(), self.context)?, extension) {
+            (Some(((routine, _), _)), _) if routine.is_procedure => {
+                Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is a procedure", written(&parts, &args)))
+                    .hint("To call a procedure, use CALL."))
+            }
+            (Some((candidate, types)), _) => {
+                self.note_routine(name, candidate.0.id);
+                self.routine_call(candidate, args, &types).map(Some)
+            }
+            (None, Some(_)) if !sql_functions::exists(own) => Err(SqlError::unsupported(format!("the function {own}"))),
+            (None, _) if (is_built_in || extension.is_some()) && args.iter().all(|(name, _)| name.is_none()) => {
+                extension.into_iter().for_each(|id| self.note_routine(name, id));
+                self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
+            }
+            (None, _) => Err(no_function(&parts.join("."), &given(&args))),
+        }
+    }
+
+    /// The schemas in which a function of a possibly qualified name is looked for. The temporary one never is.
+    fn function_schemas(&self, parts: &[String]) -> Result<Vec<u32>> {
+        let FunctionContext { catalog, session } = self.context;
+        let id_of = |name: &String| catalog.schema(session.database_id, name).map(|schema| schema.id);
+        match parts {
+            [.., schema, _] => id_of(schema).into_iter().map(|id| self.require_schema_usage(id).map(|()| id)).collect(),
+            _ => Ok(session
+                .search_path
+                .iter()
+                .filter_map(id_of)
+                .filter(|id| !catalog.is_temporary(*id) && self.may_use_schema(*id))
+                .collect()),
+        }
+    }
+
+    /// The routines of a name. Within a view, those that it does not depend on are passed over.
+    fn routines_of(&self, parts: &[String]) -> Result<Vec<Arc<RoutineDescriptor>>> {
+        let (catalog, name) = (self.context.catalog, parts.last().map_or("", String::as_str));
+        Ok(match self.routines_of_view() {
+            Some(ids) => ids
+                .iter()
+                .filter_map(|id| catalog.routine(*id))
+                .filter(|routine| routine.name == name)
+                .cloned()
+                .collect(),
+            None => catalog.routines_named(&self.function_schemas(parts)?, name).into_iter().cloned().collect(),
+        })
+    }
+
+    fn named_arguments(&mut self, args: &[FunctionArg]) -> Result<Vec<Argument>> {
+        let mut bound: Vec<Argument> = Vec::with_capacity(args.len());
+        for arg in args {
+            bound.push(match arg {
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
+                    (Some(normalize(name)), self.bind(value)?)
+                }
+                _ if bound.last().is_some_and(|(name, _)| name.is_some()) => {
+                    return fail(code::SYNTAX_ERROR, "positional argument cannot follow named argument");
+                }
+                other => (None, self.arguments("", std::slice::from_ref(other))?.remove(0)),
+            });
+        }
+        Ok(bound)
+    }
+
+    /// `chosen` are the types that the arguments are taken as.
+    fn routine_call(&mut self, (routine, places): Candidate, args: Vec<Argument>, chosen: &[PgType]) -> Result<Expr> {
+        if routine.is_trigger() {
+            return fail(code::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers");
+        }
+        let polymorphic = places
+            .iter()
+            .zip(chosen)
+            .zip(&args)
+            .filter(|((place, _), _)| routine.parameters[**place].ty.is_polymorphic());
+        let mut known = polymorphic.clone().filter(|(_, (_, value))| value.ty.base != PgType::Unknown);
+        let element = known.next().map(|((place, ty), (_, value))| {
+            let parameter = &routine.parameters[*place];
+            let is_array = parameter.ty.pg_type() == PgType::AnyArray && parameter.mode != ParameterMode::Variadic;
+            Type { fields: value.ty.fields.clone(), ..ty.element().filter(|_| is_array).unwrap_or(*ty).into() }
+        });
+        let call = RoutineCall::new(self.context, routine, element)?;
+        let (mut args, mut values): (Vec<_>, _) = (places.into_iter().zip(args).collect(), Vec::new());
+        for (place, (parameter, ty)) in call.routine.parameters.iter().zip(&call.types).enumerate() {
+            let own: Vec<Expr> = args.extract_if(.., |(own, _)| *own == place).map(|(_, (_, value))| value).collect();
+            if parameter.mode.is_input() {
+                values.push(self.argument_for(parameter, ty, own)?);
+            } else {
+                // Only there to say what the parameters of the statement are.
+                own.into_iter().try_for_each(|value| self.coerce(value, ty.base).map(drop))?;
+            }
+        }
+        self.routines.insert(call.routine.id);
+        if let Some(body) = self.inlined(&call, &values) {
+            return Ok(body);
+        }
+        self.calls_routines = true;
+        let ty = call.result.clone();
+        Ok(Expr::new(Op::Routine(Arc::new(call)), values, ty))
+    }
+
+    /// The value of a parameter for which these arguments are given.
+    fn argument_for(&mut self, parameter: &Parameter, ty: &Type, mut given: Vec<Expr>) -> Result<Expr> {
+        let value = match (&parameter.default, ty.base.element()) {
+            (Some(default), _) if given.is_empty() => self.parameter_default(default, ty)?,
+            (_, Some(element)) if parameter.mode == ParameterMode::Variadic => {
+                let elements = given.into_iter().map(|value| self.coerce(value, element)).collect::<Result<_>>()?;
+                self.make(Op::Array, elements, ty.base)?
+            }
+            _ => given.pop().ok_or_else(|| SqlError::internal("a parameter has no argument"))?,
+        };
+        match ty.fields.as_deref().filter(|_| matches!(parameter.ty, RoutineType::Row(_))) {
+            Some(fields) => self.row_of_table(value, fields, ty),
+            None => self.cast(value, ty, CastContext::Explicit),
+        }
+    }
+
+    /// An argument for a parameter that is a row of a table: such a row, one that is written field by field, or NULL.
+    fn row_of_table(&mut self, value: Expr, fields: &[Field], ty: &Type) -> Result<Expr> {
+        if value.as_const() == Some(&Datum::Null) || value.ty.fields.as_deref() == Some(fields) {
+            return self.cast(value, ty, CastContext::Explicit);
+        }
+        let is_written =
+            value.op == Op::Row && value.ty.fields.iter().all(|own| own.first().is_none_or(|first| first.name == "f1"));
+        if !is_written || value.args.len() != fields.len() {
+            return fail(
+                code::UNDEFINED_FUNCTION,
+                "the argument of a function is no row of the table that it takes rows of",
+            );
+        }
+        let output = |(value, field): (Expr, &Field)| {
+            Ok(Output {
+                name: field.name.clone(),
+                expr: self.assign_to(value, &field.ty, || format!("column \"{}\"", field.name))?,
+            })
+        };
+        value.args.into_iter().zip(fields).map(output).collect::<Result<_>>().map(Output::row)
+    }
+
+    /// The default of a parameter of this type.
+    pub fn parameter_default(&mut self, text: &str, ty: &Type) -> Result<Expr> {
+        let (session, expr) = (&*self.context.session.in_default_style(), parse_expression(text)?);
+        let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]);
+        let value = binder.in_clause(Clause::Plain("DEFAULT expressions"), |binder| binder.bind(&expr))?;
+        if !binder.routines.is_empty() || !binder.params.is_empty() {
+            return Err(SqlError::unsupported("a parameter or a routine in the default of a parameter"));
+        }
+        if ty.base.has_no_values() {
+            Ok(value)
+        } else {
+            binder.assign_to(value, ty, || "argument of DEFAULT".to_owned())
+        }
+    }
+
+    /// The body of a function with these arguments in it, if that does just what a call would.
+    fn inlined(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
+        let (routine, depth) =
+            (&call.routine, if let Known::Arguments(.., depth) = self.variables { depth + 1 } else { 1 });
+        let is_small = |arg: &Expr| {
+            let mut size = 0;
+            arg.walk(&mut |part| size += if matches!(part.op, Op::Operand(_)) { usize::from(u16::MAX) } else { 1 });
+            size <= INLINED_ARGUMENT_MAX && !arg.traits.has(Traits::VOLATILE | Traits::WAITS)
+        };
+        let is_plain = routine.language == Language::Sql
+            && !(routine.is_procedure || routine.returns_set || routine.is_security_definer)
+            && routine.settings.is_empty()
+            && !matches!(call.result.base, PgType::Record | PgType::Void);
+        let may =
+            || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
+        // The names in a view are looked for along another path than those in a body.
+        if !is_plain
+            || depth > INLINED_DEPTH_MAX
+            || self.is_defining_view()
+            || self.is_within_view()
+            || !args.iter().all(is_small)
+            || !may()
+        {
+            return None;
+        }
+        let [statement] = &parse(&routine.body).ok()?[..] else { return None };
+        let (body, types) = (only_expression(statement)?, args.iter().map(|arg| arg.ty.clone()).collect());
+        let variables = Variables { names: VariableName::of_inputs(routine), types, conflict: NameConflict::UseColumn };
+        let mut inner = Binder::of_statement(self.context, statement, &[]);
+        (inner.variables, inner.columns) =
+            (Known::Arguments(&variables, args, depth), std::mem::take(&mut self.columns));
+        let bound = with_room(statement.levels(), || {
+            let value = inner.in_clause(Clause::Plain("a function"), |inner| inner.bind_resolved(body))?;
+            inner.assign_to(value, &call.result, String::new)
+        });
+        self.columns = inner.columns;
+        let value = bound.ok().filter(|value| !value.traits.has(Traits::WAITS))?;
+        self.view_levels = self.view_levels.max(statement.levels() + inner.view_levels + INLINED_ARGUMENT_MAX);
+        if !routine.is_strict || args.is_empty() {
+            return Some(value);
+        }
+        let is_null = Expr::connect(Op::Or, args.iter().map(|arg| Expr::test(Op::IsNull, vec![arg.clone()])).collect());
+        Some(Expr::new(
+            Op::Case,
+            vec![is_null, Expr::constant(Datum::Null, value.ty.clone()), value],
+            call.result.clone(),
+        ))
+    }
+}
+
+impl VariableName {
+    /// The names of the inputs of a routine in SQL, which are its only variables.
+    pub fn of_inputs(routine: &RoutineDescriptor) -> Vec<VariableName> {
+        let names = routine
+            .inputs()
+            .enumerate()
+            .flat_map(|(at, input)| [(at, format!("${}", at + 1)), (at, input.name.clone())]);
+        names.map(|(variable, name)| VariableName { label: Some(routine.name.clone()), name, variable }).collect()
+    }
+}
+
+impl RoutineCall {
+    /// A call in which `anyelement` stands for this type.
+    ///
+    /// # Errors
+    /// 42804 for a polymorphic routine without one.
+    pub fn new(context: FunctionContext<'_>, routine: Arc<RoutineDescriptor>, element: Option<Type>) -> Result<Self> {
+        let resolved = |ty: RoutineType| match (ty.pg_type(), &element) {
+            (PgType::AnyElement, Some(element)) => Ok(element.clone()),
+            (PgType::AnyArray, Some(element)) => element.array(),
+            _ if ty.is_polymorphic() => {
+                fail(code::DATATYPE_MISMATCH, "could not determine polymorphic type because input has type unknown")
+            }
+            _ => context.catalog.type_of(ty),
+        };
+        let types = routine.parameters.iter().map(|parameter| resolved(parameter.ty)).collect::<Result<Vec<_>>>()?;
+        let outputs = routine.parameters.iter().zip(&types).filter(|(parameter, _)| parameter.mode.is_output());
+        let fields: Vec<Field> = (1..)
+            .zip(outputs)
+            .map(|(number, (output, ty))| Field {
+                name: if output.name.is_empty() { format!("column{number}") } else { output.name.clone() },
+                ty: ty.clone(),
+            })
+            .collect();
+        let is_row = fields.len() > usize::from(!routine.is_procedure);
+        let result = if is_row { Type::record(fields.into()) } else { resolved(routine.result)? };
+        Ok(RoutineCall { routine, types, result })
+    }
+}
+
+fn given(args: &[Argument]) -> Vec<PgType> {
+    args.iter().map(|(_, value)| value.ty.base).collect()
+}
+
+fn written(parts: &[String], args: &[Argument]) -> String {
+    format!("{}({})", parts.join("."), given(args).iter().map(PgType::to_string).collect::<Vec<_>>().join(", "))
+}
+
+/// The routine that fits these arguments best, and the types that it takes them as; none if that is a built-in one.
+fn choose(
+    name: &str,
+    routines: Vec<Arc<RoutineDescriptor>>,
+    args: &[Argument],
+    with_built_in: bool,
+    context: FunctionContext<'_>,
+) -> Result<Option<(Candidate, Vec<PgType>)>> {
+    let mut candidates: Vec<Candidate> =
+        routines.into_iter().filter_map(|routine| places(&routine, args).map(|places| (routine, places))).collect();
+    let taken = |parameter: &Parameter| {
+        let ty = context.catalog.type_of(parameter.ty)?.base;
+        Ok(match parameter.mode {
+            ParameterMode::Variadic => ty.element().unwrap_or(PgType::AnyElement),
+            _ => ty,
+        })
+    };
+    let types =
+        candidates.iter().map(|(routine, places)| places.iter().map(|at| taken(&routine.parameters[*at])).collect());
+    let chosen = choose_routine(name, &given(args), &types.collect::<Result<Vec<_>>>()?, with_built_in)?;
+    Ok(chosen.map(|(place, types)| (candidates.swap_remove(place), types)))
+}
+
+/// The place of the parameter that each argument is for, if all are for one and no parameter is left without a value.
+fn places(routine: &RoutineDescriptor, args: &[Argument]) -> Option<Vec<usize>> {
+    let all = &routine.parameters;
+    let taking: Vec<usize> = (0..all.len()).filter(|at| routine.is_procedure || all[*at].mode.is_input()).collect();
+    let (variadic, mut places) = (taking.last().filter(|at| all[**at].mode == ParameterMode::Variadic), Vec::new());
+    for (name, _) in args {
+        places.push(*match name {
+            Some(name) => {
+                taking.iter().find(|at| all[**at].name == *name && !places.contains(*at) && Some(*at) != variadic)?
+            }
+            None => taking.get(places.len()).or(variadic)?,
+        });
+    }
+    taking.iter().all(|at| places.contains(at) || all[*at].default.is_some()).then_some(places)
+}

@@ -1,0 +1,108 @@
+//! The parameters and variables of the routine that a statement is part of.
+
+use sql_error::{SqlError, code};
+use sql_parser::plpgsql::NameConflict;
+use sql_types::Type;
+
+use super::expression::field_named;
+use super::{Binder, Result, fail};
+use crate::tree::{Expr, Op};
+
+/// The variables that a statement can name.
+#[derive(Clone, Debug)]
+pub struct Variables {
+    /// A later one hides an earlier one.
+    pub names: Vec<VariableName>,
+    /// The type of each variable.
+    pub types: Vec<Type>,
+    /// What a name means that a column has too.
+    pub conflict: NameConflict,
+}
+
+/// A name of a variable, which may have several, such as `$1`.
+#[derive(Clone, Debug)]
+pub struct VariableName {
+    /// What it may be qualified with: the name of its routine or the label of its block.
+    pub label: Option<String>,
+    /// The name.
+    pub name: String,
+    /// The place of the variable.
+    pub variable: usize,
+}
+
+/// What variables stand for in a binder.
+#[derive(Clone, Copy)]
+pub(super) enum Known<'a> {
+    None,
+    /// Parameters of the statement: see [`Binder::used_variables`].
+    Parameters(&'a Variables),
+    /// These expressions, in the body of a function that is put in the place of its call, within so many such.
+    Arguments(&'a Variables, &'a [Expr], usize),
+}
+
+impl VariableName {
+    /// The variable that the first parts of a name stand for, and the parts that are left.
+    pub fn find<'p>(names: &[VariableName], parts: &'p [String]) -> Option<(usize, &'p [String])> {
+        names.iter().rev().find_map(|known| match parts {
+            [label, name, rest @ ..] if known.label.as_ref() == Some(label) && known.name == *name => {
+                Some((known.variable, rest))
+            }
+            [name, rest @ ..] if known.name == *name => Some((known.variable, rest)),
+            _ => None,
+        })
+    }
+}
+
+impl<'a> Binder<'a> {
+    /// For a statement within a routine, if it is one.
+    #[must_use]
+    pub fn with_variables(self, variables: Option<&'a Variables>) -> Self {
+        Binder { variables: variables.map_or(Known::None, Known::Parameters), ..self }
+    }
+
+    /// What a name stands for, given what it does among the columns.
+    pub(super) fn or_variable(&mut self, parts: &[String], column: Result<Expr>) -> Result<Expr> {
+        let (Known::Parameters(variables) | Known::Arguments(variables, ..)) = self.variables else { return column };
+        let found = VariableName::find(&variables.names, parts);
+        let Some((variable, fields)) =
+            found.filter(|(at, fields)| fields.is_empty() || variables.types[*at].base.is_row())
+        else {
+            return column;
+        };
+        let is_column = column.as_ref().err().is_none_or(|error| error.code == code::AMBIGUOUS_COLUMN);
+        match variables.conflict {
+            NameConflict::UseColumn if is_column => return column,
+            NameConflict::Error if is_column => {
+                return Err(SqlError::new(
+                    code::AMBIGUOUS_COLUMN,
+                    format!("column reference \"{}\" is ambiguous", parts.join(".")),
+                )
+                .detail("It could refer to either a PL/pgSQL variable or a table column."));
+            }
+            _ => {}
+        }
+        let ty = &variables.types[variable];
+        if !fields.is_empty() && self.with_fields(ty).fields.is_none() {
+            return fail(
+                code::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("record \"{}\" is not assigned yet", parts[0]),
+            );
+        }
+        let value = match self.variables {
+            Known::Arguments(_, values, _) => values[variable].clone(),
+            _ => {
+                let number =
+                    self.used_variables.iter().position(|used| *used == variable).unwrap_or(self.used_variables.len());
+                self.used_variables.extend((number == self.used_variables.len()).then_some(variable));
+                self.params.infer(number, ty.base);
+                Expr::new(Op::Param(number), Vec::new(), ty.clone())
+            }
+        };
+        fields.iter().try_fold(value, |row, name| field_named(self.with_fields(&row.ty), row, name))
+    }
+
+    /// Whether `$1` and its like are variables.
+    pub(super) fn has_variables(&self) -> bool {
+        !matches!(self.variables, Known::None)
+    }
+}

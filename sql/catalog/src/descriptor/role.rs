@@ -1,0 +1,116 @@
+//! Roles: users and groups, which are the same in all databases.
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+/// The OID of `postgres`, which owns what is built in and is a superuser for good.
+pub const SUPERUSER_OID: u32 = 10;
+/// `root`, as CockroachDB's users know it.
+const ROOT_OID: u32 = 16_383;
+/// The role of which the owner of the session's database is the only member.
+pub const DATABASE_OWNER_OID: u32 = 6171;
+/// Its members may read all tables, views and sequences, within their policies.
+pub const READ_ALL_DATA_OID: u32 = 6181;
+/// Its members may change their rows and values likewise.
+pub const WRITE_ALL_DATA_OID: u32 = 6182;
+/// Its members may cancel and end the sessions of all but superusers.
+pub const SIGNAL_BACKEND_OID: u32 = 4200;
+/// Its members see what all sessions and the cluster are at.
+pub const READ_ALL_STATS_OID: u32 = 3375;
+/// A member of that one.
+const MONITOR_OID: u32 = 3373;
+
+/// A role.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RoleDescriptor {
+    /// OID.
+    pub id: u32,
+    /// Name, unique.
+    pub name: String,
+    /// SUPERUSER: no privilege is checked.
+    pub is_superuser: bool,
+    /// INHERIT: it has the privileges of the roles that it is a member of, without SET ROLE.
+    pub inherits: bool,
+    /// CREATEROLE.
+    pub creates_roles: bool,
+    /// CREATEDB.
+    pub creates_databases: bool,
+    /// LOGIN.
+    pub can_log_in: bool,
+    /// REPLICATION: kept and shown; there is no replication protocol.
+    pub replicates: bool,
+    /// BYPASSRLS.
+    pub bypasses_row_security: bool,
+    /// How many sessions it may have on each node; `None` for any number.
+    pub connection_limit: Option<u32>,
+    /// Its SCRAM verifier, as `pg_authid` shows it.
+    pub password: Option<String>,
+    /// Until when that is valid, in microseconds since the Unix epoch.
+    pub valid_until: Option<i64>,
+    /// The roles that it is a member of, directly.
+    pub memberships: Vec<Membership>,
+    /// What its sessions begin with: the OID of a database or 0 for all, a setting, and its value.
+    pub settings: Vec<(u32, String, String)>,
+    /// What COMMENT ON has said of it.
+    pub comment: Option<String>,
+}
+
+/// That a role is a member of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Membership {
+    /// The other one.
+    pub role: u32,
+    /// Who has granted it.
+    pub grantor: u32,
+    /// WITH ADMIN OPTION: the member may grant it to others.
+    pub is_admin: bool,
+}
+
+impl RoleDescriptor {
+    /// One of which nothing else is said.
+    pub fn new(id: u32, name: &str) -> Self {
+        RoleDescriptor { id, name: name.to_owned(), inherits: true, ..RoleDescriptor::default() }
+    }
+
+    /// Those that every cluster has. One is stored only once it was changed.
+    pub(crate) fn built_in() -> impl Iterator<Item = RoleDescriptor> {
+        let superusers = [(SUPERUSER_OID, "postgres"), (ROOT_OID, "root")].map(|(id, name)| RoleDescriptor {
+            is_superuser: true,
+            creates_roles: true,
+            creates_databases: true,
+            can_log_in: true,
+            replicates: true,
+            bypasses_row_security: true,
+            ..RoleDescriptor::new(id, name)
+        });
+        let groups = [
+            (DATABASE_OWNER_OID, "pg_database_owner"),
+            (READ_ALL_DATA_OID, "pg_read_all_data"),
+            (WRITE_ALL_DATA_OID, "pg_write_all_data"),
+            (SIGNAL_BACKEND_OID, "pg_signal_backend"),
+            (READ_ALL_STATS_OID, "pg_read_all_stats"),
+        ];
+        let monitor = RoleDescriptor {
+            memberships: vec![Membership { role: READ_ALL_STATS_OID, grantor: SUPERUSER_OID, is_admin: false }],
+            ..RoleDescriptor::new(MONITOR_OID, "pg_monitor")
+        };
+        superusers.into_iter().chain(groups.map(|(id, name)| RoleDescriptor::new(id, name))).chain([monitor])
+    }
+
+    /// Whether it is one of those.
+    pub fn is_built_in(&self) -> bool {
+        self.id <= ROOT_OID
+    }
+
+    /// A session's note of it.
+    pub fn user(&self) -> sql_context::User {
+        sql_context::User { id: self.id, name: self.name.clone(), was_superuser: self.is_superuser }
+    }
+}
+
+/// Reads the owner of an object. Earlier builds kept its name, which was one of two.
+pub(super) fn owner<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    match serde_json::Value::deserialize(deserializer)? {
+        serde_json::Value::String(name) => Ok(if name == "root" { ROOT_OID } else { SUPERUSER_OID }),
+        id => id.as_u64().and_then(|id| id.try_into().ok()).ok_or_else(|| serde::de::Error::custom("no role's OID")),
+    }
+}

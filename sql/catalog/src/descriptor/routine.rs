@@ -1,0 +1,263 @@
+//! Functions and procedures that users make, and the extensions that bring built-in ones into a schema.
+
+use serde::{Deserialize, Serialize};
+use sql_types::PgType;
+
+use super::acl::Acl;
+
+/// A function or a procedure. Its body is kept as text, and its names are looked for when it runs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RoutineDescriptor {
+    /// OID.
+    pub id: u32,
+    /// Its schema.
+    pub schema_id: u32,
+    /// Name; unique in the schema together with the types of its inputs.
+    pub name: String,
+    /// The role that owns it.
+    pub owner: u32,
+    /// Who may execute it.
+    pub acl: Acl,
+    /// It is run by CALL.
+    pub is_procedure: bool,
+    /// What its body is written in.
+    pub language: Language,
+    /// Inputs and outputs, as they were declared.
+    pub parameters: Vec<Parameter>,
+    /// The type of its value, or of each of them: `record` for several outputs.
+    pub result: RoutineType,
+    /// It gives any number of values.
+    pub returns_set: bool,
+    /// What it may depend on and do.
+    pub volatility: RoutineVolatility,
+    /// It is not run for a NULL argument.
+    pub is_strict: bool,
+    /// It runs with the privileges of its owner.
+    pub is_security_definer: bool,
+    /// What is set while it runs.
+    pub settings: Vec<(String, String)>,
+    /// COST, ROWS, PARALLEL and LEAKPROOF: kept and shown, without effect.
+    pub hints: PlannerHints,
+    /// Its text.
+    pub body: String,
+    /// The OIDs of the types that users have made and that its defaults name.
+    pub named_types: Vec<u32>,
+    /// What COMMENT ON has said of it.
+    pub comment: Option<String>,
+}
+
+/// What a routine is written in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "each is named as it is written")]
+pub enum Language {
+    Sql,
+    Plpgsql,
+}
+
+/// What a routine promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RoutineVolatility {
+    /// Its value follows from its arguments.
+    Immutable,
+    /// It reads as the statement that calls it does, and writes nothing.
+    Stable,
+    /// Nothing.
+    Volatile,
+}
+
+/// What PostgreSQL's planner would be told of a routine.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PlannerHints {
+    /// COST.
+    pub cost: Option<f32>,
+    /// ROWS.
+    pub rows: Option<f32>,
+    /// PARALLEL: `SAFE` or `RESTRICTED`.
+    pub parallel: Option<String>,
+    /// LEAKPROOF.
+    pub is_leakproof: bool,
+}
+
+/// A parameter of a routine.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Parameter {
+    /// Empty if it has none.
+    pub name: String,
+    /// Which way its value goes.
+    pub mode: ParameterMode,
+    /// Its type.
+    pub ty: RoutineType,
+    /// The default's SQL text.
+    pub default: Option<String>,
+}
+
+/// Which way the value of a parameter goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "each is named as it is written")]
+pub enum ParameterMode {
+    In,
+    Out,
+    InOut,
+    Variadic,
+    /// A column of RETURNS TABLE.
+    Table,
+}
+
+/// The type of a parameter or of a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RoutineType {
+    /// As it was declared.
+    Plain(PgType),
+    /// A row of the table or the view of this OID, with the columns that it has at the time.
+    Row(u32),
+}
+
+impl Language {
+    /// Its name, and its OID in `pg_language`.
+    pub fn entry(self) -> (&'static str, u32) {
+        match self {
+            Language::Sql => ("sql", 14),
+            Language::Plpgsql => ("plpgsql", 13_540),
+        }
+    }
+}
+
+impl ParameterMode {
+    /// Whether a function is given a value for it.
+    pub fn is_input(self) -> bool {
+        !matches!(self, ParameterMode::Out | ParameterMode::Table)
+    }
+
+    /// Whether it is part of the result.
+    pub fn is_output(self) -> bool {
+        !matches!(self, ParameterMode::In | ParameterMode::Variadic)
+    }
+}
+
+impl RoutineType {
+    /// The type that values have: a row of a table has no type of its own.
+    pub fn pg_type(self) -> PgType {
+        if let RoutineType::Plain(ty) = self { ty } else { PgType::Record }
+    }
+
+    /// Whether it is only known for each call.
+    pub fn is_polymorphic(self) -> bool {
+        matches!(self.pg_type(), PgType::AnyElement | PgType::AnyArray)
+    }
+}
+
+impl RoutineDescriptor {
+    /// The parameters that it is given values for.
+    pub fn inputs(&self) -> impl Iterator<Item = &Parameter> {
+        self.parameters.iter().filter(|parameter| parameter.mode.is_input())
+    }
+
+    /// The types of those, by which it is told from others of its name.
+    pub fn signature(&self) -> Vec<RoutineType> {
+        self.inputs().map(|parameter| parameter.ty).collect()
+    }
+
+    /// The types of all its parameters, and that of its result.
+    pub fn types(&self) -> impl Iterator<Item = RoutineType> {
+        self.parameters.iter().map(|parameter| parameter.ty).chain([self.result])
+    }
+
+    /// The OIDs of the types that users have made and that it cannot do without.
+    pub fn user_types(&self) -> impl Iterator<Item = u32> {
+        self.types().filter_map(|ty| ty.pg_type().user_oid()).chain(self.named_types.iter().copied())
+    }
+
+    /// Whether only triggers can call it.
+    pub fn is_trigger(&self) -> bool {
+        self.result == RoutineType::Plain(PgType::Trigger)
+    }
+
+    /// What it is, in the words of messages.
+    pub fn kind(&self) -> &'static str {
+        if self.is_procedure { "procedure" } else { "function" }
+    }
+}
+
+/// An extension that a database has.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ExtensionDescriptor {
+    /// OID.
+    pub id: u32,
+    /// The schema that its functions are found in.
+    pub schema_id: u32,
+    /// That of one of the [`EXTENSIONS`].
+    pub name: String,
+    /// The role that owns it.
+    pub owner: u32,
+    /// What COMMENT ON has said of it.
+    pub comment: Option<String>,
+}
+
+/// One of PostgreSQL's extensions that is built in.
+#[derive(Debug)]
+pub struct Extension {
+    /// Its name.
+    pub name: &'static str,
+    /// The version that PostgreSQL 15 comes with.
+    pub version: &'static str,
+    /// What PostgreSQL says of it.
+    pub comment: &'static str,
+    /// The names of its functions, with spaces between them. Those that the registry lacks are refused by name.
+    functions: &'static str,
+}
+
+/// The extension that every database has, in `pg_catalog`, and its OID.
+pub const PLPGSQL: (Extension, u32) =
+    (Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language", functions: "" }, 13_536);
+
+/// Those that CREATE EXTENSION takes besides.
+pub const EXTENSIONS: [Extension; 3] = [
+    // What it is for, equality in an exclusion constraint, needs nothing here.
+    Extension {
+        name: "btree_gist",
+        version: "1.7",
+        comment: "support for indexing common datatypes in GiST",
+        functions: "",
+    },
+    Extension {
+        name: "pgcrypto",
+        version: "1.3",
+        comment: "cryptographic functions",
+        functions: "digest hmac gen_random_bytes gen_random_uuid crypt gen_salt encrypt decrypt encrypt_iv decrypt_iv armor \
+            dearmor pgp_sym_encrypt pgp_sym_decrypt pgp_sym_encrypt_bytea pgp_sym_decrypt_bytea pgp_pub_encrypt \
+            pgp_pub_decrypt pgp_pub_encrypt_bytea pgp_pub_decrypt_bytea pgp_key_id pgp_armor_headers",
+    },
+    Extension {
+        name: "uuid-ossp",
+        version: "1.1",
+        comment: "generate universally unique identifiers (UUIDs)",
+        functions: "uuid_generate_v1 uuid_generate_v1mc uuid_generate_v3 uuid_generate_v4 uuid_generate_v5 uuid_nil uuid_ns_dns \
+            uuid_ns_oid uuid_ns_url uuid_ns_x500",
+    },
+];
+
+impl Extension {
+    /// The one of this name.
+    pub fn named(name: &str) -> Option<&'static Extension> {
+        EXTENSIONS.iter().find(|extension| extension.name == name)
+    }
+
+    /// The one that has a function of this name.
+    pub fn of_function(name: &str) -> Option<&'static Extension> {
+        EXTENSIONS.iter().find(|extension| extension.functions().any(|own| own == name))
+    }
+
+    /// The names of its functions.
+    pub fn functions(&self) -> impl Iterator<Item = &'static str> {
+        self.functions.split_whitespace()
+    }
+
+    /// Whether a function of one is there without it too: PostgreSQL has the first built in, and earlier builds had the second.
+    pub fn is_always_there(function: &str) -> bool {
+        matches!(function, "gen_random_uuid" | "uuid_generate_v4")
+    }
+}

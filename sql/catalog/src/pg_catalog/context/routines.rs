@@ -1,0 +1,92 @@
+//! The routines and extensions of the session's database, and what they are called there.
+
+use std::sync::Arc;
+
+use super::{Context, Relation, quote_identifier, split_name};
+use crate::{Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType};
+
+impl Context {
+    pub(in crate::pg_catalog) fn routines(&self) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+        self.catalog.routines().filter(|routine| self.is_own_schema(routine.schema_id))
+    }
+
+    pub(in crate::pg_catalog) fn extensions(&self) -> impl Iterator<Item = &Arc<ExtensionDescriptor>> {
+        self.catalog.extensions().filter(|extension| self.is_own_schema(extension.schema_id))
+    }
+
+    /// The schemas in which a function's name without one is looked for. The temporary one never is.
+    pub fn function_schemas(&self) -> Vec<u32> {
+        self.searched_schemas().into_iter().filter(|schema| !self.catalog.is_temporary(*schema)).collect()
+    }
+
+    /// Whether an unqualified name finds this routine.
+    pub(in crate::pg_catalog) fn is_routine_visible(&self, routine: &RoutineDescriptor) -> bool {
+        self.catalog.routines_named(&self.function_schemas(), &routine.name).iter().any(|found| found.id == routine.id)
+    }
+
+    pub(in crate::pg_catalog) fn routine_display_name(&self, routine: &RoutineDescriptor) -> String {
+        match self.is_routine_visible(routine) {
+            true => quote_identifier(&routine.name),
+            false => self.name_in_schema(routine.schema_id, &routine.name),
+        }
+    }
+
+    /// A routine's name with the types of its inputs, as messages have it.
+    pub fn routine_signature(&self, routine: &RoutineDescriptor) -> String {
+        let types: Vec<String> = routine.inputs().map(|input| self.routine_type_name(input.ty)).collect();
+        format!("{}({})", self.routine_display_name(routine), types.join(","))
+    }
+
+    /// The name of the type of a parameter or a result.
+    pub fn routine_type_name(&self, ty: RoutineType) -> String {
+        match ty {
+            RoutineType::Row(id) if let Some(table) = self.catalog.table(id) => {
+                self.display_name(&Relation::Table(table.clone()))
+            }
+            _ => self.type_name(ty.pg_type(), -1),
+        }
+    }
+
+    /// The routines of a possibly qualified, possibly quoted name in a text.
+    pub(in crate::pg_catalog) fn routines_called(&self, text: &str) -> Vec<&Arc<RoutineDescriptor>> {
+        match split_name(text).as_deref() {
+            Some([name]) => self.catalog.routines_named(&self.function_schemas(), name),
+            Some([.., schema, name]) => self.catalog.routines_named(self.schema_id_of(schema).as_slice(), name),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The routine of a name that is followed by the types of its inputs, in parentheses.
+    pub(in crate::pg_catalog) fn routine_of_signature(&self, text: &str) -> Option<&Arc<RoutineDescriptor>> {
+        let (name, types) = text.trim().strip_suffix(')')?.split_once('(')?;
+        let types: Vec<&str> = types.split(',').map(str::trim).filter(|ty| !ty.is_empty()).collect();
+        let is_it = |(ty, written): (RoutineType, &&str)| match ty {
+            RoutineType::Row(id) => split_name(written).and_then(|parts| self.find_relation(&parts)) == Some(id),
+            RoutineType::Plain(ty) => self.session.types.type_oid(written) == Some(ty.oid()),
+        };
+        self.routines_called(name).into_iter().find(|routine| {
+            routine.inputs().count() == types.len() && routine.signature().into_iter().zip(&types).all(is_it)
+        })
+    }
+
+    /// The functions of users and extensions that a kept expression may call: the OID of the routine or the extension, its schema and the
+    /// function's name. They stand there with their schemas. Routines of one name are not told apart.
+    pub fn functions_in<'a>(&'a self, expression: &'a str) -> impl Iterator<Item = (u32, u32, &'a str)> {
+        let of_users = self.routines().map(|routine| (routine.id, routine.schema_id, routine.name.as_str()));
+        let of_extensions = self.extensions().flat_map(|extension| {
+            let names = Extension::named(&extension.name).into_iter().flat_map(Extension::functions);
+            names.map(|name| (extension.id, extension.schema_id, name))
+        });
+        of_users.chain(of_extensions).filter(move |(_, schema_id, name)| {
+            expression.contains(name) && expression.contains(&(self.name_in_schema(*schema_id, name) + "("))
+        })
+    }
+
+    /// Whether the name of a routine, or of a function of an extension, needs no schema. `id` is the OID of either.
+    pub(super) fn is_function_visible(&self, id: u32, schema_id: u32) -> bool {
+        match self.catalog.routine(id) {
+            Some(routine) => self.is_routine_visible(routine),
+            None => self.function_schemas().contains(&schema_id),
+        }
+    }
+}

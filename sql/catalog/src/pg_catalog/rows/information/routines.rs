@@ -1,0 +1,150 @@
+//! The routines that users have made, their parameters, and triggers.
+
+use std::sync::Arc;
+
+use super::columns::{data_type, type_identifier};
+use super::{Context, Datum, Row, Rows, SystemTable, catalog, optional, schema, standard_tables, text, yes_or_no};
+use crate::pg_catalog::rows::int4;
+use crate::{Command, Language, ParameterMode, Privileges, RoutineDescriptor, RoutineVolatility, TriggerDescriptor};
+
+/// What tells a routine from others of its name.
+pub(super) fn specific_name(routine: &RoutineDescriptor) -> Datum {
+    text(format!("{}_{}", routine.name, routine.id))
+}
+
+fn usable(context: &Context) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+    let roles = context.roles();
+    context
+        .routines()
+        .filter(move |routine| roles.has(routine.owner) || roles.may(routine.securable(), Privileges::EXECUTE))
+}
+
+pub(super) fn routines(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = [
+        "specific_catalog",
+        "specific_schema",
+        "specific_name",
+        "routine_catalog",
+        "routine_schema",
+        "routine_name",
+        "routine_type",
+        "data_type",
+        "type_udt_catalog",
+        "type_udt_schema",
+        "type_udt_name",
+        "routine_body",
+        "routine_definition",
+        "external_language",
+        "is_deterministic",
+        "is_null_call",
+        "security_type",
+    ];
+    let (mut rows, roles) = (Rows::new(table, names), context.roles());
+    for routine in usable(context) {
+        let of_function = |value: Datum| if routine.is_procedure { Datum::Null } else { value };
+        let [in_catalog, in_schema, ty] = type_identifier(context, routine.result.pg_type()).map(of_function);
+        rows.push([
+            catalog(context),
+            schema(context, routine.schema_id),
+            specific_name(routine),
+            catalog(context),
+            schema(context, routine.schema_id),
+            text(&*routine.name),
+            text(routine.kind().to_uppercase()),
+            of_function(data_type(routine.result.pg_type())),
+            in_catalog,
+            in_schema,
+            ty,
+            text(if routine.language == Language::Sql { "SQL" } else { "EXTERNAL" }),
+            optional(roles.has(routine.owner).then_some(&*routine.body)),
+            text(routine.language.entry().0.to_uppercase()),
+            yes_or_no(routine.volatility == RoutineVolatility::Immutable),
+            of_function(yes_or_no(routine.is_strict)),
+            text(if routine.is_security_definer { "DEFINER" } else { "INVOKER" }),
+        ]);
+    }
+    rows.finish()
+}
+
+pub(super) fn parameters(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = [
+        "specific_catalog",
+        "specific_schema",
+        "specific_name",
+        "ordinal_position",
+        "parameter_mode",
+        "parameter_name",
+        "data_type",
+        "udt_catalog",
+        "udt_schema",
+        "udt_name",
+        "parameter_default",
+    ];
+    let mut rows = Rows::new(table, names);
+    for routine in usable(context) {
+        for (number, parameter) in (1..).zip(&routine.parameters) {
+            let [in_catalog, in_schema, ty] = type_identifier(context, parameter.ty.pg_type());
+            rows.push([
+                catalog(context),
+                schema(context, routine.schema_id),
+                specific_name(routine),
+                int4(number),
+                text(match parameter.mode {
+                    ParameterMode::In | ParameterMode::Variadic => "IN",
+                    ParameterMode::Out | ParameterMode::Table => "OUT",
+                    ParameterMode::InOut => "INOUT",
+                }),
+                optional(Some(&*parameter.name).filter(|name| !name.is_empty())),
+                data_type(parameter.ty.pg_type()),
+                in_catalog,
+                in_schema,
+                ty,
+                optional(context.parameter_default(parameter)),
+            ]);
+        }
+    }
+    rows.finish()
+}
+
+pub(super) fn triggers(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = [
+        "trigger_catalog",
+        "trigger_schema",
+        "trigger_name",
+        "event_manipulation",
+        "event_object_catalog",
+        "event_object_schema",
+        "event_object_table",
+        "action_order",
+        "action_condition",
+        "action_statement",
+        "action_orientation",
+        "action_timing",
+    ];
+    let mut rows = Rows::new(table, names);
+    for user in standard_tables(context) {
+        for (at, trigger) in user.triggers.iter().enumerate() {
+            for event in trigger.events.iter().filter(|event| **event != Command::Truncate) {
+                let is_alike = |other: &&TriggerDescriptor| {
+                    other.events.contains(event)
+                        && (other.timing(), other.level()) == (trigger.timing(), trigger.level())
+                };
+                rows.push([
+                    catalog(context),
+                    schema(context, user.schema_id),
+                    text(&*trigger.name),
+                    text(event.word()),
+                    catalog(context),
+                    schema(context, user.schema_id),
+                    text(&*user.name),
+                    int4(user.triggers[..=at].iter().filter(is_alike).count()),
+                    optional(trigger.condition.as_ref().map(|condition| context.shown_condition(condition))),
+                    text(context.trigger_action(trigger)),
+                    text(trigger.level()),
+                    text(trigger.timing()),
+                ]);
+            }
+        }
+    }
+    rows.finish()
+}

@@ -1,0 +1,349 @@
+//! Roles, and what each may do.
+//!
+//! ```text
+//!   a role ─ is a member of ─▶ roles ─ … ─▶      it may SET ROLE to any of them
+//!          ─ as far as each INHERITs ─▶          its enabled roles: it has what was granted to these, or to PUBLIC, and owns what they own
+//! ```
+//!
+//! Source: PostgreSQL 15 manual, chapter 22 (database roles), 5.7 (privileges) and 5.8 (row security policies).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_context::settings::{definition, names_user};
+use sql_context::{SessionBase, User};
+use sql_error::{SqlError, code};
+
+use super::{Catalog, RelationRef};
+use crate::descriptor::{READ_ALL_DATA_OID, SIGNAL_BACKEND_OID, WRITE_ALL_DATA_OID};
+use crate::{
+    Acl, AclItem, ColumnDescriptor, DATABASE_OWNER_OID, Descriptor, ObjectKind, PUBLIC, Privileges, READ_ALL_STATS_OID,
+    RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
+};
+
+/// A role with those whose privileges it has.
+#[derive(Clone, Debug)]
+pub struct EnabledRoles {
+    /// The role itself.
+    pub id: u32,
+    /// It may do anything.
+    pub is_superuser: bool,
+    bypasses_row_security: bool,
+    /// The others; left empty for a superuser.
+    inherited: BTreeSet<u32>,
+}
+
+impl Catalog {
+    /// The roles, by OID.
+    pub fn roles(&self) -> impl Iterator<Item = &Arc<RoleDescriptor>> {
+        self.roles.values()
+    }
+
+    /// The role with that OID.
+    pub fn role(&self, id: u32) -> Option<&Arc<RoleDescriptor>> {
+        self.roles.get(&id)
+    }
+
+    /// The role of that name.
+    ///
+    /// # Errors
+    /// 42704 when there is none.
+    pub fn role_named(&self, name: &str) -> Result<&Arc<RoleDescriptor>, SqlError> {
+        let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"));
+        self.roles().find(|role| role.name == name).ok_or_else(missing)
+    }
+
+    /// The name of a role, or what stands for that of one which is gone.
+    pub fn role_name(&self, id: u32) -> String {
+        self.role(id).map_or_else(|| format!("unknown (OID={id})"), |role| role.name.clone())
+    }
+
+    /// Whose privileges the current user of a session has.
+    pub fn enabled_in(&self, session: &SessionBase) -> EnabledRoles {
+        self.enabled_roles(session.user().id, session.database_id)
+    }
+
+    /// Whose privileges a role has in a database.
+    pub fn enabled_roles(&self, id: u32, database_id: u32) -> EnabledRoles {
+        let has = |attribute: fn(&RoleDescriptor) -> bool| self.role(id).is_some_and(|role| attribute(role));
+        let (is_superuser, bypasses_row_security) =
+            (has(|role| role.is_superuser), has(|role| role.bypasses_row_security));
+        let inherited =
+            if is_superuser { BTreeSet::new() } else { self.reached(id, database_id, |role| role.inherits) };
+        EnabledRoles { id, is_superuser, bypasses_row_security, inherited }
+    }
+
+    /// A role and all that it is a member of, however indirectly.
+    pub fn memberships_of(&self, id: u32, database_id: u32) -> BTreeSet<u32> {
+        self.reached(id, database_id, |_| true)
+    }
+
+    /// Whether a role may SET ROLE to another.
+    pub fn may_become(&self, id: u32, other: u32, database_id: u32) -> bool {
+        self.role(id).is_some_and(|role| role.is_superuser) || self.memberships_of(id, database_id).contains(&other)
+    }
+
+    /// Whether a role may grant membership in another by the ADMIN OPTION.
+    pub fn is_admin_of(&self, id: u32, other: u32) -> bool {
+        let roles = self.memberships_of(id, 0).into_iter().filter_map(|id| self.role(id));
+        roles.flat_map(|role| &role.memberships).any(|membership| membership.role == other && membership.is_admin)
+    }
+
+    fn reached(&self, id: u32, database_id: u32, passes: impl Fn(&RoleDescriptor) -> bool) -> BTreeSet<u32> {
+        let database_owner = self.database_by_id(database_id).map(|database| database.owner);
+        let (mut found, mut todo) = (BTreeSet::new(), vec![id]);
+        while let Some(id) = todo.pop() {
+            if let Some(role) = self.role(id).filter(|role| found.insert(id) && passes(role)) {
+                todo.extend(role.memberships.iter().map(|membership| membership.role));
+                todo.extend((database_owner == Some(id)).then_some(DATABASE_OWNER_OID));
+            }
+        }
+        found
+    }
+
+    /// Refuses to give a setting a value unless the session may. For a setting that names a user, answers that one; none for `none`.
+    ///
+    /// # Errors
+    /// 42501; 22023 for a role that is not there.
+    pub fn check_setting(&self, session: &SessionBase, name: &str, value: &str) -> Result<Option<User>, SqlError> {
+        if !names_user(name) {
+            let known = definition(name).filter(|known| known.context.starts_with("superuser"));
+            return match known.filter(|_| !self.enabled_in(session).is_superuser) {
+                Some(known) => Err(SqlError::denied(format!("permission denied to set parameter \"{}\"", known.name))),
+                None => Ok(None),
+            };
+        }
+        let (users, is_role) = (&session.users, name.eq_ignore_ascii_case("role"));
+        if users.definer.is_some() {
+            return Err(SqlError::denied(format!("cannot set parameter \"{name}\" within security-definer function")));
+        }
+        if is_role && value == "none" {
+            return Ok(None);
+        }
+        let role = self.role_named(value);
+        let role = role.map_err(|error| SqlError::new(code::INVALID_PARAMETER_VALUE, error.message.clone()))?;
+        let (what, may) = if is_role {
+            ("role", self.may_become(users.session.id, role.id, session.database_id))
+        } else {
+            let own = users.authenticated.id;
+            ("session authorization", own == role.id || self.role(own).is_some_and(|own| own.is_superuser))
+        };
+        if may {
+            Ok(Some(role.user()))
+        } else {
+            Err(SqlError::denied(format!("permission denied to set {what} \"{value}\"")))
+        }
+    }
+
+    /// Whether a role may use what is in a schema. Nobody is kept from the built-in ones, nor from a temporary one.
+    pub fn may_use_schema(&self, roles: &EnabledRoles, schema_id: u32) -> bool {
+        roles.is_superuser
+            || self.is_temporary(schema_id)
+            || self.schema_by_id(schema_id).is_none_or(|schema| roles.may(schema.securable(), Privileges::USAGE))
+    }
+
+    /// The same as an error.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_schema_usage(&self, roles: &EnabledRoles, schema_id: u32) -> Result<(), SqlError> {
+        let closed = self.schema_by_id(schema_id).filter(|_| !self.may_use_schema(roles, schema_id));
+        closed.map_or(Ok(()), |schema| Err(schema.securable().denied()))
+    }
+
+    /// The search path of a session without the schemas that its user may not use.
+    pub fn usable_path(&self, session: &SessionBase) -> Vec<String> {
+        let roles = self.enabled_in(session);
+        let is_usable = |name: &&String| {
+            self.schema(session.database_id, name).is_none_or(|schema| self.may_use_schema(&roles, schema.id))
+        };
+        session.search_path.iter().filter(is_usable).cloned().collect()
+    }
+
+    /// As [`Catalog::resolve`], for a name that a session's client has written.
+    ///
+    /// # Errors
+    /// 42501 for a schema that it may not use; those of [`Catalog::resolve`].
+    pub fn resolve_for(&self, session: &SessionBase, parts: &[&str]) -> Result<Option<RelationRef>, SqlError> {
+        if let [.., schema, _] = parts
+            && let Some(schema) = self.schema(session.database_id, schema)
+        {
+            self.require_schema_usage(&self.enabled_in(session), schema.id)?;
+        }
+        self.resolve(session.database_id, &self.usable_path(session), parts)
+    }
+
+    /// Has this catalog of the past say who may do what as a newer one does: what was revoked is not to be had by reading the past. A
+    /// table that is gone is left to its last owner known here, and one with policies too, as these may name what was not there yet.
+    pub fn adopt_privileges(&mut self, newer: &Catalog) {
+        self.roles.clone_from(&newer.roles);
+        let ids: Vec<u32> = self.schemas.keys().flat_map(|id| self.contents_of(*id).chain([*id])).collect();
+        for id in ids.into_iter().chain(self.databases.keys().copied().collect::<Vec<_>>()) {
+            let Some(old) = self.descriptor(id) else { continue };
+            let (mut adopted, now) = (old.clone(), newer.descriptor(id));
+            adopted.acls_mut().into_iter().for_each(|acl| *acl = Acl::default());
+            if let Some(Securable { owner, acl, .. }) = now.as_ref().and_then(Descriptor::securable) {
+                adopted.set_owner(owner);
+                adopted.acls_mut().into_iter().take(1).for_each(|own| own.clone_from(acl));
+            }
+            match (&mut adopted, &now) {
+                (Descriptor::Table(table), Some(Descriptor::Table(now))) => adopt_of_table(table, now),
+                // Its body is not the one that its owner vouches for.
+                (Descriptor::Routine(routine), now) if !matches!(now, Some(Descriptor::Routine(now)) if now == routine) =>
+                {
+                    routine.is_security_definer = false;
+                }
+                _ => {}
+            }
+            if adopted != old {
+                self.insert(adopted);
+            }
+        }
+    }
+}
+
+fn adopt_of_table(table: &mut TableDescriptor, now: &TableDescriptor) {
+    for column in &mut table.columns {
+        column.acl = now.column_by_id(column.id).map(|column| column.acl.clone()).unwrap_or_default();
+    }
+    if table.row_security != now.row_security {
+        table.row_security = RowSecurity { policies: Vec::new(), ..now.row_security };
+    }
+    if table.view != now.view {
+        // It may have shown more than it does.
+        table.acl = Acl::default();
+        table.columns.iter_mut().for_each(|column| column.acl = Acl::default());
+    }
+}
+
+impl EnabledRoles {
+    /// What is done by the system itself, and not checked.
+    pub fn unchecked() -> Self {
+        EnabledRoles { id: SUPERUSER_OID, is_superuser: true, bypasses_row_security: true, inherited: BTreeSet::new() }
+    }
+
+    /// Whether it has the privileges of a role.
+    pub fn has(&self, role: u32) -> bool {
+        self.is_superuser || role == self.id || self.inherited.contains(&role)
+    }
+
+    /// Whether what is said of this grantee is said of it.
+    pub fn is_among(&self, grantee: u32) -> bool {
+        grantee == PUBLIC || self.has(grantee)
+    }
+
+    /// The privileges that it has on an object.
+    pub fn privileges_on(&self, object: Securable<'_>) -> Privileges {
+        if self.is_superuser {
+            return object.kind.privileges();
+        }
+        let of_role = |role, of_relations: &str| match object.kind {
+            ObjectKind::Table | ObjectKind::Sequence if self.has(role) => Privileges::of_letters(of_relations),
+            ObjectKind::Schema if self.has(role) => Privileges::USAGE,
+            _ => Privileges::NONE,
+        };
+        let implied = of_role(READ_ALL_DATA_OID, "r") | of_role(WRITE_ALL_DATA_OID, "awd");
+        (self.granted(object, |item| item.privileges) | implied) & object.kind.privileges()
+    }
+
+    /// Those that it may grant.
+    pub fn grantable_on(&self, object: Securable<'_>) -> Privileges {
+        if self.has(object.owner) { object.kind.privileges() } else { self.granted(object, |item| item.grantable) }
+    }
+
+    fn granted(&self, object: Securable<'_>, of: fn(&AclItem) -> Privileges) -> Privileges {
+        let items = object.acl.items(object.kind, object.owner);
+        items.iter().filter(|item| self.is_among(item.grantee)).fold(Privileges::NONE, |all, item| all | of(item))
+    }
+
+    /// Whether it has one of these privileges on an object.
+    pub fn may(&self, object: Securable<'_>, any: Privileges) -> bool {
+        self.is_superuser || self.privileges_on(object).has_any(any)
+    }
+
+    /// Whether it has one on a column: on the table, or on the column itself.
+    pub fn may_on_column(&self, table: &TableDescriptor, column: &ColumnDescriptor, any: Privileges) -> bool {
+        self.may(table.securable(), any) || self.may(table.securable_column(column), any)
+    }
+
+    /// Whether it has one on a table, or on any of its columns.
+    pub fn may_on_any_column(&self, table: &TableDescriptor, any: Privileges) -> bool {
+        self.may(table.securable(), any)
+            || table.columns.iter().any(|column| self.may(table.securable_column(column), any))
+    }
+
+    /// Refuses unless it has one of these privileges on an object.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require(&self, object: Securable<'_>, any: Privileges) -> Result<(), SqlError> {
+        if self.may(object, any) { Ok(()) } else { Err(object.denied()) }
+    }
+
+    /// Refuses unless it has a privilege on each of the columns in these positions, or on any if there are none.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_on_columns(
+        &self,
+        table: &TableDescriptor,
+        positions: &[usize],
+        privilege: Privileges,
+    ) -> Result<(), SqlError> {
+        let may = self.may_on_any_column(table, privilege)
+            && positions.iter().all(|position| self.may_on_column(table, &table.columns[*position], privilege));
+        if may { Ok(()) } else { Err(table.securable().denied()) }
+    }
+
+    /// Refuses unless it owns an object.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_ownership(&self, object: Securable<'_>) -> Result<(), SqlError> {
+        match self.has(object.owner) {
+            true => Ok(()),
+            false => Err(SqlError::denied(format!("must be owner of {} {}", object.word, object.name))),
+        }
+    }
+
+    /// Refuses unless it is a superuser; `what` is what it wants to do.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_superuser(&self, what: &str) -> Result<(), SqlError> {
+        if self.is_superuser { Ok(()) } else { Err(SqlError::denied(format!("must be superuser to {what}"))) }
+    }
+
+    /// Whether the policies of a table decide which of its rows are there for it.
+    pub fn is_subject_to_policies(&self, table: &TableDescriptor) -> bool {
+        let RowSecurity { is_enabled, is_forced, .. } = table.row_security;
+        is_enabled && !self.is_superuser && !self.bypasses_row_security && (is_forced || !self.has(table.owner))
+    }
+
+    /// Whether it may be shown any value that a table has.
+    pub fn sees_all_of(&self, table: &TableDescriptor) -> bool {
+        self.may(table.securable(), Privileges::SELECT) && !self.is_subject_to_policies(table)
+    }
+
+    /// Whether it may see what the sessions of a role run.
+    pub fn sees_sessions_of(&self, role: u32) -> bool {
+        self.has(role) || self.has(READ_ALL_STATS_OID)
+    }
+
+    /// Refuses unless it may cancel and end the sessions of a role.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_to_signal(&self, role: Option<&RoleDescriptor>, verb: &str, what: &str) -> Result<(), SqlError> {
+        match role {
+            _ if self.is_superuser => Ok(()),
+            Some(role) if role.is_superuser => {
+                Err(SqlError::denied(format!("must be a superuser to {verb} superuser {what}")))
+            }
+            _ if self.has(SIGNAL_BACKEND_OID) || role.is_some_and(|role| self.has(role.id)) => Ok(()),
+            _ => Err(SqlError::denied(format!(
+                "must be a member of the role whose {what} it is or member of pg_signal_backend to {verb} it"
+            ))),
+        }
+    }
+}

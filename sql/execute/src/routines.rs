@@ -1,0 +1,87 @@
+//! How a statement has its session execute the routines that it calls.
+//!
+//! ```text
+//!   the statement, on whatever thread ── invocation ──▶ its session ─▶ the routine's own statements
+//!                        it waits     ◀──── values ────┘
+//! ```
+//!
+//! Invariant: nothing of a statement reads or writes while a routine runs that it has called. So a query that runs apart computes its
+//! next rows only when they are asked for.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use sql_bind::tree::RoutineCall;
+use sql_catalog::{Command, Table};
+use sql_error::SqlError;
+use sql_types::Datum;
+use tokio::sync::{Notify, oneshot};
+
+use crate::KeptRows;
+
+/// What is to be executed.
+#[derive(Debug)]
+pub enum Invocation {
+    /// A function or a procedure, with the values of its inputs.
+    Routine(Arc<RoutineCall>, Vec<Datum>),
+    /// The function of a trigger.
+    Trigger(TriggerCall),
+}
+
+/// Why a trigger fires.
+#[derive(Debug)]
+pub struct TriggerCall {
+    /// Its table.
+    pub table: Arc<Table>,
+    /// Its place among the triggers of that.
+    pub place: usize,
+    /// What is done to the table.
+    pub event: Command,
+    /// The row as it was, of its visible columns; NULL if there is none.
+    pub old: Datum,
+    /// The same as it becomes.
+    pub new: Datum,
+}
+
+/// Where the values go, each as a row of one column.
+pub type Reply = oneshot::Sender<Result<KeptRows, SqlError>>;
+
+/// Between one statement and its session.
+#[derive(Debug, Default)]
+pub struct Routines {
+    waiting: Mutex<VecDeque<(Invocation, Reply)>>,
+    arrived: Notify,
+    has_written: AtomicBool,
+}
+
+impl Routines {
+    /// The next invocation. Cancel safe.
+    pub async fn next(&self) -> (Invocation, Reply) {
+        loop {
+            if let Some(next) = self.waiting.lock().pop_front() {
+                return next;
+            }
+            self.arrived.notified().await;
+        }
+    }
+
+    /// The values of a routine: one, unless it returns a set.
+    pub(crate) async fn invoke(&self, invocation: Invocation) -> Result<KeptRows, SqlError> {
+        let (reply, values) = oneshot::channel();
+        self.waiting.lock().push_back((invocation, reply));
+        self.arrived.notify_one();
+        values.await.unwrap_or_else(|_| Err(SqlError::cancelled()))
+    }
+
+    /// Whether one of them may have changed rows.
+    pub(crate) fn has_written(&self) -> bool {
+        self.has_written.load(Ordering::Relaxed)
+    }
+
+    /// Notes that one of them may have changed rows.
+    pub fn note_writes(&self) {
+        self.has_written.store(true, Ordering::Relaxed);
+    }
+}

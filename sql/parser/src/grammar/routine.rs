@@ -1,0 +1,203 @@
+//! Functions, procedures and extensions; DO and CALL. Each rule for CREATE, ALTER or DROP begins behind that word.
+
+use sql_context::names::Category;
+use sql_error::{SqlError, code};
+use sqlparser::ast::{Expr, ObjectName, Statement};
+
+use super::{Grammar, Result};
+use crate::levels::check_kept;
+use crate::lexer::STRING;
+use crate::statement::StatementKind;
+use crate::{
+    NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement, TypeSyntax,
+};
+
+const MODES: [(&str, &str); 5] =
+    [("in out", "inout"), ("in", "in"), ("out", "out"), ("inout", "inout"), ("variadic", "variadic")];
+
+impl Grammar<'_, '_> {
+    /// `[FUNCTION | PROCEDURE | ROUTINE]`.
+    pub(super) fn routine_class(&mut self) -> Option<ObjectClass> {
+        self.choose([
+            ("function", ObjectClass::Function),
+            ("procedure", ObjectClass::Procedure),
+            ("routine", ObjectClass::Routine),
+        ])
+    }
+
+    pub(super) fn function_name(&mut self) -> Result<ObjectName> {
+        let first = self.unreserved_word()?;
+        self.qualified_from(first)
+    }
+
+    /// `([item, …])`.
+    pub(super) fn arguments_or_none<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        if self.take("( )") { Ok(Vec::new()) } else { self.tuple(item) }
+    }
+
+    /// `name [(parameter, …)]`.
+    pub(super) fn routine_name(&mut self, class: ObjectClass) -> Result<RoutineName> {
+        let name = self.function_name()?;
+        let parameters = self.at("(").then(|| self.arguments_or_none(Self::routine_parameter)).transpose()?;
+        Ok(RoutineName { class, name, parameters })
+    }
+
+    /// A type, `name%TYPE` or `table%ROWTYPE`.
+    pub(super) fn type_syntax(&mut self) -> Result<TypeSyntax> {
+        let behind_name = (1..).step_by(2).map(|ahead| self.peek_nth(ahead)).find(|spelling| *spelling != ".");
+        if behind_name != Some("%") {
+            return self.data_type().map(TypeSyntax::Named);
+        }
+        let name = self.function_name()?;
+        Ok(if self.one_of([("% type", true), ("% rowtype", false)])? {
+            TypeSyntax::TypeOf(name)
+        } else {
+            TypeSyntax::RowOf(name)
+        })
+    }
+
+    fn routine_parameter(&mut self) -> Result<ParameterSyntax> {
+        let mode = self.choose(MODES);
+        let has_name = matches!(self.category(), Some(Category::Unreserved | Category::TypeOrFunctionName))
+            && !self.at("double precision")
+            && !matches!(self.peek_nth(1), "," | ")" | "default" | "=" | "(" | "[" | "." | "%" | "array");
+        let name = has_name.then(|| self.label()).transpose()?;
+        let (mode, ty) = (mode.or_else(|| self.choose(MODES)).unwrap_or("in"), self.type_syntax()?);
+        let default = (self.take("default") || self.take("=")).then(|| self.expression()).transpose()?;
+        default.iter().try_for_each(check_kept)?;
+        Ok(ParameterSyntax { mode, name, ty, default: default.as_ref().map(Expr::to_string) })
+    }
+
+    /// See [`NewRoutine`].
+    pub(super) fn create_routine(&mut self, or_replace: bool) -> Result<RoutineStatement> {
+        let (is_procedure, name) = (self.advance() == "procedure", self.function_name()?);
+        let (mut parameters, mut result, mut returns_set) =
+            (self.arguments_or_none(Self::routine_parameter)?, None, false);
+        if !is_procedure && self.take("returns table") {
+            returns_set = true;
+            parameters.extend(self.tuple(|grammar| {
+                Ok(ParameterSyntax {
+                    mode: "table",
+                    name: Some(grammar.unreserved_word()?),
+                    ty: grammar.type_syntax()?,
+                    default: None,
+                })
+            })?);
+        } else if !is_procedure && !self.at("returns null") && self.take("returns") {
+            (returns_set, result) = (self.take("setof"), Some(self.type_syntax()?));
+        }
+        let options = self.routine_options(true)?;
+        Ok(RoutineStatement::Create(NewRoutine {
+            or_replace,
+            is_procedure,
+            name,
+            parameters,
+            result,
+            returns_set,
+            options,
+        }))
+    }
+
+    fn routine_options(&mut self, is_new: bool) -> Result<Vec<RoutineOption>> {
+        let mut options = Vec::new();
+        while !self.at_end() && (is_new || !self.take("restrict")) {
+            self.refuse_any(
+                "a routine with ",
+                &["begin atomic", "return", "support", "transform", "window", "depends on"],
+            )?;
+            self.take("external");
+            let plain = self.choose([
+                ("immutable", RoutineOption::Volatility("immutable")),
+                ("stable", RoutineOption::Volatility("stable")),
+                ("volatile", RoutineOption::Volatility("volatile")),
+                ("strict", RoutineOption::Strict(true)),
+                ("returns null on null input", RoutineOption::Strict(true)),
+                ("called on null input", RoutineOption::Strict(false)),
+                ("security definer", RoutineOption::SecurityDefiner(true)),
+                ("security invoker", RoutineOption::SecurityDefiner(false)),
+                ("leakproof", RoutineOption::Leakproof(true)),
+                ("not leakproof", RoutineOption::Leakproof(false)),
+            ]);
+            options.push(match plain {
+                Some(option) => option,
+                None if is_new && self.take("as") => {
+                    let body = self.string()?;
+                    self.refuse(",", "a routine in a library").map(|()| RoutineOption::Body(body))?
+                }
+                None if is_new && self.take("language") => RoutineOption::Language(self.option_text()?.to_lowercase()),
+                None if self.take("parallel") => RoutineOption::Parallel(self.folded()?),
+                None if self.take("cost") => RoutineOption::Cost(self.signed_number()?),
+                None if self.take("rows") => RoutineOption::Rows(self.signed_number()?),
+                None => RoutineOption::Setting(self.setting_change()?),
+            });
+        }
+        Ok(options)
+    }
+
+    /// `{FUNCTION | PROCEDURE | ROUTINE} routine change`.
+    pub(super) fn alter_routine(&mut self) -> Result<RoutineStatement> {
+        let class = self.routine_class().unwrap_or(ObjectClass::Routine);
+        let routine = self.routine_name(class)?;
+        let change = match self.peek() {
+            "owner" => RoutineChange::SetOwner(self.owner()?),
+            _ if self.take("rename to") => RoutineChange::Rename(self.unreserved_word()?),
+            _ if self.take("set schema") => RoutineChange::SetSchema(self.name()?),
+            _ if self.at_end() => return self.unexpected(),
+            _ => RoutineChange::Options(self.routine_options(false)?),
+        };
+        Ok(RoutineStatement::Alter { routine, change })
+    }
+
+    /// `{FUNCTION | PROCEDURE | ROUTINE | EXTENSION} [IF EXISTS] name, … [CASCADE | RESTRICT]`.
+    pub(super) fn drop_routines(&mut self) -> Result<RoutineStatement> {
+        let Some(class) = self.routine_class() else {
+            self.advance();
+            let (if_exists, names) = (self.if_exists(), self.list(Self::name)?);
+            return Ok(RoutineStatement::DropExtensions { names, if_exists, cascade: self.cascades() });
+        };
+        let (if_exists, routines) = (self.if_exists(), self.list(|grammar| grammar.routine_name(class))?);
+        Ok(RoutineStatement::Drop { routines, if_exists, cascade: self.cascades() })
+    }
+
+    /// `EXTENSION [IF NOT EXISTS] name [WITH] [SCHEMA schema] [VERSION version] [CASCADE]`. None here requires another.
+    pub(super) fn create_extension(&mut self) -> Result<RoutineStatement> {
+        self.advance();
+        let (if_not_exists, name, mut schema, mut version) = (self.if_not_exists()?, self.name()?, None, None);
+        self.take("with");
+        while !self.at_end() {
+            match self.one_of(["schema", "version", "cascade"].map(|word| (word, word)))? {
+                "schema" => schema = Some(self.name()?),
+                "version" => version = Some(self.option_text()?),
+                _ => {}
+            }
+        }
+        Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version })
+    }
+
+    /// `DO [LANGUAGE name] 'body' [LANGUAGE name]`.
+    pub(super) fn do_block(&mut self) -> Result<StatementKind> {
+        self.advance();
+        let language = self.behind("language", Self::option_text)?;
+        let body = if self.at(STRING) { self.string() } else { self.unexpected() }?;
+        match language.map_or_else(|| self.behind("language", Self::option_text), |name| Ok(Some(name)))? {
+            Some(name) if name.eq_ignore_ascii_case("sql") => Err(SqlError::new(
+                code::FEATURE_NOT_SUPPORTED,
+                "language \"sql\" does not support inline code execution",
+            )),
+            Some(name) if !name.eq_ignore_ascii_case("plpgsql") => {
+                Err(SqlError::new(code::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist")))
+            }
+            _ => Ok(StatementKind::Do { body }),
+        }
+    }
+
+    /// `CALL name (argument, …)`.
+    pub(super) fn call_procedure(&mut self) -> Result<Statement> {
+        self.advance();
+        let name = self.function_name()?;
+        match self.nested(|grammar| grammar.call(name))? {
+            Expr::Function(call) if call.over.is_none() && call.filter.is_none() => Ok(Statement::Call(call)),
+            _ => self.unexpected(),
+        }
+    }
+}

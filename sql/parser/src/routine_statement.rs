@@ -1,0 +1,151 @@
+//! The statements about functions, procedures, triggers and extensions.
+
+use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Owner};
+
+/// One of them.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum RoutineStatement {
+    /// CREATE FUNCTION or CREATE PROCEDURE.
+    Create(NewRoutine),
+    /// `ALTER FUNCTION routine change`.
+    Alter { routine: RoutineName, change: RoutineChange },
+    /// `DROP FUNCTION [IF EXISTS] routine, … [CASCADE]`.
+    Drop { routines: Vec<RoutineName>, if_exists: bool, cascade: bool },
+    /// CREATE TRIGGER.
+    CreateTrigger(NewTrigger),
+    /// `CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA schema] [VERSION version]`.
+    CreateExtension { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String> },
+    /// `DROP EXTENSION [IF EXISTS] name, … [CASCADE]`.
+    DropExtensions { names: Vec<Ident>, if_exists: bool, cascade: bool },
+}
+
+/// `CREATE [OR REPLACE] {FUNCTION | PROCEDURE} name (parameters) [RETURNS [SETOF] result] options`.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct NewRoutine {
+    pub or_replace: bool,
+    pub is_procedure: bool,
+    pub name: ObjectName,
+    /// The columns of RETURNS TABLE are the last of them.
+    pub parameters: Vec<ParameterSyntax>,
+    pub result: Option<TypeSyntax>,
+    pub returns_set: bool,
+    pub options: Vec<RoutineOption>,
+}
+
+/// `[mode] [name] type [DEFAULT default]`.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct ParameterSyntax {
+    /// `in`, `out`, `inout`, `variadic` or `table`.
+    pub mode: &'static str,
+    pub name: Option<Ident>,
+    pub ty: TypeSyntax,
+    /// As a table would keep it.
+    pub default: Option<String>,
+}
+
+/// How the type of a parameter, a result or a variable is written.
+#[derive(Clone, Debug)]
+pub enum TypeSyntax {
+    /// By its name, which may be that of a table.
+    Named(DataType),
+    /// `name%TYPE`.
+    TypeOf(ObjectName),
+    /// `table%ROWTYPE`.
+    RowOf(ObjectName),
+}
+
+/// What may be said of a routine.
+#[derive(Clone, Debug)]
+pub enum RoutineOption {
+    /// `AS 'body'`.
+    Body(String),
+    /// `LANGUAGE name`.
+    Language(String),
+    /// `immutable`, `stable` or `volatile`.
+    Volatility(&'static str),
+    /// STRICT, or CALLED ON NULL INPUT.
+    Strict(bool),
+    /// SECURITY DEFINER, or INVOKER.
+    SecurityDefiner(bool),
+    /// `[NOT] LEAKPROOF`.
+    Leakproof(bool),
+    /// `PARALLEL word`.
+    Parallel(String),
+    /// `COST n`, as it is written.
+    Cost(String),
+    /// `ROWS n`, likewise.
+    Rows(String),
+    /// SET or RESET.
+    Setting(SettingChange),
+}
+
+/// What ALTER FUNCTION does.
+#[derive(Clone, Debug)]
+pub enum RoutineChange {
+    /// It says something else of it.
+    Options(Vec<RoutineOption>),
+    /// `RENAME TO name`.
+    Rename(Ident),
+    /// `OWNER TO role`.
+    SetOwner(Owner),
+    /// `SET SCHEMA schema`.
+    SetSchema(Ident),
+}
+
+/// A routine that is there: `name [(parameters)]`.
+#[derive(Clone, Debug)]
+pub struct RoutineName {
+    /// What it has to be.
+    pub class: ObjectClass,
+    /// Its name.
+    pub name: ObjectName,
+    /// What tells it from others of that name.
+    pub parameters: Option<Vec<ParameterSyntax>>,
+}
+
+/// `CREATE [OR REPLACE] TRIGGER name {BEFORE | AFTER} events ON table [FOR EACH …] [WHEN (condition)] EXECUTE FUNCTION function (arguments)`.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct NewTrigger {
+    pub or_replace: bool,
+    pub name: Ident,
+    pub is_before: bool,
+    pub events: Vec<&'static str>,
+    /// Those of UPDATE OF.
+    pub columns: Vec<Ident>,
+    pub table: ObjectName,
+    pub is_for_each_row: bool,
+    /// As it is written.
+    pub condition: Option<String>,
+    pub function: ObjectName,
+    pub arguments: Vec<String>,
+}
+
+/// What is kept for a setting: with a role, a database or a routine.
+#[derive(Clone, Debug)]
+pub enum SettingChange {
+    /// `SET name {TO | =} value, …`.
+    Set(ObjectName, Vec<Expr>),
+    /// `SET name FROM CURRENT`.
+    FromCurrent(ObjectName),
+    /// `RESET name`; none for ALL.
+    Reset(Option<ObjectName>),
+}
+
+/// What kind of objects a statement names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each is named as it is written")]
+pub enum ObjectClass {
+    Table,
+    Sequence,
+    Database,
+    Schema,
+    Function,
+    Procedure,
+    /// Either of the two.
+    Routine,
+    Type,
+}

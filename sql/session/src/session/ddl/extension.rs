@@ -1,0 +1,80 @@
+//! CREATE and DROP EXTENSION. An extension brings no code: it has functions that are built in found in a schema.
+
+use sql_bind::normalize;
+use sql_catalog::{Descriptor, Extension, ExtensionDescriptor, PLPGSQL, Privileges};
+use sql_error::{SqlError, code};
+use sqlparser::ast::Ident;
+
+use super::place;
+use crate::session::{Outcome, Session, done};
+
+impl Session {
+    pub(super) async fn create_extension(
+        &mut self,
+        name: String,
+        if_not_exists: bool,
+        schema: Option<&Ident>,
+        version: Option<&str>,
+    ) -> Result<Outcome, SqlError> {
+        self.begin_ddl().await?;
+        let (_, catalog, view) = self.ddl();
+        if name == PLPGSQL.0.name || catalog.extension(view.database_id, &name).is_some() {
+            let message = format!("extension \"{name}\" already exists");
+            if !if_not_exists {
+                return Err(SqlError::new(code::DUPLICATE_OBJECT, message));
+            }
+            self.notice(format!("{message}, skipping"));
+            return done("CREATE EXTENSION");
+        }
+        let Some(extension) = Extension::named(&name) else {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
+                .hint("The view pg_available_extensions lists those that are built in."));
+        };
+        if let Some(version) = version.filter(|version| *version != extension.version) {
+            return Err(SqlError::unsupported(format!("version {version} of the extension \"{name}\"")));
+        }
+        self.require_on_database(Privileges::CREATE)?;
+        if schema.is_some_and(|schema| normalize(schema) == "pg_catalog") {
+            return Err(SqlError::unsupported("an extension in pg_catalog"));
+        }
+        let (schema_id, name) = place(
+            &catalog,
+            &view,
+            &Vec::from_iter(schema.cloned().into_iter().chain([Ident::with_quote('"', name)])).into(),
+        )?;
+        let (id, comment) = (self.shared.manager.allocate_id().await?, Some(extension.comment.to_owned()));
+        let extension = ExtensionDescriptor { id, schema_id, name, owner: view.user().id, comment };
+        self.put_descriptor(Descriptor::Extension(extension)).await.and(done("CREATE EXTENSION"))
+    }
+
+    /// The extension of a name, for its owner to change it.
+    pub(super) async fn extension_to_change(&mut self, name: &Ident) -> Result<ExtensionDescriptor, SqlError> {
+        self.begin_ddl().await?;
+        let ((_, catalog, view), name) = (self.ddl(), normalize(name));
+        match catalog.extension(view.database_id, &name) {
+            Some(extension) => {
+                self.roles().require_ownership(extension.securable()).map(|()| ExtensionDescriptor::clone(extension))
+            }
+            None if name == PLPGSQL.0.name => Err(SqlError::unsupported("changing the extension plpgsql")),
+            None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"))),
+        }
+    }
+
+    pub(super) async fn drop_extensions(
+        &mut self,
+        names: &[Ident],
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<Outcome, SqlError> {
+        let mut ids = Vec::new();
+        for name in names {
+            match self.extension_to_change(name).await {
+                Err(error) if if_exists && error.code == code::UNDEFINED_OBJECT => {
+                    self.notice(format!("{}, skipping", error.message))
+                }
+                found => ids.push(found?.id),
+            }
+        }
+        self.drop_objects_by_id(&ids, cascade).await.and(done("DROP EXTENSION"))
+    }
+}

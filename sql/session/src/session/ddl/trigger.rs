@@ -1,0 +1,220 @@
+//! CREATE TRIGGER, ENABLE and DISABLE TRIGGER; and dropping and renaming, which are the same for triggers and policies.
+
+use std::sync::Arc;
+
+use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Command, Firing, Privileges, Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition};
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_parser::{NamedPart, NewTrigger, ObjectClass, RoutineName};
+use sqlparser::ast::Ident;
+
+use super::kept::functions;
+use crate::session::{Outcome, Session, done};
+
+impl Session {
+    pub(super) async fn create_trigger(&mut self, new: &NewTrigger) -> Result<Outcome, SqlError> {
+        let (name, parts) = (normalize(&new.name), name_parts(&new.table)?);
+        let found = self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
+        check_is_table(&found)?;
+        let table = self
+            .locked_table_if(found.id, |roles, table| roles.require(table.securable(), Privileges::TRIGGER))
+            .await?;
+        let mut events: Vec<Command> = new.events.iter().filter_map(|word| Command::named(word)).collect();
+        events.sort();
+        if events.windows(2).any(|pair| pair[0] == pair[1]) {
+            return Err(SqlError::syntax("duplicate trigger events specified"));
+        }
+        if new.is_for_each_row && events.contains(&Command::Truncate) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "TRUNCATE FOR EACH ROW triggers are not supported"));
+        }
+        let condition = new
+            .condition
+            .as_ref()
+            .map(|text| condition_of(&self.context(), &table, text, &events, new.is_for_each_row))
+            .transpose()?;
+        let function = self.routine_named(&RoutineName {
+            class: ObjectClass::Function,
+            name: new.function.clone(),
+            parameters: Some(Vec::new()),
+        })?;
+        self.roles().require(function.securable(), Privileges::EXECUTE)?;
+        if !function.is_trigger() {
+            return Err(SqlError::new(
+                code::INVALID_OBJECT_DEFINITION,
+                format!("function {} must return type trigger", function.name),
+            ));
+        }
+        let columns = new
+            .columns
+            .iter()
+            .map(|column| Ok(table.columns[find_column(&table, &normalize(column))?].id))
+            .collect::<Result<_, SqlError>>()?;
+        let mut descriptor = table.descriptor().clone();
+        let old = descriptor.triggers.extract_if(.., |trigger| trigger.name == name).next();
+        let id = match old {
+            Some(old) if new.or_replace => old.id,
+            Some(_) => return Err(part_exists(true, &name, &table)),
+            None => self.shared.manager.allocate_id().await?,
+        };
+        let NewTrigger { is_before, is_for_each_row, .. } = *new;
+        let (function, arguments, firing) = (function.id, new.arguments.clone(), Firing::Origin);
+        descriptor.triggers.push(TriggerDescriptor {
+            id,
+            name,
+            is_before,
+            is_for_each_row,
+            events,
+            columns,
+            condition,
+            function,
+            arguments,
+            firing,
+        });
+        descriptor.triggers.sort_by(|one, other| one.name.cmp(&other.name));
+        self.put_table(descriptor).await.and(done("CREATE TRIGGER"))
+    }
+
+    /// `words` are those before TRIGGER. ALL is also about what checks foreign keys.
+    pub(super) async fn set_firing(
+        &mut self,
+        table: &Table,
+        words: &str,
+        which: &Ident,
+    ) -> Result<Arc<Table>, SqlError> {
+        let firing = match words {
+            "disable" => Firing::Disabled,
+            "enable replica" => Firing::Replica,
+            "enable always" => Firing::Always,
+            _ => Firing::Origin,
+        };
+        let (name, mut descriptor) = (normalize(which), table.descriptor().clone());
+        let is_for_all = which.quote_style.is_none() && matches!(&*name, "all" | "user");
+        if !is_for_all && table.triggers.iter().all(|trigger| trigger.name != name) {
+            return Err(no_such_part(true, &name, table));
+        }
+        descriptor
+            .triggers
+            .iter_mut()
+            .filter(|trigger| is_for_all || trigger.name == name)
+            .for_each(|trigger| trigger.firing = firing);
+        if is_for_all && name == "all" {
+            let has_keys = !table.foreign_keys.is_empty() || self.catalog().references_to(table.id).next().is_some();
+            if has_keys {
+                self.roles().require_superuser("enable or disable the triggers of foreign keys")?;
+            }
+            descriptor.skips_foreign_keys = has_keys && firing == Firing::Disabled;
+        }
+        self.put_table(descriptor).await
+    }
+
+    /// A trigger or a policy, and its table, locked.
+    pub(super) async fn part_to_change(&mut self, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
+        let (name, parts) = (normalize(&part.name), name_parts(&part.table)?);
+        let found = self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
+        let table = self.table_to_change_by_id(found.id).await?;
+        let found =
+            part_named(&table, part.is_trigger, &name).ok_or_else(|| no_such_part(part.is_trigger, &name, &table))?;
+        Ok((table, found))
+    }
+
+    pub(super) async fn drop_named_part(&mut self, part: &NamedPart, if_exists: bool) -> Result<Outcome, SqlError> {
+        match self.part_to_change(part).await {
+            Err(error)
+                if if_exists
+                    && matches!(
+                        error.code,
+                        code::UNDEFINED_OBJECT | code::UNDEFINED_TABLE | code::INVALID_SCHEMA_NAME
+                    ) =>
+            {
+                self.notice(format!("{}, skipping", error.message));
+            }
+            found => {
+                let (table, found) = found?;
+                let mut descriptor = table.descriptor().clone();
+                descriptor.remove_part(found);
+                self.put_table(descriptor).await?;
+            }
+        }
+        done(format!("DROP {}", word(part.is_trigger).to_uppercase()))
+    }
+
+    pub(super) async fn rename_part(&mut self, part: &NamedPart, name: String) -> Result<Outcome, SqlError> {
+        let (table, found) = self.part_to_change(part).await?;
+        if part_named(&table, part.is_trigger, &name).is_some() {
+            return Err(part_exists(part.is_trigger, &name, &table));
+        }
+        let mut descriptor = table.descriptor().clone();
+        let (triggers, policies) = (&mut descriptor.triggers, &mut descriptor.row_security.policies);
+        triggers
+            .iter_mut()
+            .filter(|trigger| found == TablePart::Trigger(trigger.id))
+            .for_each(|trigger| trigger.name.clone_from(&name));
+        policies
+            .iter_mut()
+            .filter(|policy| found == TablePart::Policy(policy.id))
+            .for_each(|policy| policy.name.clone_from(&name));
+        triggers.sort_by(|one, other| one.name.cmp(&other.name));
+        policies.sort_by(|one, other| one.name.cmp(&other.name));
+        self.put_table(descriptor).await.and(done(format!("ALTER {}", word(part.is_trigger).to_uppercase())))
+    }
+}
+
+/// WHEN, which may name only the rows that there are at each of the events.
+fn condition_of(
+    context: &Context,
+    table: &Arc<Table>,
+    text: &str,
+    events: &[Command],
+    is_for_each_row: bool,
+) -> Result<ViewDefinition, SqlError> {
+    let define =
+        |names: &[&str]| Binder::define_condition(functions(context), table, text, names, Clause::Plain("WHEN"));
+    let definition = define(&["old", "new"])?;
+    let rows = [("old", Command::Insert), ("new", Command::Delete)].into_iter();
+    let there: Vec<&str> =
+        rows.filter(|(_, lacking)| is_for_each_row && !events.contains(lacking)).map(|(name, _)| name).collect();
+    let message = "the WHEN condition of a trigger cannot reference a row that its events do not have";
+    define(&there).map(|_| definition).map_err(|_| SqlError::new(code::INVALID_OBJECT_DEFINITION, message))
+}
+
+pub(super) fn check_is_table(table: &Table) -> Result<(), SqlError> {
+    if table.view.is_none() {
+        Ok(())
+    } else {
+        Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)))
+    }
+}
+
+fn word(is_trigger: bool) -> &'static str {
+    if is_trigger { "trigger" } else { "policy" }
+}
+
+fn part_named(table: &TableDescriptor, is_trigger: bool, name: &str) -> Option<TablePart> {
+    match is_trigger {
+        true => {
+            table.triggers.iter().find(|trigger| trigger.name == name).map(|trigger| TablePart::Trigger(trigger.id))
+        }
+        false => table
+            .row_security
+            .policies
+            .iter()
+            .find(|policy| policy.name == name)
+            .map(|policy| TablePart::Policy(policy.id)),
+    }
+}
+
+pub(super) fn no_such_part(is_trigger: bool, name: &str, table: &Table) -> SqlError {
+    SqlError::new(
+        code::UNDEFINED_OBJECT,
+        format!("{} \"{name}\" for table \"{}\" does not exist", word(is_trigger), table.name),
+    )
+}
+
+pub(super) fn part_exists(is_trigger: bool, name: &str, table: &Table) -> SqlError {
+    SqlError::new(
+        code::DUPLICATE_OBJECT,
+        format!("{} \"{name}\" for table \"{}\" already exists", word(is_trigger), table.name),
+    )
+}

@@ -1,0 +1,76 @@
+//! What a role needs to open a session, and what the session begins with. Who the client is, the connection has made sure.
+
+use std::sync::Arc;
+
+use sql_catalog::{DatabaseDescriptor, Privileges, RoleDescriptor};
+use sql_context::activity::Phase;
+use sql_error::{SqlError, code};
+
+use super::{Session, SessionParams};
+use crate::shared::Shared;
+
+impl Session {
+    /// Opens a session.
+    ///
+    /// # Errors
+    /// 28000 when the role does not exist or may not log in, 53300 when it has too many sessions; 3D000 when the database does not
+    /// exist, 42501 when the role may not connect to it; 22023 for a setting that does not fit.
+    pub async fn open(shared: Arc<Shared>, params: SessionParams) -> Result<Session, SqlError> {
+        let refused = |message: &str| SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message);
+        let mut catalog = shared.manager.current();
+        if catalog.database(&params.database).is_none() && catalog.role_named(&params.user).is_ok() {
+            shared.manager.refresh().await?;
+            catalog = shared.manager.current();
+        }
+        let role = catalog.role_named(&params.user).map_err(|error| refused(&error.message))?;
+        if !role.can_log_in {
+            return Err(refused(&format!("role \"{}\" is not permitted to log in", role.name)));
+        }
+        let missing =
+            || SqlError::new(code::INVALID_CATALOG_NAME, format!("database \"{}\" does not exist", params.database));
+        let database = catalog.database(&params.database).ok_or_else(missing)?;
+        if !catalog.enabled_roles(role.id, database.id).may(database.securable(), Privileges::CONNECT) {
+            return Err(SqlError::denied(format!("permission denied for database \"{}\"", database.name))
+                .detail("User does not have CONNECT privilege."));
+        }
+        let mut session = Session::new(shared, role.user(), database)?;
+        let count = || session.shared.sessions.all().iter().filter(|other| other.user.id == role.id).count();
+        if !role.is_superuser && role.connection_limit.is_some_and(|limit| count() > limit as usize) {
+            return Err(SqlError::new(
+                code::TOO_MANY_CONNECTIONS,
+                format!("too many connections for role \"{}\"", role.name),
+            ));
+        }
+        session.take_first_settings(role, database, &params)?;
+        session.activity.rests(Phase::Idle, session.settings.application_name());
+        Ok(session)
+    }
+
+    /// Each overrides those before it: the database's, the role's, the role's in the database, the client's.
+    fn take_first_settings(
+        &mut self,
+        role: &RoleDescriptor,
+        database: &DatabaseDescriptor,
+        params: &SessionParams,
+    ) -> Result<(), SqlError> {
+        let of_role =
+            |id: u32| role.settings.iter().filter(move |(own, ..)| *own == id).map(|(_, name, value)| (name, value));
+        for (name, value) in
+            database.settings.iter().map(|(name, value)| (name, value)).chain(of_role(0)).chain(of_role(database.id))
+        {
+            // Whoever has stored it was allowed to.
+            let taken = match sql_context::settings::names_user(name) {
+                true => self.set_setting(name, Some(value), false),
+                false => self.settings.set(name, Some(value), false, &mut Vec::new()),
+            };
+            taken.unwrap_or_else(|error| self.warning(error));
+        }
+        if !params.application_name.is_empty() {
+            self.set_setting("application_name", Some(&params.application_name), false)?;
+        }
+        params.settings.iter().try_for_each(|(name, value)| self.set_setting(name, Some(value), false))?;
+        self.settings.begin(params.has_tls);
+        self.parameter_changes.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,108 @@
+//! Which catalog a statement is planned by, where that is done, and when it is done again.
+
+use std::sync::Arc;
+
+use sql_context::interrupt;
+use sql_error::stack::contained;
+use sql_error::{RetryScope, SqlError, code};
+use sql_functions::FunctionContext;
+use sql_parser::Statement;
+use sql_types::PgType;
+
+use super::plan::Planned;
+use super::{LONG_TEXT_BYTES, Prepared, Session};
+
+/// A statement of more levels, of which each table is one, is planned apart from what serves clients, and can be stopped meanwhile.
+const PLANNED_HERE_LEVELS_MAX: usize = 48;
+
+impl Session {
+    /// Plans a statement in the open transaction, or in one begun for it.
+    pub(super) async fn plan(
+        &mut self,
+        statement: &Statement,
+        given: &[Option<PgType>],
+    ) -> Result<Arc<Planned>, SqlError> {
+        let (settings_version, variables) = (self.settings.version(), self.calls.variables_of(statement));
+        let mut refreshed = false;
+        loop {
+            let (catalog, view) = (self.catalog(), self.view());
+            let result = if statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX {
+                let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
+                let (resources, variables) = (self.shared.resources.clone(), variables.clone());
+                let plan = move || {
+                    let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
+                    let context = FunctionContext { catalog: &catalog, session: &view };
+                    Planned::new(&statement, (&given, variables.as_deref()), context, settings_version)
+                };
+                self.shared.resources.apart.run(async move { contained(0, plan) }).await
+            } else {
+                Planned::new(
+                    statement,
+                    (given, variables.as_deref()),
+                    FunctionContext { catalog: &catalog, session: &view },
+                    settings_version,
+                )
+            };
+            let missing = matches!(&result, Err(error) if is_missing(error));
+            // The past has what it had: a newer catalog is not the one to plan by.
+            let is_fixed = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some())
+                || self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded());
+            if !missing || refreshed || is_fixed {
+                let mut planned = result?;
+                if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
+                    // What it was bound to may be rolled back, and must not pass for the version that it was made from.
+                    planned.catalog_version = 0;
+                }
+                return Ok(Arc::new(planned));
+            }
+            // Another node may have created what is missing a moment ago.
+            refreshed = true;
+            self.shared.manager.refresh().await?;
+            if self.shared.manager.version() == catalog.version {
+                return result.map(Arc::new);
+            }
+            if self.open.handle.is_some() {
+                if self.open.statements > 0 {
+                    return result.map(Arc::new);
+                }
+                if self.calls.is_within() {
+                    // The outermost statement begins anew, with the newer catalog.
+                    return result.map(Arc::new).map_err(|error| error.retrying(RetryScope::Transaction));
+                }
+                let handle = self.open.handle.take();
+                self.discard(handle).await;
+            }
+        }
+    }
+
+    /// The prepared plan, made anew if the catalog or the settings have moved.
+    pub(super) async fn current_plan(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
+        let planned = prepared.planned.load();
+        let handle = self.handle().await?;
+        let version = if handle.ddl.is_some() { 0 } else { handle.catalog.version };
+        if version != 0 && planned.catalog_version == version && planned.settings_version == self.settings.version() {
+            return Ok(arc_swap::Guard::into_inner(planned));
+        }
+        drop(planned);
+        let new = Box::pin(self.plan(&prepared.statement, &prepared.given)).await?;
+        self.handle().await?;
+        if new.columns != prepared.columns {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+        }
+        prepared.planned.store(new.clone());
+        Ok(new)
+    }
+}
+
+fn is_missing(error: &SqlError) -> bool {
+    // It may be that of an enum.
+    let is_label = error.code == code::INVALID_TEXT_REPRESENTATION;
+    matches!(
+        error.code,
+        code::UNDEFINED_TABLE
+            | code::UNDEFINED_OBJECT
+            | code::INVALID_SCHEMA_NAME
+            | code::UNDEFINED_COLUMN
+            | code::INSUFFICIENT_PRIVILEGE
+    ) || is_label
+}

@@ -1,0 +1,176 @@
+//! The variables of a routine that runs. Those of a block lie behind those of the blocks around it, so each has the same place whenever a
+//! statement is reached, and plans can be kept.
+
+use sql_bind::{VariableName, Variables};
+use sql_catalog::pg_catalog::Context;
+use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
+use sql_error::{SqlError, code};
+use sql_parser::plpgsql::NameConflict;
+use sql_types::{Datum, PgType, Type};
+
+use super::values::{convert, fields_of_type};
+
+pub(super) struct Frame {
+    pub variables: Variables,
+    slots: Vec<Slot>,
+}
+
+#[derive(Default)]
+struct Slot {
+    value: Datum,
+    is_constant: bool,
+    is_not_null: bool,
+    /// It takes the fields of whatever row it is given.
+    is_record: bool,
+    /// What a large value takes.
+    hold: Option<Hold>,
+}
+
+/// A variable, or a field within it.
+pub(super) struct Place {
+    variable: usize,
+    /// The place of each field in its row, from the outermost.
+    fields: Vec<usize>,
+    /// The type of what is there.
+    pub ty: Type,
+}
+
+impl Frame {
+    pub fn new(conflict: NameConflict) -> Frame {
+        Frame { variables: Variables { names: Vec::new(), types: Vec::new(), conflict }, slots: Vec::new() }
+    }
+
+    /// Adds a variable that has no name yet.
+    pub fn add(&mut self, ty: Type, value: Datum) -> usize {
+        let is_record = ty.base == PgType::Record && ty.fields.is_none();
+        self.variables.types.push(if is_record { type_of_row(&value) } else { ty });
+        self.slots.push(Slot { value, is_record, ..Slot::default() });
+        self.slots.len() - 1
+    }
+
+    /// Gives a variable one more name, within what has this label.
+    pub fn name(&mut self, variable: usize, label: Option<&str>, name: &str) {
+        self.variables.names.push(VariableName { label: label.map(str::to_owned), name: name.to_owned(), variable });
+    }
+
+    /// The two at once.
+    pub fn declare(&mut self, label: Option<&str>, name: &str, ty: impl Into<Type>, value: Datum) -> usize {
+        let variable = self.add(ty.into(), value);
+        self.name(variable, label, name);
+        variable
+    }
+
+    /// From now on a variable is CONSTANT, or NOT NULL.
+    pub fn restrict(&mut self, variable: usize, is_constant: bool, is_not_null: bool) {
+        (self.slots[variable].is_constant, self.slots[variable].is_not_null) = (is_constant, is_not_null);
+    }
+
+    /// How many variables and names there are, for [`Frame::truncate`].
+    pub fn extent(&self) -> (usize, usize) {
+        (self.slots.len(), self.variables.names.len())
+    }
+
+    /// Forgets those that were declared since.
+    pub fn truncate(&mut self, (variables, names): (usize, usize)) {
+        self.slots.truncate(variables);
+        self.variables.types.truncate(variables);
+        self.variables.names.truncate(names);
+    }
+
+    pub fn value(&self, variable: usize) -> &Datum {
+        &self.slots[variable].value
+    }
+
+    /// Gives a variable a value that is of its type, and small.
+    pub fn set(&mut self, variable: usize, value: Datum) {
+        self.slots[variable].value = value;
+    }
+
+    /// A whole variable.
+    pub fn whole(&self, variable: usize) -> Place {
+        let ty =
+            if self.slots[variable].is_record { PgType::Record.into() } else { self.variables.types[variable].clone() };
+        Place { variable, fields: Vec::new(), ty }
+    }
+
+    /// What the parts of a name lead to.
+    pub fn find(&self, names: &Context, parts: &[String]) -> Result<Place, SqlError> {
+        let unknown = || SqlError::syntax(format!("\"{}\" is not a known variable", parts.join(".")));
+        let (variable, path) = VariableName::find(&self.variables.names, parts).ok_or_else(unknown)?;
+        if path.is_empty() {
+            return Ok(self.whole(variable));
+        }
+        let mut place = Place { variable, fields: Vec::new(), ty: self.variables.types[variable].clone() };
+        for name in path {
+            let fields = fields_of_type(names, &place.ty).ok_or_else(|| match place.ty.base {
+                PgType::Record => SqlError::new(
+                    code::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    format!("record \"{}\" is not assigned yet", parts[0]),
+                ),
+                _ => unknown(),
+            })?;
+            let missing =
+                || SqlError::new(code::UNDEFINED_COLUMN, format!("record \"{}\" has no field \"{name}\"", parts[0]));
+            let at = fields.iter().position(|field| field.name == *name).ok_or_else(missing)?;
+            place.fields.push(at);
+            place.ty = fields[at].ty.clone();
+        }
+        Ok(place)
+    }
+
+    /// What is in a place.
+    pub fn read(&self, place: &Place) -> Datum {
+        let found = place.fields.iter().try_fold(self.value(place.variable), |row, at| {
+            if let Datum::Record(row) = row { row.values.get(*at) } else { None }
+        });
+        found.cloned().unwrap_or_default()
+    }
+
+    /// Puts a value of any type in a place.
+    pub fn assign(
+        &mut self,
+        names: &Context,
+        memory: &ClientMemory,
+        place: &Place,
+        (value, from): (Datum, &Type),
+    ) -> Result<(), SqlError> {
+        let (value, slot) = (convert(names, value, from, &place.ty)?, &mut self.slots[place.variable]);
+        let name =
+            || self.variables.names.iter().find(|name| name.variable == place.variable).map_or("", |name| &name.name);
+        if slot.is_constant {
+            return Err(SqlError::new(
+                code::ERROR_IN_ASSIGNMENT,
+                format!("variable \"{}\" is declared CONSTANT", name()),
+            ));
+        }
+        if slot.is_not_null && value.is_null() && place.fields.is_empty() {
+            let message = format!("null value cannot be assigned to variable \"{}\" declared NOT NULL", name());
+            return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, message));
+        }
+        let bytes = value.heap_bytes() + if place.fields.is_empty() { 0 } else { slot.value.heap_bytes() };
+        slot.hold = None;
+        slot.hold = (bytes > PIECE_BYTES).then(|| memory.hold(bytes)).transpose()?;
+        let ty = &mut self.variables.types[place.variable];
+        if slot.is_record && place.fields.is_empty() {
+            *ty = type_of_row(&value);
+        }
+        put_within(names, &mut slot.value, ty, &place.fields, value)
+    }
+}
+
+fn type_of_row(value: &Datum) -> Type {
+    if let Datum::Record(row) = value { Type::record(row.fields.clone()) } else { PgType::Record.into() }
+}
+
+/// Replaces a value, or the field that a path leads to within it. A row that is NULL becomes one of NULLs first.
+fn put_within(names: &Context, whole: &mut Datum, ty: &Type, path: &[usize], value: Datum) -> Result<(), SqlError> {
+    let (Some((at, rest)), Some(fields)) = (path.split_first(), fields_of_type(names, ty)) else {
+        *whole = value;
+        return Ok(());
+    };
+    let mut values = if let Datum::Record(row) = std::mem::take(whole) { row.values } else { Vec::new() };
+    values.resize(fields.len(), Datum::Null);
+    put_within(names, &mut values[*at], &fields[*at].ty, rest, value)?;
+    *whole = Datum::record(fields, values)?;
+    Ok(())
+}

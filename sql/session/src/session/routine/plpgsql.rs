@@ -1,0 +1,388 @@
+//! The interpreter of PL/pgSQL: how a routine begins and returns, and what goes from one statement to another.
+
+mod errors;
+mod rows;
+
+use sql_bind::name_parts;
+use sql_bind::tree::RoutineCall;
+use sql_catalog::{RoutineDescriptor, RoutineType, RoutineVolatility};
+use sql_error::stack::level_async;
+use sql_error::{SqlError, code};
+use sql_execute::KeptRows;
+use sql_execute::routines::TriggerCall;
+use sql_parser::TypeSyntax;
+use sql_parser::plpgsql::{Action, Block, CASE_OPERAND, Declaration, Iteration, Program, Sql, Step};
+use sql_types::{Datum, Dimension, PgType, Type};
+
+use super::Boxed;
+use super::body::Body;
+use super::frame::Frame;
+use super::values::{convert, fields_of_type, routine_type, void};
+use crate::session::Session;
+
+/// After so many steps others get their turn, and it is looked whether the statement was cancelled.
+const STEPS_PER_TURN: u64 = 128;
+
+/// One call of a routine.
+struct Interpreter<'a> {
+    session: &'a mut Session,
+    body: &'a Body,
+    program: &'a Program,
+    /// None for DO.
+    routine: Option<&'a RoutineDescriptor>,
+    frame: Frame,
+    /// The type of what it returns, or of each value of that.
+    result: Type,
+    /// The variables that are its outputs.
+    outputs: Vec<usize>,
+    /// The variable FOUND.
+    found: usize,
+    /// ROW_COUNT.
+    row_count: u64,
+    returned: KeptRows,
+    /// The errors whose handlers run, the innermost last.
+    handled: Vec<SqlError>,
+    /// The step at hand, which is the one that has failed while an error is on its way.
+    at: Option<&'a Step>,
+}
+
+/// How it goes on after a step.
+#[derive(PartialEq)]
+enum Flow<'a> {
+    Next,
+    /// EXIT or CONTINUE, with its label.
+    Leave(bool, Option<&'a String>),
+    Return,
+}
+
+impl Session {
+    pub(super) async fn run_inline(&mut self, body: &Body) -> Result<(), SqlError> {
+        Interpreter::new(self, body, None, PgType::Void.into())?.run().await.map(drop)
+    }
+
+    pub(super) async fn run_plpgsql_routine(
+        &mut self,
+        body: &Body,
+        call: &RoutineCall,
+        args: Vec<Datum>,
+    ) -> Result<KeptRows, SqlError> {
+        let (routine, mut args) = (&*call.routine, args.into_iter());
+        let mut interpreter = Interpreter::new(self, body, Some(routine), call.result.clone())?;
+        for (number, (parameter, ty)) in (1..).zip(routine.parameters.iter().zip(&call.types)) {
+            let value = if parameter.mode.is_input() { args.next().unwrap_or_default() } else { Datum::Null };
+            let variable = interpreter.frame.declare(Some(&routine.name), &parameter.name, ty.clone(), value);
+            interpreter.frame.name(variable, None, &format!("${number}"));
+            interpreter.outputs.extend(parameter.mode.is_output().then_some(variable));
+        }
+        interpreter.run().await
+    }
+
+    pub(super) async fn run_trigger(
+        &mut self,
+        body: &Body,
+        routine: &RoutineDescriptor,
+        call: TriggerCall,
+    ) -> Result<KeptRows, SqlError> {
+        let (catalog, table) = (self.catalog(), &call.table);
+        let (row, trigger) = (catalog.type_of(RoutineType::Row(table.id))?, &table.triggers[call.place]);
+        let schema = catalog.schema_by_id(table.schema_id).map_or("", |schema| &schema.name);
+        // What any other returns is not looked at.
+        let result = if trigger.is_before && trigger.is_for_each_row { row.clone() } else { PgType::Record.into() };
+        let arguments = trigger.arguments.iter().map(|text| Datum::from(&**text)).collect::<Vec<_>>();
+        let variables = [
+            ("new", row.clone(), call.new),
+            ("old", row, call.old),
+            ("tg_name", PgType::Name.into(), Datum::from(&*trigger.name)),
+            ("tg_when", PgType::Text.into(), trigger.timing().into()),
+            ("tg_level", PgType::Text.into(), trigger.level().into()),
+            ("tg_op", PgType::Text.into(), call.event.word().into()),
+            ("tg_relid", PgType::Oid.into(), Datum::Oid(table.id)),
+            ("tg_relname", PgType::Name.into(), Datum::from(&*table.name)),
+            ("tg_table_name", PgType::Name.into(), Datum::from(&*table.name)),
+            ("tg_table_schema", PgType::Name.into(), schema.into()),
+            ("tg_nargs", PgType::Int4.into(), Datum::Int4(arguments.len() as i32)),
+            ("tg_argv", PgType::TextArray.into(), counted_from_zero(arguments)?),
+        ];
+        let mut interpreter = Interpreter::new(self, body, Some(routine), result)?;
+        for (name, ty, value) in variables {
+            interpreter.frame.declare(Some(&routine.name), name, ty, value);
+        }
+        interpreter.run().await
+    }
+}
+
+/// TG_ARGV.
+fn counted_from_zero(texts: Vec<Datum>) -> Result<Datum, SqlError> {
+    if texts.is_empty() {
+        return Ok(Datum::Null);
+    }
+    let dimension = Dimension { lower: 0, length: texts.len() as i32 };
+    Datum::shaped_array(PgType::Text, texts, &[dimension])
+}
+
+impl<'a> Interpreter<'a> {
+    fn new(
+        session: &'a mut Session,
+        body: &'a Body,
+        routine: Option<&'a RoutineDescriptor>,
+        result: Type,
+    ) -> Result<Self, SqlError> {
+        let program = body.program.as_ref().ok_or_else(|| SqlError::internal("a body is not in PL/pgSQL"))?;
+        let (mut frame, returned) = (Frame::new(program.conflict), KeptRows::new(&session.memory));
+        let found = frame.declare(routine.map(|routine| &*routine.name), "found", PgType::Bool, Datum::Bool(false));
+        let (outputs, handled) = (Vec::new(), Vec::new());
+        Ok(Interpreter {
+            session,
+            body,
+            program,
+            routine,
+            frame,
+            result,
+            outputs,
+            found,
+            row_count: 0,
+            returned,
+            handled,
+            at: None,
+        })
+    }
+
+    fn is_volatile(&self) -> bool {
+        self.routine.is_none_or(|routine| routine.volatility == RoutineVolatility::Volatile)
+    }
+
+    fn returns_set(&self) -> bool {
+        self.routine.is_some_and(|routine| routine.returns_set)
+    }
+
+    async fn run(mut self) -> Result<KeptRows, SqlError> {
+        let ended = self.block(&self.program.block).await;
+        match ended.and_then(|flow| self.finish(flow == Flow::Return)) {
+            Ok(()) => Ok(self.returned),
+            Err(error) => Err(error.context(self.whereabouts())),
+        }
+    }
+
+    fn finish(&mut self, has_returned: bool) -> Result<(), SqlError> {
+        self.at = None;
+        if self.returns_set() || !self.returned.rows().is_empty() {
+            return Ok(());
+        }
+        let value = match self.result.base {
+            _ if !self.outputs.is_empty() => self.value_of_outputs()?,
+            PgType::Void => void(),
+            _ if has_returned => return Err(SqlError::syntax("missing expression at or near \";\"")),
+            _ => {
+                return Err(SqlError::new(
+                    code::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
+                    "control reached end of function without RETURN",
+                ));
+            }
+        };
+        self.returned.push(vec![value])
+    }
+
+    fn value_of_outputs(&self) -> Result<Datum, SqlError> {
+        let mut values: Vec<Datum> = self.outputs.iter().map(|variable| self.frame.value(*variable).clone()).collect();
+        match &self.result.fields {
+            Some(fields) if values.len() > 1 || self.routine.is_some_and(|routine| routine.is_procedure) => {
+                Datum::record(fields.clone(), values)
+            }
+            _ => Ok(values.swap_remove(0)),
+        }
+    }
+
+    /// Where it stands, as the context of an error says it.
+    fn whereabouts(&self) -> String {
+        let name = self
+            .routine
+            .map_or_else(|| "inline_code_block".to_owned(), |routine| self.session.names().routine_signature(routine));
+        let step = self.at.map(|step| format!(" line {} at {}", step.line, step.action.name()));
+        format!("PL/pgSQL function {name}{}", step.unwrap_or_default())
+    }
+
+    async fn block(&mut self, block: &'a Block) -> Result<Flow<'a>, SqlError> {
+        let extent = self.frame.extent();
+        for (name, declaration) in &block.declarations {
+            self.declare(block.label.as_deref(), name, declaration).await?;
+        }
+        let flow = if block.handlers.is_empty() {
+            self.steps(&block.steps).await?
+        } else {
+            Box::pin(self.guarded(block)).await?
+        };
+        self.frame.truncate(extent);
+        Ok(if block.label.is_some() && flow == Flow::Leave(true, block.label.as_ref()) { Flow::Next } else { flow })
+    }
+
+    async fn declare(&mut self, label: Option<&str>, name: &str, declaration: &Declaration) -> Result<(), SqlError> {
+        let (ty, is_constant, is_not_null, default) = match declaration {
+            Declaration::Variable { ty, is_constant, is_not_null, default } => {
+                (self.declared_type(ty)?, *is_constant, *is_not_null, *default)
+            }
+            Declaration::Alias(other) => {
+                let known =
+                    self.frame.variables.names.iter().rfind(|known| known.name == *other).map(|known| known.variable);
+                let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("variable \"{other}\" does not exist"));
+                self.frame.name(known.ok_or_else(missing)?, label, name);
+                return Ok(());
+            }
+        };
+        if ty.base.has_no_values() {
+            return Err(SqlError::new(
+                code::FEATURE_NOT_SUPPORTED,
+                format!("variable \"{name}\" has pseudo-type {}", ty.base),
+            ));
+        }
+        let first = match default {
+            Some(default) => self.value(default).await?,
+            None => (Datum::Null, PgType::Unknown.into()),
+        };
+        let variable = self.frame.declare(label, name, ty, Datum::Null);
+        self.frame.restrict(variable, false, is_not_null);
+        self.assign(&self.frame.whole(variable), first)?;
+        self.frame.restrict(variable, is_constant, is_not_null);
+        Ok(())
+    }
+
+    fn declared_type(&self, written: &TypeSyntax) -> Result<Type, SqlError> {
+        let names = self.session.names();
+        if let TypeSyntax::TypeOf(name) = written
+            && let Ok(place) = self.frame.find(&names, &name_parts(name)?)
+        {
+            return Ok(place.ty);
+        }
+        let (ty, typmod) = routine_type(&names, written)?;
+        names.catalog.type_of(ty).map(|ty| Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty })
+    }
+
+    fn steps<'s>(&'s mut self, steps: &'a [Step]) -> Boxed<'s, Flow<'a>> {
+        Box::pin(level_async(Box::pin(async move {
+            self.session.calls.steps += 1;
+            if self.session.calls.steps.is_multiple_of(STEPS_PER_TURN) {
+                tokio::task::yield_now().await;
+            }
+            for step in steps {
+                let around = self.at.replace(step);
+                let flow = self.step(&step.action).await?;
+                self.at = around;
+                if flow != Flow::Next {
+                    return Ok(flow);
+                }
+            }
+            Ok(Flow::Next)
+        })))
+    }
+
+    async fn step(&mut self, action: &'a Action) -> Result<Flow<'a>, SqlError> {
+        match action {
+            Action::Block(block) => return Box::pin(self.block(block)).await,
+            Action::Choose { operand, branches, otherwise } => {
+                return self.choose(*operand, branches, otherwise.as_deref()).await;
+            }
+            Action::Loop { label, iteration, steps } => {
+                let extent = self.frame.extent();
+                let flow = Box::pin(self.repeat(label.as_ref(), iteration, steps)).await?;
+                self.frame.truncate(extent);
+                return Ok(flow);
+            }
+            Action::Leave { is_exit, label, condition } => {
+                return Ok(if self.holds(*condition).await? {
+                    Flow::Leave(*is_exit, label.as_ref())
+                } else {
+                    Flow::Next
+                });
+            }
+            Action::Return(None) => return Ok(Flow::Return),
+            Action::Return(Some(value)) => return self.give(Some(*value), false).await.map(|()| Flow::Return),
+            Action::ReturnNext(value) => self.give(*value, true).await?,
+            Action::ReturnQuery(source) => self.return_query(source).await?,
+            Action::Assign { target, subscripts, value } => self.assignment(target, subscripts, *value).await?,
+            Action::Perform(query) => self.perform(*query).await?,
+            Action::Run { source, into, is_strict } => self.run_sql(source, into, *is_strict).await?,
+            Action::Raise(raise) => Box::pin(self.raise(raise)).await?,
+            Action::Assert { condition, message } => Box::pin(self.assert(*condition, *message)).await?,
+            Action::Diagnostics { is_stacked, items } => self.diagnostics(*is_stacked, items)?,
+            Action::Nothing => {}
+        }
+        Ok(Flow::Next)
+    }
+
+    /// RETURN with a value, or RETURN NEXT.
+    async fn give(&mut self, value: Option<Sql>, is_next: bool) -> Result<(), SqlError> {
+        let refuse = |message: &str| Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+        let value = match value {
+            _ if is_next && !self.returns_set() => return refuse("cannot use RETURN NEXT in a non-SETOF function"),
+            _ if !is_next && self.returns_set() => {
+                return refuse("RETURN cannot have a parameter in function returning set");
+            }
+            Some(_) if !self.outputs.is_empty() => {
+                return refuse("RETURN cannot have a parameter in function with OUT parameters");
+            }
+            Some(_) if self.result.base == PgType::Void => {
+                return refuse("RETURN cannot have a parameter in function returning void");
+            }
+            None if self.outputs.is_empty() => return Err(SqlError::syntax("RETURN NEXT must have a parameter")),
+            None => self.value_of_outputs()?,
+            Some(value) => {
+                let ((value, ty), names) = (self.value(value).await?, self.session.names());
+                if fields_of_type(&names, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_)) {
+                    return refuse("cannot return non-composite value from function returning composite type");
+                }
+                convert(&names, value, &ty, &self.result)?
+            }
+        };
+        self.returned.push(vec![value])
+    }
+
+    async fn choose(
+        &mut self,
+        operand: Option<Sql>,
+        branches: &'a [(Sql, Vec<Step>)],
+        mut chosen: Option<&'a [Step]>,
+    ) -> Result<Flow<'a>, SqlError> {
+        let extent = self.frame.extent();
+        if let Some(operand) = operand {
+            let (value, ty) = self.value(operand).await?;
+            self.frame.declare(None, CASE_OPERAND, ty, value);
+        }
+        for (condition, steps) in branches {
+            if self.holds(Some(*condition)).await? {
+                chosen = Some(steps);
+                break;
+            }
+        }
+        self.frame.truncate(extent);
+        let missing =
+            || SqlError::new(code::CASE_NOT_FOUND, "case not found").hint("CASE statement is missing ELSE part.");
+        self.steps(chosen.ok_or_else(missing)?).await
+    }
+
+    async fn repeat(
+        &mut self,
+        label: Option<&'a String>,
+        iteration: &'a Iteration,
+        steps: &'a [Step],
+    ) -> Result<Flow<'a>, SqlError> {
+        let (mut rounds, mut has_run) = (self.rounds(label, iteration).await?, false);
+        let flow = loop {
+            if !self.next_round(&mut rounds).await? {
+                break Flow::Next;
+            }
+            has_run = true;
+            match self.steps(steps).await? {
+                Flow::Leave(is_exit, own) if own.is_none() || own == label => {
+                    if is_exit {
+                        break Flow::Next;
+                    }
+                }
+                Flow::Next => {}
+                outer => break outer,
+            }
+        };
+        if !matches!(iteration, Iteration::While(_)) {
+            self.frame.set(self.found, Datum::Bool(has_run));
+        }
+        Ok(flow)
+    }
+}

@@ -1,0 +1,128 @@
+//! The types that routines declare, and how values become of those types.
+
+use std::sync::Arc;
+
+use sql_bind::tree::{EvalContext, Expr};
+use sql_bind::{Binder, find_relation, find_type, name_parts};
+use sql_catalog::RoutineType;
+use sql_catalog::pg_catalog::Context;
+use sql_context::Column;
+use sql_error::{SqlError, code};
+use sql_execute::dml::clauses::find_column;
+use sql_functions::FunctionContext;
+use sql_parser::TypeSyntax;
+use sql_types::{CastContext, Datum, Field, PgType, Type, cast_context, to_text};
+use sqlparser::ast::DataType;
+
+/// The type that is written so, with its modifier.
+pub(in crate::session) fn routine_type(
+    Context { catalog, session }: &Context,
+    written: &TypeSyntax,
+) -> Result<(RoutineType, i32), SqlError> {
+    let row_of = |name| Ok((RoutineType::Row(find_relation(catalog, session, &name_parts(name)?)?.id), -1));
+    let ty = match written {
+        TypeSyntax::RowOf(name) => return row_of(name),
+        TypeSyntax::Named(data_type) => match (find_type(catalog, session, data_type), data_type) {
+            (Err(error), DataType::Custom(name, _)) => return row_of(name).map_err(|_: SqlError| error),
+            (found, _) => found?,
+        },
+        TypeSyntax::TypeOf(name) => {
+            let mut parts = name_parts(name)?;
+            let unknown = || SqlError::syntax(format!("invalid type name \"{name}%TYPE\""));
+            let column = parts.pop().filter(|_| !parts.is_empty()).ok_or_else(unknown)?;
+            let table = find_relation(catalog, session, &parts)?;
+            table.columns[find_column(&table, &column)?].full_type()
+        }
+    };
+    Ok((RoutineType::Plain(ty.declared()), ty.typmod))
+}
+
+/// The only value of the type `void`.
+pub(super) fn void() -> Datum {
+    Datum::Text(String::new())
+}
+
+/// What rows with these columns consist of.
+pub(super) fn fields_of(names: &Context, columns: &[Column]) -> Result<Arc<[Field]>, SqlError> {
+    let ty = |column: &Column| names.catalog.user_types().resolve(&Type::new(column.ty, column.typmod));
+    columns.iter().map(|column| Ok(Field { name: column.name.clone(), ty: ty(column)? })).collect()
+}
+
+/// What the values of a type consist of, if they are rows and that is known.
+pub(super) fn fields_of_type(names: &Context, ty: &Type) -> Option<Arc<[Field]>> {
+    names.catalog.user_types().fields(ty.base).or(ty.fields.as_ref()).filter(|_| ty.base.is_row()).cloned()
+}
+
+/// Whether a row stands for the value of its only column, and not for a row, where a value of this type is wanted.
+pub(super) fn is_one_value(names: &Context, fields: &[Field], to: &Type) -> bool {
+    let wraps_row =
+        || fields_of_type(names, to).is_some_and(|wanted| matches!(&wanted[..], [only] if only.ty.base.is_row()));
+    matches!(fields, [only] if !to.base.is_row() || (only.ty.base.is_row() && !wraps_row()))
+}
+
+/// The value of a type that a row of a query stands for.
+pub(super) fn of_row(
+    names: &Context,
+    mut row: Vec<Datum>,
+    fields: &Arc<[Field]>,
+    to: &Type,
+) -> Result<Datum, SqlError> {
+    if is_one_value(names, fields, to) {
+        return convert(names, row.swap_remove(0), &fields[0].ty, to);
+    }
+    if !to.base.is_row() {
+        return Err(other_structure(fields.len(), 1));
+    }
+    convert(names, Datum::record(fields.clone(), row)?, &PgType::Record.into(), to)
+}
+
+/// A value as one of another type: by a cast where an assignment would use one, else by its text.
+pub(super) fn convert(names: &Context, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
+    let value = match (value, fields_of_type(names, to)) {
+        (Datum::Record(row), Some(wanted)) if row.fields.len() != wanted.len() => {
+            return Err(other_structure(row.fields.len(), wanted.len()));
+        }
+        (Datum::Record(row), Some(wanted)) if to.base != from.base || to.base == PgType::Record => {
+            let pairs = row.values.into_iter().zip(row.fields.iter().zip(wanted.iter()));
+            let field = |(value, (own, wanted)): (Datum, (&Field, &Field))| {
+                if own.ty == wanted.ty { Ok(value) } else { convert(names, value, &own.ty, &wanted.ty) }
+            };
+            let row = Datum::record(wanted.clone(), pairs.map(field).collect::<Result<_, _>>()?)?;
+            return if to.domain.is_some() { convert(names, row, &to.base.into(), to) } else { Ok(row) };
+        }
+        (value @ (Datum::Record(_) | Datum::Null), _) if to.base == PgType::Record => return Ok(value),
+        (_, _) if to.base == PgType::Record => {
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, format!("a value of type {} is no row", from.base)));
+        }
+        (value, _) => value,
+    };
+    let is_same = from.base == to.base && (to.typmod < 0 || to.typmod == from.typmod);
+    if to.domain.is_none() && (is_same || value.is_null()) {
+        return Ok(value);
+    }
+    let value = match cast_context(from.base, to.base) {
+        _ if value.is_null() => Expr::constant(value, PgType::Unknown),
+        Some(least) if least <= CastContext::Assignment => Expr::constant(value, from.clone()),
+        _ => Expr::constant(Datum::Text(text_of(names, &value, from)), PgType::Unknown),
+    };
+    evaluate(names, |binder| binder.assign_to(value, to, String::new))
+}
+
+/// The value of an expression that needs no row.
+pub(super) fn evaluate(
+    names: &Context,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<Expr, SqlError>,
+) -> Result<Datum, SqlError> {
+    let context = FunctionContext { catalog: &names.catalog, session: &names.session };
+    bind(&mut Binder::new(context, "", &[]))?.eval(&EvalContext::new(context))
+}
+
+/// A value that is not NULL as the session writes it.
+pub(super) fn text_of(names: &Context, value: &Datum, ty: &Type) -> String {
+    to_text(value, ty.base, ty.typmod, &names.session.types)
+}
+
+fn other_structure(given: usize, wanted: usize) -> SqlError {
+    SqlError::new(code::DATATYPE_MISMATCH, "structure of row does not match the type that is expected")
+        .detail(format!("Number of returned columns ({given}) does not match expected column count ({wanted})."))
+}

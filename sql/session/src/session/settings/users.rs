@@ -1,0 +1,124 @@
+//! Who a session acts as: SET ROLE, SET SESSION AUTHORIZATION, and routines that run as their owners or with settings of their own.
+
+use std::sync::Arc;
+
+use sql_context::settings::{names_user, shown_name};
+use sql_context::{SessionBase, User, Users};
+use sql_error::SqlError;
+
+use super::{Settings, SettingsMark, search_path};
+use crate::session::Session;
+
+/// The settings within a routine that has its own, and those around it: each with its version.
+#[derive(Clone)]
+pub(in crate::session) struct RoutineSettings {
+    around: (Arc<SessionBase>, u64),
+    within: (Arc<SessionBase>, u64),
+}
+
+impl Session {
+    /// SET, if the session may; RESET without a value.
+    pub(in crate::session) fn set_setting(
+        &mut self,
+        name: &str,
+        value: Option<&str>,
+        local: bool,
+    ) -> Result<(), SqlError> {
+        let (catalog, settings, is_role) = (self.catalog(), &mut self.settings, name.eq_ignore_ascii_case("role"));
+        if !names_user(name) {
+            catalog.check_setting(&settings.base, name, "")?;
+            return settings.set(name, value, local, &mut self.parameter_changes);
+        }
+        let mut users = settings.base.users.clone();
+        let wanted = match value {
+            Some(value) => catalog.check_setting(&settings.base, name, value)?,
+            // Going back is always allowed, but within a routine that runs as its owner.
+            None => catalog.check_setting(&settings.base, "role", "none")?,
+        };
+        if is_role {
+            let first =
+                settings.first_role.clone().filter(|_| value.is_none() && users.session.id == users.authenticated.id);
+            users.role = wanted.or(first);
+        } else {
+            (users.session, users.role) = (wanted.unwrap_or_else(|| users.authenticated.clone()), None);
+        }
+        settings.before.get_or_insert_with(|| settings.base.clone());
+        let after = settings.after_local.users.take();
+        settings.after_local.users = local.then(|| after.unwrap_or_else(|| settings.base.users.clone()));
+        settings.change_users(users, &mut self.parameter_changes);
+        Ok(())
+    }
+
+    /// Takes in what `set_config` was called with.
+    pub(in crate::session) fn take_asked_settings(&mut self) -> Result<(), SqlError> {
+        let asked = self.settings.base.asked_settings.take();
+        asked.iter().try_for_each(|(name, value, local)| self.set_setting(name, Some(value), *local))?;
+        if asked.is_empty() { Ok(()) } else { self.hold_settings() }
+    }
+}
+
+impl Settings {
+    pub(super) fn put_users(&mut self, users: Users) {
+        let base = Arc::make_mut(&mut self.base);
+        let is_superuser = users.role.as_ref().unwrap_or(&users.session).was_superuser;
+        base.settings.tell("is_superuser", if is_superuser { "on" } else { "off" });
+        base.settings.tell("role", users.role.as_ref().map_or("none", |role| &role.name));
+        base.settings.tell("session_authorization", &users.session.name);
+        base.users = users;
+        let path = base.settings.show("search_path").unwrap_or_default();
+        base.search_path = search_path(path, &base.user().name, &base.temporary_schema);
+        self.next_version();
+    }
+
+    /// The same, and what that changes is reported.
+    pub(super) fn change_users(&mut self, users: Users, changes: &mut Vec<(String, String)>) {
+        let old = self.base.clone();
+        self.put_users(users);
+        self.report_differences(&old, changes);
+    }
+
+    /// A routine begins that runs as `definer`, or with these values. `known` is what the last call for it has answered: if nothing has
+    /// changed since, its plans are still good. A rollback undoes this, should the routine never return.
+    pub fn enter_routine(
+        &mut self,
+        definer: Option<User>,
+        values: &[(String, String)],
+        known: Option<RoutineSettings>,
+    ) -> Result<(RoutineSettings, SettingsMark), SqlError> {
+        self.before.get_or_insert_with(|| self.base.clone());
+        let (around, mark) = ((self.base.clone(), self.version), self.mark());
+        if let Some(known) = known.filter(|known| self.stands_at(&known.around)) {
+            (self.base, self.version) = known.within.clone();
+            return Ok((known, mark));
+        }
+        if definer.is_some() {
+            self.put_users(Users { definer, ..self.base.users.clone() });
+        }
+        if let Err(error) = values.iter().try_for_each(|(name, value)| self.put(name, value)) {
+            (self.base, self.version) = around;
+            return Err(error);
+        }
+        Ok((RoutineSettings { around, within: (self.base.clone(), self.version) }, mark))
+    }
+
+    /// It returns. What else it has set stays.
+    pub fn leave_routine(&mut self, (entered, mark): (RoutineSettings, SettingsMark), values: &[(String, String)]) {
+        if self.stands_at(&entered.within) {
+            (self.base, self.version) = entered.around;
+            return;
+        }
+        for name in values.iter().map(|(name, _)| shown_name(name)) {
+            // It was in force before, so it is valid.
+            let _ = self.put(&name, mark.base.settings.show(&name).unwrap_or_default());
+            self.after_local.values.remove(&name);
+            self.after_local
+                .values
+                .extend(mark.after_local.values.get(&name).map(|after| (name.clone(), after.clone())));
+        }
+        self.put_users(Users { definer: mark.base.users.definer.clone(), ..self.base.users.clone() });
+    }
+
+    fn stands_at(&self, (base, version): &(Arc<SessionBase>, u64)) -> bool {
+        Arc::ptr_eq(&self.base, base) && self.version == *version
+    }
+}
