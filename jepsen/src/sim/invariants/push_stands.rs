@@ -11,6 +11,7 @@
 //! Records are forgotten, of commits too, once their intents are resolved. Who asks long after that hears that W is presumed
 //! aborted: this must be so where W ended since whatever may be forgotten by then, and is no harm where it committed before. Or it hears
 //! that W goes on, since its coordinator says so, which has not heard of its end: no harm either, as long as it never commits.
+//! Or, where it has met a lock of W's a moment ago, that W was moved: it reads again then, and finds the value that the intent has become.
 //!
 //! A former leaseholder that was cut off may answer late a push that it took under its lease. That it tells of a move after another
 //! node has told of the end is in order, if the end has that move in it.
@@ -63,7 +64,7 @@ impl PushStands {
             (Told::Moved, Told::Committed) => heard.at >= former.at,
             (Told::Aborted | Told::Presumed, Told::Aborted | Told::Presumed) => true,
             (Told::Aborted | Told::Committed, Told::Moved) if heard.by != former.by && heard.at <= former.at => true,
-            (Told::Aborted, Told::Moved) => may_be_forgotten,
+            (Told::Aborted | Told::Committed, Told::Moved) => may_be_forgotten,
             // Its record is kept from when it was presumed, a retention after `at`. That may be long before a quorum lets it be told.
             (Told::Presumed, Told::Moved) => {
                 may_be_forgotten || former.at.plus(2 * self.retention).wall_ns < heard.since_ns
@@ -115,15 +116,19 @@ impl Invariant for PushStands {
     fn sample(&mut self, sample: &Sample) -> Result<(), String> {
         for node in &sample.nodes {
             let reader = node.engine.snapshot();
-            for (key, Heard { told, at, by, .. }) in &self.told {
+            for (key, Heard { told, at, by, since_ns }) in &self.told {
                 let record = reader.get(key).ok().flatten();
                 let found = record.and_then(|record| kv::replica::record_status(&record));
                 let Some(found) = found.filter(|found| found.status == TxnStatus::Committed) else { continue };
                 let committed = found.write_timestamp;
                 let holds = match told {
+                    // On a replica that has not heard yet that the record is gone.
+                    Told::Moved if found.ended.is_some_and(|ended| ended.plus(self.retention).wall_ns < *since_ns) => {
+                        true
+                    }
                     Told::Moved => committed >= *at,
                     Told::Aborted => false,
-                    // On a replica that has not heard yet that the record is gone.
+                    // Likewise.
                     Told::Presumed => found.ended.is_some_and(|ended| ended < *at),
                     Told::Committed => committed == *at,
                 };
