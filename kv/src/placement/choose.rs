@@ -121,11 +121,13 @@ pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u6
             0.0
         };
         let is_for_lease = !is_there && lease >= LEASE_WORTH_MIN && worth > -LEASE_COST_MAX;
-        let is_for_copies = worth >= least && (is_there || copies.may_give(copies_on(from), copies_on(to)));
+        // Nor does a leader leave then for what nodes carry: it knows its own load best, and so would the next.
+        let stays = is_there && *id == look.range.leader;
+        let is_for_copies = !stays && worth >= least && (is_there || copies.may_give(copies_on(from), copies_on(to)));
         let is_better = place > (0, 0) || place == (0, 0) && (is_for_copies || is_for_lease);
         // Of several that are as good to move, rather not the leader.
         let tie = (*id != look.range.leader, preference(look, from));
-        is_better.then_some((place, worth + lease, tie, *id))
+        is_better.then_some(((place, !stays), worth + lease, tie, *id))
     });
     let best =
         better.max_by(|one, other| (one.0.cmp(&other.0)).then(one.1.total_cmp(&other.1)).then(one.2.cmp(&other.2)));
