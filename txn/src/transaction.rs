@@ -279,7 +279,9 @@ impl Transaction {
 
     async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
         let (round, begun) = (self.rounds().saturating_add(1), self.cost());
+        let abandoned = Abandoned(self);
         let answer = self.gateway.send(header, requests).await;
+        std::mem::forget(abandoned);
         self.rounds.fetch_max(round, Ordering::Relaxed);
         answer.inspect(|response| self.cost.lock().add(begun, response.cost))
     }
@@ -503,5 +505,16 @@ impl std::fmt::Debug for Transaction {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let state = self.state.lock();
         f.debug_struct("Transaction").field("meta", &state.meta).field("phase", &state.phase).finish_non_exhaustive()
+    }
+}
+
+/// Dropped with a request whose answer nobody waits for any more. If that asks for a lock, it may get it after the rollback has released
+/// all: so the rollback writes a record, which tells the next in line at once that the holder is gone.
+struct Abandoned<'t>(&'t Transaction);
+
+impl Drop for Abandoned<'_> {
+    fn drop(&mut self) {
+        let mut state = self.0.state.lock();
+        state.has_record |= state.lock_requests_open > 0 && !state.locks.is_empty();
     }
 }
