@@ -31,6 +31,7 @@ use std::collections::HashMap;
 use std::future::Future;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use clock::{Tasks, TimeSlice};
@@ -202,7 +203,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// The next message; none once the client has left, or it or its transaction has taken too long, or it is dismissed.
     async fn next_message(&mut self) -> Result<Option<Frontend>, WireError> {
-        let (timeouts, mut transaction) = (self.session.timeouts(), self.session.transaction_deadline());
+        let mut transaction = self.session.transaction_deadline();
+        // Most messages come with the one before, and nothing is to be waited for.
+        if self.framed.peek_kind().is_some() && !transaction.is_set() && !self.is_dismissed() {
+            self.is_ready = false;
+            return self.framed.take_buffered();
+        }
+        let timeouts = self.session.timeouts();
         let (limit, code, name) = match self.session.transaction_status() {
             TransactionStatus::Idle => (timeouts.idle_session, "57P05", "idle-session"),
             _ => (timeouts.idle_in_transaction, "25P03", "idle-in-transaction"),
@@ -266,7 +273,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.portals.retain(|_, portal| !portal.is_of_implicit_transaction());
         let result = self.session.sync().await;
         if let Err(error) = result {
-            self.send_error(&error).await;
+            Box::pin(self.send_error(&error)).await;
         }
         Ok(self.ready().await?)
     }
@@ -342,12 +349,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 }
 
-/// Runs `work` to its end while watching the client: when it leaves, the token is set.
-async fn watched<S, T>(framed: &mut Framed<S>, cancel: &CancelToken, work: impl Future<Output = T>) -> T
+/// Runs `work` to its end while watching the client: when it leaves, the token is set. The caller pins it, so that it is kept once.
+async fn watched<S, T>(framed: &mut Framed<S>, cancel: &CancelToken, mut work: Pin<&mut impl Future<Output = T>>) -> T
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    tokio::pin!(work);
     let mut gone = false;
     loop {
         tokio::select! {

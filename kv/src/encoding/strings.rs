@@ -20,7 +20,9 @@ pub fn put_bytes(out: &mut Vec<u8>, value: &[u8]) {
 pub fn put_bytes_raw(out: &mut Vec<u8>, value: &[u8]) {
     out.reserve(value.len() + 1);
     let mut rest = value;
-    while let Some(at) = rest.iter().position(|byte| *byte <= ESCAPE) {
+    // The least byte is found many at a time, where the first of a kind is not.
+    let has_any = value.iter().fold(u8::MAX, |least, byte| least.min(*byte)) <= ESCAPE;
+    while has_any && let Some(at) = rest.iter().position(|byte| *byte <= ESCAPE) {
         out.extend_from_slice(&rest[..at]);
         out.extend_from_slice(&[ESCAPE, rest[at] + 1]);
         rest = &rest[at + 1..];

@@ -1,5 +1,6 @@
 //! The extended query protocol: prepared statements and portals.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -67,7 +68,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let statement = statements.pop().unwrap_or_else(Statement::empty);
         let cancel = self.begin_cancellable();
         let options = self.options(false, &cancel);
-        let prepared = watched(&mut self.framed, &cancel, self.session.prepare(&statement, &types, &options)).await;
+        let prepared =
+            watched(&mut self.framed, &cancel, pin!(self.session.prepare(&statement, &types, &options))).await;
         self.end_cancellable();
         let prepared = prepared?;
         if parse.name.is_empty() {
@@ -162,8 +164,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let params = std::mem::take(&mut portal.params);
             let options = self.options(end_of_implicit, cancel);
             portal.progress = Progress::Done;
-            let work = self.session.execute(&portal.prepared, params, options);
-            let tag = match watched(&mut self.framed, cancel, work).await? {
+            let outcome =
+                watched(&mut self.framed, cancel, pin!(self.session.execute(&portal.prepared, params, options))).await;
+            let tag = match outcome? {
                 Outcome::Rows { columns, rows, tag } => {
                     let formats = Formats::of(&portal.formats, columns.len())?;
                     let held = Rows::default();

@@ -120,8 +120,10 @@ where
     let (mut count, mut slice) = (0, TimeSlice::begin());
     for row in some {
         append_row(framed.outgoing(), scratch, (rows, row), columns, formats)?;
-        framed.flush_if_full().await?;
-        slice.give_way().await;
+        if framed.is_full() {
+            framed.flush().await?;
+            slice.give_way().await;
+        }
         count += 1;
     }
     scratch.shrink();

@@ -1,5 +1,7 @@
 //! The simple query protocol: a string of statements, run one after the other.
 
+use std::pin::pin;
+
 use clock::TimeSlice;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use sql::{ExecuteOptions, Outcome, SqlError, Statement};
@@ -42,15 +44,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         cancel: &sql::CancelToken,
     ) -> Result<(), Failure> {
         let options = self.options(is_last, cancel);
-        let prepared = watched(&mut self.framed, cancel, self.session.prepare(&statement, &[], &options)).await?;
+        let prepared = watched(&mut self.framed, cancel, pin!(self.session.prepare(&statement, &[], &options))).await?;
         if let Some(index) = prepared.params.len().checked_sub(1) {
             return Err(SqlError::new("42P02", format!("there is no parameter ${}", index + 1)).into());
         }
         if !self.portals.is_empty() && prepared.may_change_rows() {
             Box::pin(self.materialize_portals(cancel)).await?;
         }
-        let work = self.session.execute(&prepared, Vec::new(), options);
-        let outcome = watched(&mut self.framed, cancel, work).await?;
+        let outcome =
+            watched(&mut self.framed, cancel, pin!(self.session.execute(&prepared, Vec::new(), options))).await?;
         self.send_outcome(outcome, self.session.fetches_binary(&prepared), is_last, cancel).await
     }
 
@@ -58,7 +60,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) async fn parse_text(&mut self, text: String) -> Result<Vec<Statement>, Failure> {
         let cancel = self.begin_cancellable();
         let options = self.options(false, &cancel);
-        let parsed = watched(&mut self.framed, &cancel, self.session.parse_in_time(text, &options)).await;
+        let parsed = watched(&mut self.framed, &cancel, pin!(self.session.parse_in_time(text, &options))).await;
         self.end_cancellable();
         Ok(parsed?)
     }

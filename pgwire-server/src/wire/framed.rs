@@ -246,9 +246,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         self.outgoing.extend_from_slice(&[byte]);
     }
 
+    /// Whether much is buffered.
+    pub fn is_full(&self) -> bool {
+        self.outgoing.len() >= SEND_ABOVE_BYTES
+    }
+
     /// Sends what is buffered if it is much.
     pub async fn flush_if_full(&mut self) -> io::Result<()> {
-        if self.outgoing.len() >= SEND_ABOVE_BYTES { self.flush().await } else { Ok(()) }
+        if self.is_full() { self.flush().await } else { Ok(()) }
     }
 
     /// Sends everything that is buffered.

@@ -5,6 +5,7 @@
 //! A rollback does not wait.
 
 use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -94,20 +95,25 @@ impl Deadline {
         SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
     }
 
-    /// What some work comes to, unless it is cancelled or the time is up first.
+    /// What some work comes to, unless it is cancelled or the time is up first. Its caller pins it: else it would be kept twice.
     ///
     /// # Errors
     /// Those of the work; 57014, 25P04.
     pub async fn hold<T>(
         &mut self,
         cancel: &CancelToken,
-        work: impl Future<Output = Result<T, SqlError>>,
+        mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
     ) -> Result<T, SqlError> {
+        // Looked at before the work, and waited for after it: most is done at once, and then nobody was asked to wake it.
+        let unless_cancelled = std::future::poll_fn(|context| match cancel.is_cancelled() {
+            true => Poll::Ready(Err(SqlError::cancelled())),
+            false => Pin::new(&mut work).poll(context),
+        });
         tokio::select! {
             biased;
-            () = cancel.cancelled() => Err(SqlError::cancelled()),
             error = self.reached() => Err(error),
-            result = work => result,
+            result = unless_cancelled => result,
+            () = cancel.cancelled() => Err(SqlError::cancelled()),
         }
     }
 

@@ -68,26 +68,25 @@ pub fn contained<T>(levels: usize, work: impl FnOnce() -> Result<T, SqlError>) -
     done.unwrap_or_else(|panic| Err(panicked(code::INTERNAL_ERROR, &*panic)))
 }
 
-/// The same for work that waits. After a panic it leaves behind what a cancelled statement does.
+/// The same for work that waits, which its caller has pinned: a future that is moved here would be kept twice. After a panic it leaves
+/// behind what a cancelled statement does.
 pub fn contained_async<T>(
     levels: usize,
-    work: impl Future<Output = Result<T, SqlError>>,
-) -> impl Future<Output = Result<T, SqlError>> {
+    work: impl Future<Output = Result<T, SqlError>> + Unpin,
+) -> impl Future<Output = Result<T, SqlError>> + Unpin {
     contained_as(code::INTERNAL_ERROR, levels, work)
 }
 
 /// The same, where a panic is an error of this SQLSTATE.
-pub async fn contained_as<T>(
+pub fn contained_as<T>(
     code: &'static str,
     levels: usize,
-    work: impl Future<Output = Result<T, SqlError>>,
-) -> Result<T, SqlError> {
-    let mut work = std::pin::pin!(work);
-    std::future::poll_fn(|context| {
-        let polled = catch_unwind(AssertUnwindSafe(|| with_room(levels, || work.as_mut().poll(context))));
+    mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
+) -> impl Future<Output = Result<T, SqlError>> + Unpin {
+    std::future::poll_fn(move |context| {
+        let polled = catch_unwind(AssertUnwindSafe(|| with_room(levels, || Pin::new(&mut work).poll(context))));
         polled.unwrap_or_else(|panic| Poll::Ready(Err(panicked(code, &*panic))))
     })
-    .await
 }
 
 /// The error for a panic, which is logged. The panic's hook has said where it was.

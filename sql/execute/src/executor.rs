@@ -158,7 +158,7 @@ fn aside<T>(account: Option<&Account>, work: impl FnOnce() -> T) -> T {
 }
 
 /// The same for work that waits.
-async fn aside_async<T>(account: Option<&Account>, work: impl Future<Output = T>) -> T {
+fn aside_async<T>(account: Option<&Account>, work: impl Future<Output = T>) -> impl Future<Output = T> {
     let mut work = Box::pin(work);
-    std::future::poll_fn(|context| aside(account, || work.as_mut().poll(context))).await
+    std::future::poll_fn(move |context| aside(account, || work.as_mut().poll(context)))
 }

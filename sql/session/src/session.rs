@@ -189,7 +189,7 @@ impl Session {
         }
         // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.
         let parsed = self.shared.resources.apart.run(async move { parse_held(&sql, hold) });
-        self.deadline(options).hold(&options.cancel, parsed).await
+        self.deadline(options).hold(&options.cancel, Box::pin(parsed)).await
     }
 
     /// When a statement that is executed so has to be over.
@@ -223,7 +223,7 @@ impl Session {
         self.activity.runs(&statement.sql, None);
         self.time_transaction(options.begun);
         let mut deadline = self.deadline(options);
-        deadline.hold(&options.cancel, self.prepare_at_length(statement, param_types)).await
+        deadline.hold(&options.cancel, Box::pin(self.prepare_at_length(statement, param_types))).await
     }
 
     async fn prepare_at_length(
@@ -245,8 +245,7 @@ impl Session {
                 self.handle().await?;
             }
         }
-        // Boxed: every connection has room for the future of a statement, and next to planning a box costs nothing.
-        let planned = match Box::pin(self.plan(statement, param_types)).await {
+        let planned = match self.plan(statement, param_types).await {
             Ok(planned) => planned,
             Err(error) => return Err(self.in_words(error).await),
         };

@@ -131,13 +131,11 @@ impl Group {
         run: &mut Execution<'p>,
     ) -> Result<()> {
         for ((_, call), state) in aggregate.calls.iter().zip(&mut self.states) {
-            if !run.all_hold(call.filter.as_slice()).await? {
+            if call.filter.is_some() && !run.all_hold(call.filter.as_slice()).await? {
                 continue;
             }
             args.clear();
-            for arg in &call.args {
-                args.push(run.eval(arg).await?);
-            }
+            run.eval_into(&call.args, args).await?;
             if !call.is_distinct && call.order.is_empty() {
                 state.accumulator.add(&call.function, args, &run.running.view.types)?;
                 continue;

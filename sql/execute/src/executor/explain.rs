@@ -71,7 +71,7 @@ pub async fn analyze(plan: &Arc<QueryPlan>, running: &Running) -> Result<Vec<Pla
     let apart = async move {
         let work = owned.resources.apart.work(interrupt::current(), &owned.resources.memory);
         let mut run = query::apart(&plan, &owned, &work);
-        interrupt::scope(work, contained_async(owned.levels, run.analyze())).await
+        interrupt::scope(work, contained_async(owned.levels, Box::pin(run.analyze()))).await
     };
     running.resources.apart.run(apart).await
 }

@@ -27,12 +27,22 @@ impl<'p> Execution<'p> {
         self.spend(value.heap_bytes()).map(|()| value)
     }
 
+    /// Adds the values of expressions to a list.
+    pub(super) async fn eval_into(&mut self, exprs: &'p [Expr], values: &mut Vec<Datum>) -> Result<()> {
+        for expr in exprs {
+            let value = match expr.as_column() {
+                Some(id) => self.row[id].clone(),
+                None => self.eval_with(expr, &[]).await?,
+            };
+            self.spend(value.heap_bytes())?;
+            values.push(value);
+        }
+        Ok(())
+    }
+
     pub(super) async fn eval_all(&mut self, exprs: &'p [Expr]) -> Result<Vec<Datum>> {
         let mut values = Vec::with_capacity(exprs.len());
-        for expr in exprs {
-            values.push(self.eval(expr).await?);
-        }
-        Ok(values)
+        self.eval_into(exprs, &mut values).await.map(|()| values)
     }
 
     pub(super) async fn all_hold(&mut self, conditions: &'p [Expr]) -> Result<bool> {

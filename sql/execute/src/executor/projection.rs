@@ -37,7 +37,7 @@ impl Projection {
         let apart = Box::pin(async move {
             let work = owned.resources.apart.work(interrupt::current(), &owned.resources.memory);
             let applied = projection.apply_in(super::query::apart(&projection.plan, &owned, &work), rows);
-            interrupt::scope(work, contained_async(owned.levels, applied)).await
+            interrupt::scope(work, contained_async(owned.levels, Box::pin(applied))).await
         });
         running.resources.apart.run(apart).await
     }

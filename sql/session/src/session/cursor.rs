@@ -270,7 +270,7 @@ impl Session {
             }
             Ok(())
         };
-        let completed = deadline.hold(&options.cancel, contained_async(0, complete)).await;
+        let completed = deadline.hold(&options.cancel, contained_async(0, Box::pin(complete))).await;
         if completed.is_err() {
             self.roll_back().await;
         }

@@ -1,5 +1,8 @@
 //! Executing statements: transaction control, automatic retries, the end of implicit transactions.
+//!
+//! Futures are boxed where the way is long or rare, so that that of a read stays small: each level of calls copies it once.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +47,11 @@ impl Session {
         self.activity.runs(&prepared.statement.sql, self.now_micros());
         self.settings.show_modes(self.isolation(), self.is_read_only());
         self.time_transaction(options.begun);
-        let result = match self.adopt_as_of(&prepared.statement, Some((&prepared.params, &params))).await {
+        let adopted = match prepared.statement.as_of {
+            Some(_) => Box::pin(self.adopt_as_of(&prepared.statement, Some((&prepared.params, &params)))).await,
+            None => Ok(()),
+        };
+        let result = match adopted {
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),
         };
@@ -59,7 +66,7 @@ impl Session {
             Err(error) => {
                 self.count_conflict(&error);
                 let error = self.in_words(error).await;
-                self.fail().await;
+                Box::pin(self.fail()).await;
                 Err(error)
             }
         }
@@ -93,7 +100,7 @@ impl Session {
     pub async fn sync(&mut self) -> Result<(), SqlError> {
         if let Some(reason) = self.termination_reason() {
             // Whoever told the session to end counts on its transaction being rolled back.
-            self.roll_back().await;
+            Box::pin(self.roll_back()).await;
             return Err(reason);
         }
         let committed = if self.open.explicit { Ok(None) } else { self.commit().await };
@@ -175,7 +182,7 @@ impl Session {
                     return Some(Err(error));
                 }
                 if failed {
-                    self.roll_back().await;
+                    Box::pin(self.roll_back()).await;
                 } else if let Err(error) = self.commit_in_turn().await {
                     return Some(Err(error));
                 }
@@ -190,12 +197,12 @@ impl Session {
                 if !self.open.explicit {
                     self.no_transaction();
                 }
-                self.roll_back().await;
+                Box::pin(self.roll_back()).await;
                 self.open = next;
                 tag("ROLLBACK")
             }
             ast::Statement::Savepoint { name } => Some(Box::pin(self.set_savepoint(name, options)).await),
-            ast::Statement::ReleaseSavepoint { name } => Some(self.release_savepoint(name).await),
+            ast::Statement::ReleaseSavepoint { name } => Some(Box::pin(self.release_savepoint(name)).await),
             _ => None,
         }
     }
@@ -268,7 +275,7 @@ impl Session {
             if error.retry == RetryScope::Transaction {
                 let attempts = self.open.attempts + 1;
                 let handle = self.open.handle.take();
-                self.discard(handle).await;
+                Box::pin(self.discard(handle)).await;
                 self.open.attempts = attempts;
                 if !self.take_older_snapshot(&error) {
                     let spread = self.shared.random.range(0, 1 + u64::from(attempt.min(20)));
@@ -289,13 +296,12 @@ impl Session {
         if prepared.statement.is_about_session() {
             // Whoever asks why nothing is answered is answered.
             let planned = prepared.planned.load_full();
-            // Boxed, as savepoints are: every connection has room for the future of a statement.
-            let run = Box::pin(contained_async(planned.levels, self.run(&planned, &prepared.statement, params)));
+            let run = contained_async(planned.levels, Box::pin(self.run(&planned, &prepared.statement, params)));
             return deadline.hold(&options.cancel, run).await;
         }
         self.advisory_locks.check_still_held()?;
         let advisory_mark = self.advisory_locks.mark();
-        let planned = deadline.hold(&options.cancel, self.begin(prepared)).await?;
+        let planned = deadline.hold(&options.cancel, pin!(self.begin(prepared))).await?;
         if !self.open.cursors.is_empty()
             && self.isolation().runs_as == txn::Isolation::ReadCommitted
             && (planned.calls_routines || planned.writes(&prepared.statement).is_some())
@@ -319,10 +325,12 @@ impl Session {
         transaction.set_non_blocking(may_push && is_query);
         let writer = handle.ddl.as_ref().map(|ddl| ddl.writer.clone());
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
-        let run = contained_async(planned.levels, self.run(&planned, &prepared.statement, params));
-        let mut result = deadline.hold(&options.cancel, run).await;
+        let mut result = {
+            let run = pin!(self.run(&planned, &prepared.statement, params));
+            deadline.hold(&options.cancel, contained_async(planned.levels, run)).await
+        };
         if result.is_ok()
-            && let Err(error) = deadline.hold(&options.cancel, self.hold_writes()).await
+            && let Err(error) = deadline.hold(&options.cancel, pin!(self.hold_writes())).await
         {
             result = Err(error);
         }
@@ -376,7 +384,6 @@ impl Session {
         if !self.open.cursors.is_empty() {
             Box::pin(self.shield_cursors(planned, statement)).await?;
         }
-        // Boxed where the way is long or rare, so that the future of a read or an update by key stays small: it is moved each time.
         match &planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
@@ -430,7 +437,11 @@ async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcom
     let source = match &planned.plan {
         Plan::Rows(source) => source,
         Plan::Modify(modification) => {
-            return Ok(written(planned.with.modify(running, modification).await?, planned, modification.tag()));
+            return Ok(written(
+                Box::pin(planned.with.modify(running, modification)).await?,
+                planned,
+                modification.tag(),
+            ));
         }
         _ => return Err(SqlError::internal("a plan neither reads nor writes")),
     };

@@ -99,7 +99,7 @@ impl Session {
             let is_new = |channel: &&str| summary.named[channel] && !channels.contains_key(*channel);
             summary.named.keys().copied().filter(is_new).collect()
         };
-        let committed = match contained_async(0, self.listen_and_append(&new, &summary.messages)).await {
+        let committed = match contained_async(0, Box::pin(self.listen_and_append(&new, &summary.messages))).await {
             Ok(position) => self.commit_checked().await.map(|outcome| (outcome, position)),
             Err(error) => {
                 self.roll_back().await;

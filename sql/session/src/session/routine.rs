@@ -156,7 +156,7 @@ impl Session {
     ) -> Result<T, SqlError> {
         let Some((routines, mut deadline)) = routines else { return work.await };
         let tables: Vec<u32> = self.calls.copied.into_iter().collect();
-        deadline.hold(cancel, Box::pin(contained_async(0, self.serve(Some(routines), &tables, Box::pin(work))))).await
+        deadline.hold(cancel, contained_async(0, Box::pin(self.serve(Some(routines), &tables, Box::pin(work))))).await
     }
 
     /// COPY FROM begins, to this table.

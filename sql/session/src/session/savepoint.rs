@@ -58,7 +58,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         self.require_block("SAVEPOINT")?;
         // Where it begins the transaction proper, that may have to wait.
-        self.deadline(options).hold(&options.cancel, async { self.handle().await.map(|_| ()) }).await?;
+        self.deadline(options).hold(&options.cancel, Box::pin(self.handle())).await?;
         let hold = self.memory.hold(SAVEPOINT_BYTES + name.value.len() + self.settings.held_bytes())?;
         let (writes, session) = (self.handle().await?.transaction.savepoint()?, self.mark());
         let statements = self.open.statements;
@@ -96,13 +96,13 @@ impl Session {
             handle.transaction.release_held(held).await;
             Ok(())
         };
-        if let Err(error) = deadline.hold(&options.cancel, release).await {
+        if let Err(error) = deadline.hold(&options.cancel, Box::pin(release)).await {
             tracing::debug!(%error, "locks stay until the end of their transaction");
         }
         self.go_back(&mark).await;
         // Else there is nothing to wait for, and its time may be over.
         if self.open.locked.len() > mark.locked {
-            deadline.hold(&options.cancel, self.take_in_locked_since(&mark)).await?;
+            deadline.hold(&options.cancel, Box::pin(self.take_in_locked_since(&mark))).await?;
         }
         self.open.failed = false;
         super::done("ROLLBACK")

@@ -8,6 +8,7 @@
 //! The transaction proper begins with the first statement that needs one: BEGIN alone takes no snapshot.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -148,7 +149,7 @@ impl Session {
             self.advisory_locks.accompany(&transaction);
             pin.reads_from(transaction.read_timestamp());
             if transaction.is_historical() && !is_bounded && !known_current.contains(&transaction.read_timestamp()) {
-                catalog = self.shared.manager.catalog_of(&transaction, catalog).await?;
+                catalog = Box::pin(self.shared.manager.catalog_of(&transaction, catalog)).await?;
             }
             let view = Arc::new(self.settings.view(micros, &catalog));
             let (buffered, outbox) = (self.memory.nothing(), Arc::default());
@@ -168,7 +169,7 @@ impl Session {
     /// 40001 to be retried when one has changed since the transaction began; 55P03 when one stays locked.
     pub(crate) async fn use_tables(&mut self, tables: &[u32]) -> Result<(), SqlError> {
         match self.try_use_tables(tables).await? {
-            Some(table) => Err(self.restart_behind(&table).await?),
+            Some(table) => Err(Box::pin(self.restart_behind(&table)).await?),
             None => Ok(()),
         }
     }
@@ -250,9 +251,9 @@ impl Session {
     pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
             && (self.has_commit_actions || !self.deferred.is_empty() || !self.advisory_locks.is_empty())
-            && let Err(error) = Box::pin(contained_async(0, self.before_commit())).await
+            && let Err(error) = contained_async(0, Box::pin(self.before_commit())).await
         {
-            self.roll_back().await;
+            Box::pin(self.roll_back()).await;
             return Err(error);
         }
         if self.open.handle.as_ref().is_some_and(|handle| handle.outbox.count() > 0) {
@@ -270,7 +271,7 @@ impl Session {
         let ddl = handle.ddl.take();
         handle.transaction.rely_on(handle.pin.leased_reads(|table| locked.contains(table)));
         if ddl.is_none() && locked.is_empty() {
-            let result = contained_commit(async { Ok(handle.transaction.commit().await?) }).await;
+            let result = contained_commit(pin!(async { Ok(handle.transaction.commit().await?) })).await;
             drop(handle);
             self.clear(abandoned);
             return Ok(Some(result?));
@@ -323,7 +324,7 @@ impl Session {
         locked: &TableLocks,
     ) -> (Result<(), SqlError>, Option<DdlState>) {
         let Some(mut ddl) = ddl else {
-            return (contained_commit(async { Ok(transaction.commit().await.map(|_| ())?) }).await, None);
+            return (contained_commit(pin!(async { Ok(transaction.commit().await?) })).await.map(drop), None);
         };
         let sealed = async {
             for id in locked.tables() {
@@ -342,7 +343,7 @@ impl Session {
             transaction.commit().await?;
             Ok::<(), SqlError>(())
         };
-        let result = contained_commit(sealed).await;
+        let result = contained_commit(pin!(sealed)).await;
         if result.is_err() {
             transaction.rollback().await;
         }
@@ -510,6 +511,6 @@ impl Session {
 }
 
 /// A commit in which a panic is an error. Whether it happened all the same is not known then.
-async fn contained_commit<T>(commit: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
+async fn contained_commit<T>(commit: impl Future<Output = Result<T, SqlError>> + Unpin) -> Result<T, SqlError> {
     contained_as(code::STATEMENT_COMPLETION_UNKNOWN, 0, commit).await
 }

@@ -43,7 +43,7 @@ impl Session {
                 ticket.wait(limit).await;
                 Ok(())
             };
-            Box::pin(deadline.hold(cancel, wait)).await?;
+            deadline.hold(cancel, Box::pin(wait)).await?;
         }
         self.open.ticket = Some(ticket);
         Ok(())

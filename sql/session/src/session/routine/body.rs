@@ -174,7 +174,7 @@ impl Session {
         self.use_tables(&planned.tables).await?;
         let params = planned.used_variables.iter().map(|at| frame.value(*at).clone()).collect();
         let nested = is_volatile.then(|| self.open_handle().transaction.nest());
-        let outcome = Box::pin(contained_async(planned.levels, self.run(planned, statement, &params))).await;
+        let outcome = contained_async(planned.levels, Box::pin(self.run(planned, statement, &params))).await;
         let mut answer = self.answer_of(outcome.map_err(SqlError::without_position)?, wanted).await?;
         drop(nested);
         let variable = |target: &Option<usize>| planned.used_variables.get((*target)?).copied();
