@@ -130,6 +130,10 @@ mutants! {
     RecoveryAlwaysAborts = "recovery-always-aborts",
     /// A coordinator whose parallel commit met an error goes on, or fails, without taking its record out of STAGING.
     StagingNotWithdrawn = "staging-not-withdrawn",
+    /// A write resolves the intent of a staging transaction, and leaves nothing by which recovery would know that it was there.
+    ReceiptForgotten = "receipt-forgotten",
+    /// The row cache does not learn of intents.
+    CacheMissesIntents = "cache-misses-intents",
     /// FOR UPDATE's locks live in the leaseholder's memory alone.
     LocksNotReplicated = "locks-not-replicated",
     /// Below SERIALIZABLE, a write does not look whether its key was written since it was read.

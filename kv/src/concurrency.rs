@@ -7,13 +7,14 @@
 //!                └ held until the command applied here, or cannot apply any more
 //! ```
 //!
-//! A replica has one [`ConcurrencyManager`], which owns five data structures that know nothing of each other:
+//! A replica has one [`ConcurrencyManager`], which owns six data structures that know nothing of each other:
 //!
 //! - [`latches`] isolate overlapping requests while they run;
 //! - the [`lock_table`] orders those that wait for transactions;
 //! - the [`timestamp_cache`] keeps writes above the reads served;
 //! - the [`wait_for_graph`] remembers who waits for whom;
-//! - [`pushed`] remembers which writers a non-blocking read may pass over.
+//! - [`pushed`] remembers which writers a non-blocking read may pass over;
+//! - [`committed`] remembers which intents need not be waited for.
 //!
 //! A blocked request waits in a [`LockWaiter`], which pushes the holder and looks for deadlocks.
 //!
@@ -22,6 +23,7 @@
 //!
 //! Source: CockroachDB's `concurrency.Manager`.
 
+pub mod committed;
 pub mod latches;
 pub mod lock_table;
 mod lock_waiter;

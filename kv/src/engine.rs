@@ -81,6 +81,11 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
+    /// Whether a small write would be through at once, so that it is not worth a thread that may block. Never blocks itself.
+    fn is_prompt(&self) -> bool {
+        false
+    }
+
     /// Makes everything written so far survive a loss of power. Blocks for as long as the disk takes.
     ///
     /// # Errors
@@ -109,6 +114,43 @@ pub trait Reader: Send + Sync {
 
     /// A cursor over `[start, end)`, from the end when `reverse`. An empty `end` is the end of the keyspace.
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_>;
+
+    /// The first of the entries whose keys begin with a prefix. REQUIRES: its last byte is below 0xff.
+    ///
+    /// # Errors
+    /// [`EngineError`] when the store cannot be read.
+    fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
+        Head::read(self, prefix)
+    }
+}
+
+/// What stands first under a prefix.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Head {
+    /// The value of the key that is the prefix itself.
+    pub own: Option<Bytes>,
+    /// The first longer key, less the prefix, and its value.
+    pub first: Option<(Bytes, Bytes)>,
+}
+
+impl Head {
+    /// The prefix itself is asked for by its key instead of being met on the way: one that is often written and deleted has left many
+    /// tombstones behind, and a log-structured merge tree steps over each of them.
+    fn read(reader: &(impl Reader + ?Sized), prefix: &[u8]) -> Result<Head, EngineError> {
+        let own = reader.get(prefix)?;
+        let (start, end) = longer_keys(prefix);
+        let mut cursor = reader.cursor(&start, &end, false);
+        let first =
+            cursor.advance()?.then(|| (Bytes::copy_from_slice(&cursor.key()[prefix.len()..]), cursor.value_bytes()));
+        Ok(Head { own, first })
+    }
+}
+
+/// The span of the keys that begin with a prefix, and go on.
+fn longer_keys(prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    let mut end = prefix.to_vec();
+    *end.last_mut().expect("a prefix is not empty") += 1;
+    ([prefix, &[0]].concat(), end)
 }
 
 /// A walk over entries in order. It stands before the first entry until [`Cursor::advance`] is called.

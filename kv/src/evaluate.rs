@@ -26,6 +26,8 @@ mod spans;
 mod staging;
 mod writes;
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
@@ -36,6 +38,7 @@ pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 
 use crate::api::*;
 use crate::command::{Command, Trigger};
+use crate::concurrency::committed::{Commit, CommittedIntents};
 use crate::concurrency::lock_table::Holding;
 use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
@@ -57,6 +60,7 @@ pub(crate) struct Input<'a> {
     pub gc_threshold: Timestamp,
     pub cache: &'a TimestampCache,
     pub waits: &'a WaitForGraph,
+    pub committed: &'a CommittedIntents,
     pub settings: &'a Settings,
     /// This node's clock, read for this evaluation.
     pub now: Timestamp,
@@ -103,12 +107,12 @@ impl From<KvError> for Refusal {
     }
 }
 
-/// An evaluated batch.
+/// An evaluated batch. What a read has none of is boxed.
 #[derive(Debug, Default)]
 pub(crate) struct Evaluated {
     pub response: BatchResponse,
     /// The effects, if there are any. Proposal and lease sequence are filled in by whoever proposes.
-    pub command: Option<Command>,
+    pub command: Option<Box<Command>>,
     pub reads: Vec<ServedRead>,
     /// What the lock table is to grant the batch's transaction.
     pub locks: Vec<(Bytes, Holding)>,
@@ -116,7 +120,7 @@ pub(crate) struct Evaluated {
     pub too_old: Option<error_detail::Conflict>,
     pub lock_updates: Vec<LockUpdate>,
     /// What is left to do of a batch that was cut into pieces: evaluated once this piece applied.
-    pub rest: Option<BatchRequest>,
+    pub rest: Option<Box<BatchRequest>>,
     /// The newest timestamp at which anything was read or written: the lease must cover it.
     pub final_timestamp: Timestamp,
     /// The oldest timestamp at which a key was written that readers could pass before: it must not be closed.
@@ -128,9 +132,30 @@ const MOVES: usize = 16;
 
 /// Evaluates a batch. REQUIRES: latches on everything [`declare()`] names, and a view within whose bounds it lies.
 pub(crate) fn evaluate(input: &Input<'_>) -> Result<Evaluated, Refusal> {
+    let mut committed = input.committed.among(input.batch.requests.iter().filter_map(staging::key_in_question));
+    loop {
+        let evaluated = match committed.is_empty() {
+            true => evaluate_moving(input, &committed),
+            false => {
+                let reader = staging::as_resolved(input, &committed)?;
+                evaluate_moving(&Input { reader: &reader, ..*input }, &committed)
+            }
+        };
+        // Those in spans are found only by meeting them.
+        let (Err(Refusal::Intents(met)), known) = (&evaluated, committed.len()) else { return evaluated };
+        committed.extend(input.committed.among(met.iter().map(|intent| &intent.key)));
+        if committed.len() == known {
+            return evaluated;
+        }
+    }
+}
+
+/// Evaluates a batch where it stands, or as much later as it needs to and may.
+fn evaluate_moving(input: &Input<'_>, committed: &BTreeMap<Bytes, Commit>) -> Result<Evaluated, Refusal> {
     let mut at = Stand::of(input);
     for _ in 0..MOVES {
         let mut evaluation = Evaluation::new(input, at);
+        evaluation.resolve_overwritten(committed)?;
         match evaluation.run() {
             Ok(responses) => return Ok(evaluation.finish(responses)),
             Err(Refusal::Later { key, at: later, cause }) if !at.movable => {
@@ -301,6 +326,7 @@ impl<'a> Evaluation<'a> {
             }
             RequestKind::ClearSpan(clear) => self.clear_span(clear).map(|()| done()),
             RequestKind::QueryIntent(query) => self.query_intent(query),
+            RequestKind::MarkCommitted(mark) => self.mark_committed(mark).map(|()| done()),
             RequestKind::RecoverTxn(recover) => self.recover_txn(recover),
             RequestKind::SplitRange(_)
             | RequestKind::UnsplitRange(_)
@@ -372,12 +398,12 @@ impl<'a> Evaluation<'a> {
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
         if !self.overlay.is_empty() || self.trigger.is_some() {
             let stats_delta = (self.stats != MvccStats::default()).then_some(self.stats);
-            out.command = Some(Command {
+            out.command = Some(Box::new(Command {
                 batch: self.overlay.into_batch(),
                 stats_delta,
                 trigger: self.trigger,
                 ..Command::default()
-            });
+            }));
         }
         out
     }

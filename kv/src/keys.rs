@@ -117,6 +117,11 @@ pub fn txn_record(anchor: &[u8], txn: TxnId) -> Bytes {
     key.into()
 }
 
+/// Where it is kept that a staging transaction had written a key, once its intent has made way for another's write.
+pub fn write_receipt(key: &[u8], txn: TxnId) -> Bytes {
+    [&key_local_prefix(key)[..], b"r", &txn.to_bytes()].concat().into()
+}
+
 /// Where the replicated locks on a key are kept.
 pub fn replicated_locks(key: &[u8]) -> Bytes {
     let mut out = key_local_prefix(key);

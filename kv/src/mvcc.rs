@@ -25,6 +25,7 @@
 //! checked the garbage collection threshold. The layout follows CockroachDB's `storage/mvcc.go`, save that the provisional
 //! value lives in the intent itself, so that only committed versions ever stand among the versions.
 
+mod cache;
 mod clear;
 mod gc;
 mod get;
@@ -45,6 +46,7 @@ use clock::Timestamp;
 
 use crate::api::{TxnId, TxnMeta};
 
+pub use cache::CachedEngine;
 pub use clear::clear_span;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};

@@ -62,6 +62,7 @@ use crate::api::Sender;
 use crate::engine::{Engine, EngineError};
 use crate::liveness::{NodeDescriptor, Registry};
 use crate::locality::Locality;
+use crate::mvcc::CachedEngine;
 use crate::router::{LocalRanges, Router};
 use crate::store::{DiskGuard, Hints, Store, StoreError, StoreIdentity, StoreParts};
 
@@ -220,6 +221,8 @@ impl Node {
     pub async fn start(mut config: NodeConfig) -> Result<Node, NodeError> {
         config.tasks = config.tasks.scope();
         config.raft_tasks = config.raft_tasks.scope();
+        let (bytes, seed) = (config.settings.row_cache_bytes, config.random.fork("row cache").next_u64());
+        config.engine = Arc::new(CachedEngine::new(config.engine, bytes, seed));
         // Every frame bears a timestamp, Raft's too: before true time has reached the former life's ceiling, peers would refuse
         // them all (`timestamp_bound`).
         until_clock_serves(&config.hlc).await?;

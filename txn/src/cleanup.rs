@@ -1,19 +1,28 @@
 //! What is left to do once a transaction has ended: resolve its intents, release its locks. Its client waits only until the locks
 //! are in nobody's way: see [`Release`].
 //!
+//! ```text
+//!   a parallel commit ─▶ its intents are marked as committed, which takes no command ─▶ the next transaction on those rows goes on
+//!   all of a moment   ─▶ their records are committed, a command a range ─▶ their intents are resolved, a command a range
+//! ```
+//!
 //! What is not done here (the gateway dies, a range is unavailable for long) is done by whoever meets the intent: the record says
 //! what the transaction came to.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clock::Timestamp;
+use futures::future::join_all;
 use kv::api::{
-    BatchResponse, EndTxn, KvError, ReleaseLocks, Request, RequestKind, ResolveIntents, Span, TxnMeta, TxnStatus,
+    BatchResponse, EndTxn, KvError, MarkCommitted, RecoverTxn, ReleaseLocks, Request, RequestKind, ResolveIntents,
+    Span, TxnMeta, TxnStatus,
 };
 use tokio::sync::oneshot;
 
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, StagedCommit};
+use crate::spans::point;
 
 /// What an ended transaction left behind.
 pub(crate) struct Leftovers {
@@ -81,7 +90,13 @@ pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending
     let (holding, released) = patience.map(|_| oneshot::channel()).unzip();
     let tasks = gateway.tasks.clone();
     let gateway = gateway.clone();
-    tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending, holding).await });
+    match ending {
+        // A mark takes away neither a replicated lock, nor more than one intent.
+        Ending::Staged(at) if holding.is_none() && leftovers.intents.iter().all(|span| span.end.is_empty()) => {
+            tasks.spawn("transaction cleanup", async move { clean_up_together(&gateway, leftovers, at).await })
+        }
+        _ => tasks.spawn("transaction cleanup", async move { clean_up(&gateway, leftovers, ending, holding).await }),
+    };
     released.zip(patience).map(|(released, patience)| Release { released, patience })
 }
 
@@ -102,25 +117,75 @@ async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending, holdi
         Err(error) => return tracing::debug!(txn = %meta.id, %error, "the end of a transaction was not recorded"),
     };
     intents.extend(replicated_locks);
+    let resolutions = intents.into_iter().map(|span| resolution(&meta, span, status, timestamp));
+    let (points, spans): (Vec<_>, Vec<_>) = resolutions.partition(|resolve| resolve.span.end.is_empty());
+    let request = |resolve| Request::from(RequestKind::ResolveIntents(resolve));
+    let points: Vec<Request> = points.into_iter().map(request).chain(releases(&meta, locks)).collect();
+    let spans: Vec<Request> = spans.into_iter().map(request).collect();
     // What a span holds may be too much for one command. The range cuts it into pieces then, if it stands alone.
-    let (points, spans): (Vec<Span>, Vec<Span>) = intents.into_iter().partition(|span| span.end.is_empty());
-    let resolve = |span: Span| {
-        let resolve = ResolveIntents {
-            span,
-            txn: meta.id,
-            epoch: meta.epoch,
-            status: status as i32,
-            timestamp,
-            ignored: meta.ignored.clone(),
-        };
-        Request::from(RequestKind::ResolveIntents(resolve))
+    if let Err(error) = send_batches(gateway, points.chunks(BATCH_REQUESTS).chain(spans.chunks(1)).collect()).await {
+        tracing::debug!(txn = %meta.id, %error, "what a transaction left behind is left to whoever meets it");
+    }
+}
+
+/// Has a parallel commit out of the way at once, and ends it with the others of its gateway. The first of them waits for the rest.
+async fn clean_up_together(gateway: &Gateway, leftovers: Leftovers, timestamp: Timestamp) {
+    let Leftovers { meta, intents, mut locks, .. } = leftovers;
+    locks.retain(|lock| intents.binary_search(lock).is_err());
+    let writes: Vec<Bytes> = intents.into_iter().map(|span| span.start).collect();
+    let mark = |key: &Bytes| RequestKind::MarkCommitted(MarkCommitted { key: key.clone(), txn: meta.id, timestamp });
+    let marks = writes.iter().map(mark).map(Request::from).chain(releases(&meta, locks)).collect::<Vec<_>>();
+    let is_first = {
+        let mut staged = gateway.staged.lock();
+        staged.push(StagedCommit { txn: TxnMeta { write_timestamp: timestamp, ..meta }, writes });
+        staged.len() == 1
     };
-    let spans: Vec<Request> = spans.into_iter().map(resolve).collect();
-    let mut requests: Vec<Request> = points.into_iter().map(resolve).collect();
-    requests.extend(
-        locks.into_iter().map(|span| Request::from(RequestKind::ReleaseLocks(ReleaseLocks { txn: meta.id, span }))),
-    );
-    let mut batches: Vec<&[Request]> = requests.chunks(BATCH_REQUESTS).chain(spans.chunks(1)).rev().collect();
+    let gathered = async {
+        if !is_first {
+            return;
+        }
+        tokio::time::sleep(gateway.settings.resolve_delay).await;
+        let staged = std::mem::take(&mut *gateway.staged.lock());
+        if end_staged(gateway, &staged).await.is_err() && staged.len() > 1 {
+            // A range that does not answer holds up only those that need it.
+            join_all(staged.chunks(1).map(|alone| end_staged(gateway, alone))).await;
+        }
+    };
+    // Whoever meets an intent that is not marked waits for its resolution.
+    let _ = futures::join!(send_batches(gateway, marks.chunks(BATCH_REQUESTS).collect()), gathered);
+}
+
+/// Makes implicit commits explicit, and then resolves their intents.
+async fn end_staged(gateway: &Gateway, staged: &[StagedCommit]) -> Result<(), KvError> {
+    let (mut verdicts, mut resolutions) = (Vec::new(), Vec::new());
+    for StagedCommit { txn, writes } in staged {
+        verdicts.push(RequestKind::RecoverTxn(RecoverTxn { txn: txn.clone(), committed: true }).into());
+        let resolve = |key: &Bytes| resolution(txn, point(key.clone()), TxnStatus::Committed, txn.write_timestamp);
+        resolutions.extend(writes.iter().map(resolve).map(RequestKind::ResolveIntents).map(Request::from));
+    }
+    let batches = verdicts.chunks(BATCH_REQUESTS).chain(resolutions.chunks(BATCH_REQUESTS)).collect();
+    let sent = send_batches(gateway, batches).await;
+    sent.inspect_err(|error| tracing::debug!(%error, count = staged.len(), "parallel commits were not ended"))
+}
+
+fn resolution(txn: &TxnMeta, span: Span, status: TxnStatus, timestamp: Timestamp) -> ResolveIntents {
+    ResolveIntents {
+        span,
+        txn: txn.id,
+        epoch: txn.epoch,
+        status: status as i32,
+        timestamp,
+        ignored: txn.ignored.clone(),
+    }
+}
+
+fn releases(txn: &TxnMeta, locks: Vec<Span>) -> impl Iterator<Item = Request> {
+    locks.into_iter().map(|span| RequestKind::ReleaseLocks(ReleaseLocks { txn: txn.id, span }).into())
+}
+
+/// Sends batches one after the other, until one fails; one that is too large, in halves.
+async fn send_batches(gateway: &Gateway, mut batches: Vec<&[Request]>) -> Result<(), KvError> {
+    batches.reverse();
     while let Some(batch) = batches.pop() {
         match send_with_patience(gateway, None, batch).await {
             Ok(_) => {}
@@ -128,12 +193,10 @@ async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending, holdi
                 let (first, second) = batch.split_at(batch.len() / 2);
                 batches.extend([second, first]);
             }
-            Err(error) => {
-                tracing::debug!(txn = %meta.id, %error, "what a transaction left behind is left to whoever meets it");
-                return;
-            }
+            Err(error) => return Err(error),
         }
     }
+    Ok(())
 }
 
 impl Leftovers {

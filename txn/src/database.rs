@@ -33,8 +33,9 @@ impl Database {
         settings: Settings,
     ) -> Self {
         let heartbeats = Heartbeats::start(sender.clone(), hlc.clone(), &tasks, settings.heartbeat_interval);
-        let (node_id, counts) = (gateway, SharedCounts::default());
-        Database { gateway: Arc::new(Gateway { sender, hlc, tasks, random, node_id, settings, heartbeats, counts }) }
+        let (node_id, counts, staged) = (gateway, SharedCounts::default(), Default::default());
+        let gateway = Gateway { sender, hlc, tasks, random, node_id, settings, heartbeats, counts, staged };
+        Database { gateway: Arc::new(gateway) }
     }
 
     /// Begins a transaction: takes its snapshot, sends nothing.

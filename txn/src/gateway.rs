@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use clock::{Hlc, Random, Tasks};
 use kv::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
+use parking_lot::Mutex;
 
 use crate::heartbeat::Heartbeats;
 use crate::{Settings, SharedCounts};
@@ -18,6 +20,16 @@ pub(crate) struct Gateway {
     pub settings: Settings,
     pub heartbeats: Arc<Heartbeats>,
     pub counts: SharedCounts,
+    /// The parallel commits whose records are STAGING still, and that no task has taken yet.
+    pub staged: Mutex<Vec<StagedCommit>>,
+}
+
+/// A transaction that has committed implicitly.
+pub(crate) struct StagedCommit {
+    /// Its write timestamp is the commit's.
+    pub txn: TxnMeta,
+    /// The keys that it wrote.
+    pub writes: Vec<Bytes>,
 }
 
 impl Gateway {

@@ -11,6 +11,9 @@ pub struct Settings {
     pub write_batch_bytes: usize,
     /// Keys up to which a commit over several ranges is a parallel one: its record lists them all.
     pub parallel_commit_keys: usize,
+    /// How long the records and intents of parallel commits are gathered, to be ended and resolved in a command a range. Nobody waits
+    /// for them meanwhile, unless a lease moves. Well below five heartbeats, after which others recover them.
+    pub resolve_delay: Duration,
     /// Batches of a bulk load on their way at once.
     pub bulk_batches_in_flight: usize,
     /// Bytes of one key with its value; more is refused.
@@ -35,6 +38,7 @@ impl Default for Settings {
             write_buffer_bytes: 4 << 20,
             write_batch_bytes: 1 << 20,
             parallel_commit_keys: 256,
+            resolve_delay: Duration::from_millis(50),
             bulk_batches_in_flight: 2,
             max_write_bytes: 32 << 20,
             read_span_bytes: 256 << 10,

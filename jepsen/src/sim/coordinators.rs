@@ -4,7 +4,7 @@
 //! ```text
 //!   [puts, EndTxn staging] ─┬─ all arrives, and is answered      ┐
 //!                           ├─ all arrives, the answer is lost   ├─▶ nothing more of that transaction, until it can be recovered
-//!                           └─ its last write comes late         ┘
+//!                           └─ its last write comes late         ┘   but some of its marks, so that others write over those intents
 //! ```
 
 use std::collections::BTreeMap;
@@ -36,6 +36,10 @@ impl Coordinators {
         Coordinators { sender, is_starved, stalls, random, stalled_until: Mutex::default() }
     }
 
+    fn end_of_stall(&self, txn: TxnId) -> Option<Instant> {
+        self.stalled_until.lock().get(&txn).copied()
+    }
+
     async fn stall(&self, txn: TxnId, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let until = Instant::now() + STALL;
         self.stalled_until.lock().insert(txn, until);
@@ -58,7 +62,7 @@ impl Coordinators {
 
 #[async_trait]
 impl Sender for Coordinators {
-    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+    async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // Only the periodic ones: a commit waits for the others, by the router's timeout.
         let is_heartbeat = |request: &Request| match &request.kind {
             Some(RequestKind::HeartbeatTxn(beat)) => !beat.withdraw && !beat.committing,
@@ -68,11 +72,19 @@ impl Sender for Coordinators {
             // The coordinator gives it up after a while.
             return std::future::pending().await;
         }
-        let Some(txn) = batch.header.txn.as_ref().map(|txn| txn.id) else { return self.sender.send(batch).await };
-        let until = self.stalled_until.lock().get(&txn).copied();
-        if let Some(until) = until {
+        batch.requests.retain(|request| match &request.kind {
+            Some(RequestKind::MarkCommitted(mark)) if self.end_of_stall(mark.txn).is_some() => self.random.chance(0.5),
+            _ => true,
+        });
+        let txn = batch.header.txn.as_ref().map(|txn| txn.id);
+        let ended = batch.requests.iter().filter_map(|request| match &request.kind {
+            Some(RequestKind::RecoverTxn(verdict)) => Some(verdict.txn.id),
+            _ => None,
+        });
+        if let Some(until) = ended.chain(txn).filter_map(|txn| self.end_of_stall(txn)).max() {
             tokio::time::sleep_until(until).await;
         }
+        let Some(txn) = txn else { return self.sender.send(batch).await };
         let stages = |request: &Request| matches!(&request.kind, Some(RequestKind::EndTxn(end)) if end.stage);
         if batch.requests.last().is_some_and(stages) && self.random.chance(self.stalls) {
             return self.stall(txn, batch).await;

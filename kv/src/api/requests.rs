@@ -70,7 +70,7 @@ pub struct Request {
     /// Which one. `None` comes only from a newer or broken peer, and is refused.
     #[prost(
         oneof = "RequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
     )]
     pub kind: Option<RequestKind>,
 }
@@ -111,7 +111,7 @@ pub enum RequestKind {
     /// Asks whether a write in flight is present, and prevents it when it is not.
     #[prost(message, tag = "11")]
     QueryIntent(QueryIntent),
-    /// Records the verdict on a silent staging transaction.
+    /// Records the verdict on a staging transaction: that of recovery, or its coordinator's.
     #[prost(message, tag = "12")]
     RecoverTxn(RecoverTxn),
     /// Releases unreplicated locks.
@@ -144,6 +144,9 @@ pub enum RequestKind {
     /// Takes a replicated lock, which stays until it is resolved like an intent.
     #[prost(message, tag = "22")]
     AcquireLock(AcquireLock),
+    /// Tells the leaseholder that an intent is of a parallel commit that has succeeded, so that nobody waits for its resolution.
+    #[prost(message, tag = "23")]
+    MarkCommitted(MarkCommitted),
 }
 
 impl From<RequestKind> for Request {
@@ -385,6 +388,20 @@ pub struct RecoverTxn {
     /// Whether every write in flight was found.
     #[prost(bool, tag = "2")]
     pub committed: bool,
+}
+
+/// See [`RequestKind::MarkCommitted`]. It is kept in memory, with the lease.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct MarkCommitted {
+    /// The key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    /// Whose intent.
+    #[prost(message, required, tag = "2")]
+    pub txn: TxnId,
+    /// Where it has committed.
+    #[prost(message, required, tag = "3")]
+    pub timestamp: Timestamp,
 }
 
 /// See [`RequestKind::ReleaseLocks`].

@@ -71,7 +71,7 @@ impl LockWaiter<'_> {
     /// # Errors
     /// `LockUnavailable` for a request that does not wait, or not for so long, `Deadlock` for a victim, `TxnAborted`, `LockLost`.
     pub async fn wait(&self, blocked: Blocked, batch: &BatchRequest) -> Result<(), KvError> {
-        if expects_lock(batch, &blocked.key) {
+        if expects_lock(batch, &blocked.key) && !is_leftover(&blocked, batch) {
             return Err(KvError::LockLost(blocked.conflict()));
         }
         let mut edge = EdgeGuard { waiter: self, noted_at: BTreeMap::new(), wait: self.random.next_u64() };
@@ -295,6 +295,13 @@ fn expects_lock(batch: &BatchRequest, key: &[u8]) -> bool {
         Some(RequestKind::Delete(delete)) => delete.expects_lock && delete.key == key,
         _ => false,
     })
+}
+
+/// Whether all that is in the way is an intent at or below the batch's snapshot. The lock was granted over it then, by a leaseholder
+/// that knew it to have committed.
+fn is_leftover(blocked: &Blocked, batch: &BatchRequest) -> bool {
+    let snapshot = batch.header.txn.as_ref().map_or(Timestamp::MIN, |txn| txn.read_timestamp);
+    matches!(&blocked.holders[..], [holder] if holder.holding.intent && holder.txn.write_timestamp <= snapshot)
 }
 
 /// Where a reader wants the holder to be: above its snapshot. `MIN`, its end, for everyone else.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::Timestamp;
 
+use super::committed::{Commit, CommittedIntents};
 use super::latches::{LatchGuard, LatchSpan, Latches};
 use super::lock_table::{Blocked, Holding, LockAccess, LockRequest, LockSpan, LockTable};
 use super::pushed::PushedWriters;
@@ -30,6 +31,7 @@ pub struct ConcurrencyManager {
     timestamp_cache: TimestampCache,
     wait_for_graph: WaitForGraph,
     pushed: PushedWriters,
+    committed: CommittedIntents,
 }
 
 /// A request with its places in the lock table's queues, which it leaves however it ends.
@@ -52,6 +54,8 @@ pub enum LockUpdate {
     Key { key: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
     /// The same of a span.
     Span { start: Bytes, end: Bytes, txn: TxnId, ended: bool, timestamp: Timestamp },
+    /// Its intent on the key has committed, and is in nobody's way.
+    Committed { key: Bytes, commit: Commit },
     /// It has gone back over some of what it had on the key in the engine, and goes on.
     Left { key: Bytes, txn: TxnId, left: Holding },
     /// It has written an intent, and goes on.
@@ -78,6 +82,7 @@ impl ConcurrencyManager {
             timestamp_cache: TimestampCache::new(low_water),
             wait_for_graph: WaitForGraph::default(),
             pushed: PushedWriters::default(),
+            committed: CommittedIntents::default(),
         }
     }
 
@@ -131,7 +136,16 @@ impl ConcurrencyManager {
         for update in updates {
             match update {
                 LockUpdate::Txn { txn } => self.locks.update_span(&[], &[], *txn, true, Timestamp::MIN),
-                LockUpdate::Key { key, txn, ended, timestamp } => self.locks.update(key, *txn, *ended, *timestamp),
+                LockUpdate::Key { key, txn, ended, timestamp } => {
+                    if *ended {
+                        self.committed.forget(key, *txn);
+                    }
+                    self.locks.update(key, *txn, *ended, *timestamp);
+                }
+                LockUpdate::Committed { key, commit } => {
+                    self.committed.note(key, *commit);
+                    self.locks.update(key, commit.txn, true, commit.timestamp);
+                }
                 LockUpdate::Span { start, end, txn, ended, timestamp } => {
                     self.locks.update_span(start, end, *txn, *ended, *timestamp);
                 }
@@ -144,11 +158,12 @@ impl ConcurrencyManager {
 
     /// Forgets all locks, and wakes all who wait: the replica serves no more, or its data was replaced.
     pub fn clear_locks(&self) {
-        self.locks.clear_from(&[]);
+        self.clear_locks_from(&[]);
     }
 
     /// The same from a key on: those keys belong to another range now.
     pub fn clear_locks_from(&self, start: &[u8]) {
+        self.committed.clear_from(start);
         self.locks.clear_from(start);
     }
 
@@ -171,6 +186,11 @@ impl ConcurrencyManager {
     /// What evaluation places writes by, and remembers pushes in.
     pub fn timestamp_cache(&self) -> &TimestampCache {
         &self.timestamp_cache
+    }
+
+    /// The intents that evaluation takes for versions.
+    pub fn committed_intents(&self) -> &CommittedIntents {
+        &self.committed
     }
 
     /// The waits of the transactions that are anchored in this range.

@@ -23,6 +23,7 @@ use std::fs::File;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use fjall::compaction::Leveled;
@@ -51,6 +52,9 @@ const INGESTED_BYTES_MIN: usize = 1 << 20;
 
 /// With so many runs that wait for compaction none is added: from 20 on, fjall slows all writers down.
 const WAITING_RUNS_MAX: usize = 12;
+
+/// A batch of more writes keeps the next writer waiting for a millisecond and longer.
+const PROMPT_WRITES_MAX: usize = 1_000;
 
 /// A key below all that are used, written to make fjall flush.
 const FLUSH_KEY: &[u8] = b"\x00";
@@ -82,6 +86,8 @@ pub struct FjallEngine {
     keyspace: Keyspace,
     database: Database,
     path: PathBuf,
+    /// How many are at something that holds the journal's lock for long.
+    long_writers: AtomicUsize,
 }
 
 impl FjallEngine {
@@ -103,21 +109,31 @@ impl FjallEngine {
             settings.with_kv_separation(Some(apart.clone()))
         };
         let keyspace = database.keyspace("meridian", settings).map_err(storage)?;
-        Ok(FjallEngine { keyspace, database, path: path.to_owned() })
+        Ok(FjallEngine { keyspace, database, path: path.to_owned(), long_writers: AtomicUsize::new(0) })
+    }
+
+    /// Does what has writers wait.
+    fn at_length<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.long_writers.fetch_add(1, Ordering::SeqCst);
+        let done = work();
+        self.long_writers.fetch_sub(1, Ordering::SeqCst);
+        done
     }
 
     /// Writes a batch into tables of its own. All that was written before is flushed first, and writers wait for that.
     fn write_run(&self, batch: &WriteBatch) -> fjall::Result<()> {
         // A poisoned database would take it.
         self.database.persist(PersistMode::Buffer)?;
-        let mut run = self.keyspace.start_ingestion()?;
-        for op in last_of_each(batch) {
-            match &op.value {
-                Some(value) => run.write(&op.key[..], &value[..])?,
-                None => run.write_tombstone(&op.key[..])?,
+        self.at_length(|| {
+            let mut run = self.keyspace.start_ingestion()?;
+            for op in last_of_each(batch) {
+                match &op.value {
+                    Some(value) => run.write(&op.key[..], &value[..])?,
+                    None => run.write_tombstone(&op.key[..])?,
+                }
             }
-        }
-        run.finish()
+            run.finish()
+        })
     }
 
     /// Syncs what the journal holds so far, without fjall's lock. Only a head start: what fails here is found again by
@@ -154,7 +170,11 @@ impl Engine for FjallEngine {
                 None => writes.remove(&self.keyspace, &op.key[..]),
             }
         }
-        writes.commit().map_err(storage)
+        match batch.len() > PROMPT_WRITES_MAX {
+            true => self.at_length(|| writes.commit()),
+            false => writes.commit(),
+        }
+        .map_err(storage)
     }
 
     fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
@@ -190,9 +210,18 @@ impl Engine for FjallEngine {
         waits && self.probe().is_ok()
     }
 
+    fn is_prompt(&self) -> bool {
+        // fjall syncs under its lock when it begins another journal, which it does as it flushes a memtable.
+        self.long_writers.load(Ordering::SeqCst) == 0
+            && self.keyspace.sealed_memtable_count() == 0
+            && self.keyspace.tree.l0_run_count() < WAITING_RUNS_MAX
+    }
+
     fn sync(&self) -> Result<(), EngineError> {
-        self.sync_ahead();
-        self.database.persist(PersistMode::SyncData).map_err(storage)
+        self.at_length(|| {
+            self.sync_ahead();
+            self.database.persist(PersistMode::SyncData).map_err(storage)
+        })
     }
 
     fn probe(&self) -> Result<(), EngineError> {

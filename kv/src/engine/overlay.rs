@@ -15,7 +15,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::{Cursor, EngineError, Reader, WriteBatch};
+use super::{Cursor, EngineError, Head, Reader, WriteBatch};
 
 /// A reader with writes on top of it.
 pub struct Overlay<'a> {
@@ -47,6 +47,10 @@ impl<'a> Overlay<'a> {
     fn is_vacant(&self, start: &[u8], end: &[u8]) -> bool {
         let within = |(from, to): &(Vec<u8>, Vec<u8>)| &from[..] <= start && !end.is_empty() && end <= &to[..];
         self.vacant.as_ref().is_some_and(within)
+    }
+
+    fn lacks(&self, key: &[u8]) -> bool {
+        self.vacant.as_ref().is_some_and(|(from, to)| &from[..] <= key && key < &to[..])
     }
 
     /// Sets a key.
@@ -92,9 +96,28 @@ impl Reader for Overlay<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
-            None if self.vacant.as_ref().is_some_and(|(from, to)| &from[..] <= key && key < &to[..]) => Ok(None),
+            None if self.lacks(key) => Ok(None),
             None => self.reader.get(key),
         }
+    }
+
+    fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
+        let longer = self.writes.range::<[u8], _>((Bound::Excluded(prefix), Bound::Unbounded)).next();
+        let longer = longer.filter(|(key, _)| key.starts_with(prefix));
+        // What follows a deletion takes a cursor to find, and that costs nothing where the reader is known to hold nothing.
+        if matches!(longer, Some((_, None))) || self.lacks(prefix) {
+            return Head::read(self, prefix);
+        }
+        let mut head = self.reader.head(prefix)?;
+        if let Some(own) = self.writes.get(prefix) {
+            head.own.clone_from(own);
+        }
+        if let Some((key, Some(value))) = longer
+            && head.first.as_ref().is_none_or(|(first, _)| key[prefix.len()..] <= first[..])
+        {
+            head.first = Some((key.slice(prefix.len()..), value.clone()));
+        }
+        Ok(head)
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {

@@ -13,6 +13,9 @@
 //! One drain runs at a time, so that an engine that stalls holds one thread however many ranges apply; and what queues up
 //! meanwhile shares one turn at the engine's lock.
 //!
+//! The way to that thread and back costs more than a small write. So its caller does that itself, while nothing is queued and the
+//! engine [is prompt](Engine::is_prompt).
+//!
 //! Invariants:
 //!
 //! - `writes_in_order`: batches take effect in the order in which they were queued, each as a whole (`batch_atomic`).
@@ -35,6 +38,9 @@ use super::{Engine, EngineError, WriteBatch};
 /// What is written as one: enough to share the engine's lock among many ranges, little enough to keep nobody waiting for a batch
 /// that is not his.
 const TOGETHER_BYTES: usize = 1 << 20;
+
+/// What a caller writes itself at most: some hundred microseconds of work.
+const INLINE_BYTES: usize = 16 << 10;
 
 /// See the module.
 pub struct EngineWriter {
@@ -68,14 +74,16 @@ impl EngineWriter {
         Arc::new(EngineWriter { tasks, lane: Arc::new(Lane { engine, queue: Mutex::default() }) })
     }
 
-    /// Applies the batch atomically, after all that were queued before. Holds no thread meanwhile. A caller that stops waiting
+    /// Applies the batch atomically, after all that were queued before. Holds no thread for long. A caller that stops waiting
     /// does not take its batch back.
     ///
     /// # Errors
     /// As [`Engine::write`]; also when the writer's tasks were stopped.
     pub async fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        if self.tasks.is_deterministic() {
-            return self.lane.engine.write(batch);
+        let Lane { engine, queue } = &*self.lane;
+        let is_cheap = || batch.size_bytes() <= INLINE_BYTES && !queue.lock().is_draining && engine.is_prompt();
+        if self.tasks.is_deterministic() || is_cheap() {
+            return engine.write(batch);
         }
         let (written, outcome) = oneshot::channel();
         let is_first = {

@@ -35,6 +35,7 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::QueryTxn(query) => (&query.anchor, None),
         RequestKind::ResolveIntents(resolve) => of(&resolve.span),
         RequestKind::QueryIntent(query) => (&query.key, None),
+        RequestKind::MarkCommitted(mark) => (&mark.key, None),
         RequestKind::RecoverTxn(recover) => (&recover.txn.anchor, None),
         RequestKind::ReleaseLocks(release) => of(&release.span),
         RequestKind::ClearSpan(clear) => of(&clear.span),
@@ -153,7 +154,10 @@ pub(crate) fn declare(
                 let record = keys::txn_record(&query.anchor, query.id);
                 out.latches.push(LatchSpan::key(record, LatchAccess::Read(Timestamp::MAX)));
             }
-            RequestKind::QueryIntent(query) => out.latch(&query.key, None, LatchAccess::Write(Timestamp::MIN)),
+            RequestKind::QueryIntent(QueryIntent { key, .. })
+            | RequestKind::MarkCommitted(MarkCommitted { key, .. }) => {
+                out.latch(key, None, LatchAccess::Write(Timestamp::MIN));
+            }
             RequestKind::ResolveIntents(ResolveIntents { span, .. })
             | RequestKind::ClearSpan(ClearSpan { span, .. })
             | RequestKind::EnterRange(EnterRange { span, .. }) => {

@@ -30,7 +30,9 @@ impl Evaluation<'_> {
         let (txn, timestamp) = (resolve.txn, resolve.timestamp);
         if resolve.span.end.is_empty() {
             let key = resolve.span.start.clone();
-            mvcc::resolve_key(&mut self.overlay, &mut self.stats, &key, &resolution)?;
+            if !mvcc::resolve_key(&mut self.overlay, &mut self.stats, &key, &resolution)? && ended {
+                self.remove_receipt(&key, txn)?;
+            }
             let replicated = self.resolve_locks(&key, &resolution)?;
             let bytes = self.overlay.put_bytes();
             if bytes > PIECE_BYTES && self.input.batch.requests.len() > 1 {
@@ -69,7 +71,7 @@ impl Evaluation<'_> {
         if self.input.batch.requests.len() > 1 {
             return Err(Refusal::Error(KvError::invalid("too much for one batch: send the request by itself")));
         }
-        self.out.rest = Some(BatchRequest { header, requests: vec![kind.into()] });
+        self.out.rest = Some(Box::new(BatchRequest { header, requests: vec![kind.into()] }));
         Ok(())
     }
 }

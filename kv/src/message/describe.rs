@@ -96,6 +96,9 @@ fn kind_words(kind: &RequestKind) -> String {
             format!("{} of {:08x}: {status:?}", span("resolve", &resolve.span), resolve.txn.high >> 32)
         }
         RequestKind::QueryIntent(query) => format!("query intent {}", query.key.escape_ascii()),
+        RequestKind::MarkCommitted(mark) => {
+            format!("mark {} of {:08x} committed", mark.key.escape_ascii(), mark.txn.high >> 32)
+        }
         RequestKind::RecoverTxn(recover) => format!("recover {:08x}", recover.txn.id.high >> 32),
         RequestKind::ReleaseLocks(release) => span("release", &release.span),
         RequestKind::ClearSpan(clear) => span("clear", &clear.span),

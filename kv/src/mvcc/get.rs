@@ -1,15 +1,13 @@
-//! The point read: the hottest path of the database. A look for the intent, one seek among the versions, and one copy of the value.
-//!
-//! The intent is asked for by its key instead of being met on the way to the versions: a row that is written often has left
-//! many removed intents behind, and a log-structured merge tree steps over each of them.
+//! The point read: the hottest path of the database. The intent and the newest version answer nearly all, and the
+//! [row cache](super::CachedEngine) has those; only a read of the past seeks among the versions.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 
 use super::value::{Intent, VersionRef};
 use super::{FoundIntent, ReadAt, key};
-use crate::engine::{Cursor, EngineError, Reader};
+use crate::engine::{EngineError, Head, Reader};
 
 /// What a point read found.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -31,7 +29,8 @@ pub struct GetOutcome {
 pub fn get(reader: &dyn Reader, key: &[u8], at: &ReadAt<'_>) -> Result<GetOutcome, EngineError> {
     let prefix = key::prefix(key);
     let mut outcome = GetOutcome::default();
-    if let Some(intent) = reader.get(&prefix)? {
+    let Head { own: intent, first: newest } = reader.head(&prefix)?;
+    if let Some(intent) = intent {
         match judge(&intent, at)? {
             Verdict::Pass => {}
             Verdict::Blocked(txn) => {
@@ -44,13 +43,18 @@ pub fn get(reader: &dyn Reader, key: &[u8], at: &ReadAt<'_>) -> Result<GetOutcom
             }
         }
     }
+    let Some((suffix, encoded)) = newest else { return Ok(outcome) };
+    let timestamp = key::timestamp_of(&suffix)?;
+    if timestamp <= at.read_timestamp {
+        return Ok(GetOutcome { observed: timestamp, value: value_of(encoded)?, ..outcome });
+    }
     let (start, end) = key::versions_of_prefix(&prefix, at.read_timestamp.max(at.uncertainty_limit));
     let mut cursor = reader.cursor(&start, &end, false);
     while cursor.advance()? {
         let timestamp = key::version_timestamp(cursor.key(), prefix.len())?;
         if timestamp <= at.read_timestamp {
             outcome.observed = timestamp;
-            outcome.value = value_of(&*cursor)?;
+            outcome.value = value_of(cursor.value_bytes())?;
             break;
         }
         if timestamp <= at.uncertainty_limit && VersionRef::decode(cursor.value())?.is_relaxed() {
@@ -60,12 +64,13 @@ pub fn get(reader: &dyn Reader, key: &[u8], at: &ReadAt<'_>) -> Result<GetOutcom
     Ok(outcome)
 }
 
-/// The value under the cursor, to keep.
-fn value_of(cursor: &dyn Cursor) -> Result<Option<Bytes>, EngineError> {
-    if VersionRef::decode(cursor.value())?.is_tombstone() {
+/// The value of a version.
+fn value_of(mut encoded: Bytes) -> Result<Option<Bytes>, EngineError> {
+    if VersionRef::decode(&encoded)?.is_tombstone() {
         return Ok(None);
     }
-    Ok(Some(cursor.value_bytes().slice(1..)))
+    encoded.advance(1);
+    Ok(Some(encoded))
 }
 
 /// What an intent is to a reader.
@@ -107,8 +112,5 @@ pub(super) fn judge(encoded: &[u8], at: &ReadAt<'_>) -> Result<Verdict, EngineEr
 /// # Errors
 /// [`EngineError`] when the store cannot be read.
 pub fn newest_version(reader: &dyn Reader, key: &[u8]) -> Result<Option<Timestamp>, EngineError> {
-    let prefix = key::prefix(key);
-    let (start, end) = key::versions_of_prefix(&prefix, Timestamp::MAX);
-    let mut cursor = reader.cursor(&start, &end, false);
-    if cursor.advance()? { key::version_timestamp(cursor.key(), prefix.len()).map(Some) } else { Ok(None) }
+    reader.head(&key::prefix(key))?.first.map(|(suffix, _)| key::timestamp_of(&suffix)).transpose()
 }

@@ -117,6 +117,11 @@ pub(super) fn version_timestamp(engine_key: &[u8], prefix_len: usize) -> Result<
     suffix_timestamp(engine_key, prefix_len)?.ok_or_else(|| corrupt(engine_key))
 }
 
+/// The timestamp of a version by what follows the prefix in its engine key.
+pub(super) fn timestamp_of(suffix: &[u8]) -> Result<Timestamp, EngineError> {
+    version_timestamp(suffix, 0)
+}
+
 /// The key, and the timestamp for a version or `None` for an intent.
 ///
 /// # Errors

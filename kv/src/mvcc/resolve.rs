@@ -37,12 +37,12 @@ pub struct ResolveOutcome {
     pub resume: Option<Span>,
 }
 
-/// The intent on a key. One point lookup.
+/// The intent on a key.
 ///
 /// # Errors
 /// [`EngineError`] when the store cannot be read.
 pub fn find_intent(reader: &dyn Reader, key: &[u8]) -> Result<Option<Intent>, EngineError> {
-    reader.get(&key::prefix(key))?.map(|encoded| Intent::decode_from(&encoded)).transpose()
+    reader.head(&key::prefix(key))?.own.map(|encoded| Intent::decode_from(&encoded)).transpose()
 }
 
 /// Resolves the transaction's intent on a key. False when there is none: it was resolved before, or never written.

@@ -8,7 +8,7 @@ use super::MvccStats;
 use super::value::{Intent, VersionRef, encode_version};
 use super::{FoundIntent, key};
 use crate::api::TxnMeta;
-use crate::engine::{EngineError, Overlay, Reader};
+use crate::engine::{EngineError, Head, Overlay, Reader};
 
 /// In what form a write is left.
 #[derive(Clone, Copy, Debug)]
@@ -67,15 +67,13 @@ impl KeyState {
     pub(super) fn load(reader: &dyn Reader, key: &[u8]) -> Result<Self, EngineError> {
         let prefix = key::prefix(key);
         let mut state = KeyState { prefix, key_len: key.len(), intent: None, newest: None };
-        if let Some(encoded) = reader.get(&state.prefix)? {
+        let Head { own: intent, first: newest } = reader.head(&state.prefix)?;
+        if let Some(encoded) = intent {
             state.intent = Some((Intent::decode_from(&encoded)?, encoded.len()));
         }
-        let (start, end) = key::versions_of_prefix(&state.prefix, Timestamp::MAX);
-        let mut cursor = reader.cursor(&start, &end, false);
-        if cursor.advance()? {
-            let encoded = cursor.value();
-            let timestamp = key::version_timestamp(cursor.key(), state.prefix.len())?;
-            state.newest = Some((timestamp, !VersionRef::decode(encoded)?.is_tombstone(), encoded.len()));
+        if let Some((suffix, encoded)) = newest {
+            let is_live = !VersionRef::decode(&encoded)?.is_tombstone();
+            state.newest = Some((key::timestamp_of(&suffix)?, is_live, encoded.len()));
         }
         Ok(state)
     }

@@ -68,7 +68,7 @@ enum Round {
     /// Once more, from the lease on.
     Again,
     /// What is left of a batch that was cut into pieces.
-    Rest(BatchRequest),
+    Rest(Box<BatchRequest>),
 }
 
 /// What a request keeps over its rounds.
@@ -186,7 +186,7 @@ impl Replica {
                     Round::Again => {}
                 }
             };
-            (batch, cost) = (std::borrow::Cow::Owned(rest), attempt.cost);
+            (batch, cost) = (std::borrow::Cow::Owned(*rest), attempt.cost);
         }
     }
 
@@ -215,7 +215,7 @@ impl Replica {
             evaluate::declare(batch, &view.descriptor, times.read, times.write, times.uncertainty_limit);
         if writes {
             if attempt.trusted_lease().is_none() {
-                self.lease_to_write(at).await?;
+                Box::pin(self.lease_to_write(at)).await?;
             }
             if let Some(message) = self.events.disk_full().filter(|_| adds_data(batch)) {
                 return Err(KvError::DiskFull(error_detail::Ended { message, other: None }));
@@ -348,6 +348,7 @@ impl Replica {
             gc_threshold: view.gc_threshold,
             cache: self.concurrency.timestamp_cache(),
             waits: self.concurrency.wait_for_graph(),
+            committed: self.concurrency.committed_intents(),
             settings: &self.settings,
             now,
             chosen: times.read,
@@ -375,7 +376,7 @@ impl Replica {
         let moved = still.is_none_or(|still| still.sequence != held.sequence);
         if moved && !mutation::is(Mutant::LeaseCheckedOnce) {
             drop(guard);
-            self.lease_for(evaluated.final_timestamp).await?;
+            Box::pin(self.lease_for(evaluated.final_timestamp)).await?;
             return Ok(Round::Again);
         }
         evaluated.oldest_write.into_iter().for_each(|written| self.check_not_closed(written));
@@ -398,7 +399,7 @@ impl Replica {
                 *phase.lock() = Phase::Proposed;
                 cost.consensus_rounds += 1;
                 cost.log_syncs += self.view.read().descriptor.voters().count() as u32 / 2 + 1;
-                self.propose(command, held, guard, lock_updates).await?
+                Box::pin(self.propose(*command, held, guard, lock_updates)).await?
             }
         };
         match (outcome, rest) {
@@ -406,7 +407,7 @@ impl Replica {
             (ProposalOutcome::Applied, Some(rest)) => Ok(Round::Rest(rest)),
             // It certainly did not apply: the request is evaluated anew, wherever the lease is now.
             (ProposalOutcome::Rejected, _) => {
-                tokio::time::sleep(REJECTED_PAUSE).await;
+                Box::pin(tokio::time::sleep(REJECTED_PAUSE)).await;
                 Ok(Round::Again)
             }
             (ProposalOutcome::Unknown, _) => {

@@ -28,6 +28,7 @@ pub(super) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::QueryTxn(query)) => point(&query.anchor),
         Some(RequestKind::ResolveIntents(resolve)) => Ok(resolve.span.clone()),
         Some(RequestKind::QueryIntent(query)) => point(&query.key),
+        Some(RequestKind::MarkCommitted(mark)) => point(&mark.key),
         Some(RequestKind::RecoverTxn(recover)) => anchor(Some(&recover.txn)),
         Some(RequestKind::ReleaseLocks(release)) => Ok(release.span.clone()),
         Some(RequestKind::ClearSpan(clear)) => Ok(clear.span.clone()),
@@ -88,6 +89,7 @@ pub(super) fn is_write(request: &Request) -> bool {
             | RequestKind::Refresh(_)
             | RequestKind::QueryTxn(_)
             | RequestKind::QueryIntent(_)
+            | RequestKind::MarkCommitted(_)
             | RequestKind::ReleaseLocks(_),
         )
         | None => false,

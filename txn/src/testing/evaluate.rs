@@ -93,6 +93,8 @@ impl Ranges {
             RequestKind::Refresh(refresh) => refresh.span.start.clone(),
             RequestKind::ResolveIntents(resolve) => resolve.span.start.clone(),
             RequestKind::ReleaseLocks(release) => release.span.start.clone(),
+            RequestKind::MarkCommitted(mark) => mark.key.clone(),
+            RequestKind::RecoverTxn(recover) => recover.txn.anchor.clone(),
             _ => anchor(),
         };
         1 + self.boundaries.iter().filter(|boundary| **boundary <= key).count() as u64
@@ -134,6 +136,23 @@ impl Ranges {
             RequestKind::ReleaseLocks(release) => {
                 let (start, end) = (release.span.start.clone(), end_of(&release.span));
                 self.locks.retain(|key, holder| *holder != release.txn || *key < start || *key >= end);
+                Ok(ResponseKind::Done(Done {}))
+            }
+            RequestKind::MarkCommitted(mark) => {
+                // Nothing here is recovered, so a marked intent is as good as resolved.
+                let (span, status) = (crate::spans::point(mark.key.clone()), TxnStatus::Committed as i32);
+                self.resolve(&ResolveIntents {
+                    span,
+                    txn: mark.txn,
+                    status,
+                    timestamp: mark.timestamp,
+                    ..Default::default()
+                });
+                self.locks.retain(|key, holder| *holder != mark.txn || *key != mark.key);
+                Ok(ResponseKind::Done(Done {}))
+            }
+            RequestKind::RecoverTxn(recover) => {
+                self.records.entry(recover.txn.id).and_modify(|record| record.status = TxnStatus::Committed);
                 Ok(ResponseKind::Done(Done {}))
             }
             RequestKind::Increment(increment) => Ok(ResponseKind::Counter(Counter { value: increment.by })),

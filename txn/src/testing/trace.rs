@@ -19,6 +19,8 @@ pub fn kind_of(request: &Request) -> &'static str {
         RequestKind::HeartbeatTxn(_) => "heartbeat",
         RequestKind::ResolveIntents(_) => "resolve",
         RequestKind::ReleaseLocks(_) => "release",
+        RequestKind::MarkCommitted(_) => "mark",
+        RequestKind::RecoverTxn(_) => "record",
         RequestKind::ClearSpan(_) => "clear",
         RequestKind::Increment(_) => "increment",
         _ => "other",
@@ -81,6 +83,10 @@ fn request(request: &Request) -> String {
         RequestKind::Refresh(refresh) => format!("refresh {} from {}", span(&refresh.span), time(refresh.from)),
         RequestKind::ResolveIntents(resolve) => format!("resolve {} {:?}", span(&resolve.span), resolve.status()),
         RequestKind::ReleaseLocks(release) => format!("release {}", span(&release.span)),
+        RequestKind::MarkCommitted(mark) => format!("mark {}", key(&mark.key)),
+        RequestKind::RecoverTxn(recover) => {
+            format!("commit record {} at {}", key(&recover.txn.anchor), time(recover.txn.write_timestamp))
+        }
         RequestKind::ClearSpan(clear) => format!("clear {}", span(&clear.span)),
         RequestKind::Increment(increment) => format!("increment {} by {}", key(&increment.key), increment.by),
         _ => kind_of(request).into(),

@@ -141,7 +141,7 @@ impl Transaction {
         }
         self.rise_above_closed();
         self.catch_up().await?;
-        let in_one = if spilled { None } else { self.one_phase().await? };
+        let in_one = if spilled { None } else { Box::pin(self.one_phase()).await? };
         let committed = match in_one {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,

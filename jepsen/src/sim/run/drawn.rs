@@ -84,6 +84,10 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
         settings.transactions.read_span_bytes = 64;
         settings.transactions.intent_span_bytes = 64;
     }
+    if random("row cache").chance(0.3) {
+        // An entry or two in each shard.
+        settings.kv.row_cache_bytes = 32 << 10;
+    }
     let garbage = random("garbage");
     // To fill the tables of scans takes one transaction longer than that.
     if garbage.chance(0.15) && options.workload != "scan" {

@@ -74,11 +74,7 @@ impl Runner {
         let read_at = args.take_key("read_at").map(|txn| self.txns[txn].begin_timestamp);
         let only_deletions = args.take_key("only_deletions").is_some();
         let words: Vec<String> = std::iter::from_fn(|| args.next_pos()).map(str::to_owned).collect();
-        let pair = |argument: &Argument| match argument {
-            Argument::KeyValue(key, value) if key.len() == 1 => Some((key.clone(), value.clone())),
-            _ => None,
-        };
-        let puts: Vec<(String, String)> = command.args.iter().filter_map(pair).collect();
+        let puts: Vec<(String, String)> = command.args.iter().filter_map(write_of).collect();
         let mut kinds: Vec<RequestKind> = Vec::new();
         match command.name.as_str() {
             "get" => kinds.extend(words.iter().map(|k| RequestKind::Get(Get { key: key(k), lock }))),
@@ -104,6 +100,11 @@ impl Runner {
                 let meta = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose writes?")?;
                 kinds.extend(words.iter().map(|name| go_back(meta, key(name), sequence)));
             }
+            // What its coordinator says once it has committed in parallel: at once, and later.
+            "mark" | "resolve" => {
+                let TxnMeta { id: txn, write_timestamp: timestamp, .. } = self.txns[&words[0]];
+                kinds.extend(words[1..].iter().map(|name| committed(&command.name, key(name), txn, timestamp)));
+            }
             // By somebody who met an intent of it once, and knows no more.
             "push" => {
                 let pushee = self.txns.get(&words[0]).ok_or("push whom?")?.clone();
@@ -127,15 +128,14 @@ impl Runner {
             "put" | "commit" | "rollback" => {}
             other => return Err(format!("no command {other}").into()),
         }
-        for (k, value) in puts {
-            kinds.push(RequestKind::Put(Put {
-                key: key(&k),
-                value: value.into(),
-                sequence,
-                read_at,
-                ..Put::default()
-            }));
-        }
+        let put = |(k, value): (String, String)| Put {
+            key: key(&k),
+            value: value.into(),
+            sequence,
+            read_at,
+            ..Put::default()
+        };
+        kinds.extend(puts.into_iter().map(put).map(RequestKind::Put));
         if matches!(command.name.as_str(), "commit" | "rollback") {
             kinds.push(RequestKind::EndTxn(self.end(command)));
         }
@@ -201,6 +201,14 @@ impl Runner {
     }
 }
 
+/// An argument with a name of one letter is a key and its value.
+fn write_of(argument: &Argument) -> Option<(String, String)> {
+    match argument {
+        Argument::KeyValue(key, value) if key.len() == 1 => Some((key.clone(), value.clone())),
+        _ => None,
+    }
+}
+
 fn strength(word: Option<&str>) -> Result<LockStrength, Box<dyn Error>> {
     Ok(match word {
         None => LockStrength::None,
@@ -210,6 +218,14 @@ fn strength(word: Option<&str>) -> Result<LockStrength, Box<dyn Error>> {
         Some("true") => LockStrength::Exclusive,
         Some(other) => return Err(format!("no lock {other}").into()),
     })
+}
+
+fn committed(command: &str, key: Bytes, txn: TxnId, timestamp: Timestamp) -> RequestKind {
+    let (span, status) = (Span { start: key.clone(), end: Bytes::new() }, TxnStatus::Committed as i32);
+    match command {
+        "mark" => RequestKind::MarkCommitted(MarkCommitted { key, txn, timestamp }),
+        _ => RequestKind::ResolveIntents(ResolveIntents { span, txn, status, timestamp, ..ResolveIntents::default() }),
+    }
 }
 
 /// Takes back what a transaction wrote to a key above a sequence number.

@@ -1,0 +1,105 @@
+use std::sync::atomic::AtomicBool;
+
+use clock::Timestamp;
+use proptest::prelude::*;
+
+use super::*;
+use crate::engine::{MemoryEngine, Overlay};
+
+fn engine_key(row: u8, version: u64) -> Bytes {
+    match version {
+        0 => key::prefix(&[keys::TABLE, row]).into(),
+        _ => key::version(&[keys::TABLE, row], Timestamp::new(version, 0)),
+    }
+}
+
+/// Rows, versions (0 for the intent) and values.
+type Writes = Vec<(u8, u64, Option<u8>)>;
+
+fn batch(writes: &Writes) -> WriteBatch {
+    let op = |&(row, version, value): &(u8, u64, Option<u8>)| WriteOp {
+        key: engine_key(row, version),
+        value: value.map(|value| vec![value].into()),
+    };
+    WriteBatch { ops: writes.iter().map(op).collect() }
+}
+
+fn writes() -> impl Strategy<Value = Writes> {
+    prop::collection::vec((0..3_u8, 0..4_u64, any::<Option<u8>>()), 0..4)
+}
+
+/// By the reader's cursor, which knows no cache.
+fn walked(reader: &dyn Reader, prefix: &[u8]) -> Head {
+    let (mut cursor, mut head) = (reader.cursor(prefix, &key::span_end_of_prefix(prefix), true), Head::default());
+    while cursor.advance().unwrap() {
+        match &cursor.key()[prefix.len()..] {
+            [] => head.own = Some(cursor.value_bytes()),
+            suffix => head.first = Some((Bytes::copy_from_slice(suffix), cursor.value_bytes())),
+        }
+    }
+    head
+}
+
+proptest! {
+    #[test]
+    fn readers_of_any_age_get_what_their_snapshots_hold(
+        steps in prop::collection::vec((writes(), writes(), any::<prop::sample::Index>(), 0..3_u8), 1..40),
+    ) {
+        let engine = CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7);
+        let mut readers = Vec::new();
+        for (written, pending, which, row) in steps {
+            // Readers come and ask in the middle of the write, too.
+            engine.write_with(batch(&written), |batch| {
+                readers.push(engine.snapshot());
+                which.get(&readers).head(&engine_key(row, 0))?;
+                engine.engine.write(batch)
+            }).unwrap();
+            readers.push(engine.snapshot());
+            for reader in [which.get(&readers), &readers[readers.len() - 1]] {
+                let (prefix, mut overlay) = (engine_key(row, 0), Overlay::new(&**reader));
+                prop_assert_eq!(reader.head(&prefix).unwrap(), walked(&**reader, &prefix));
+                for WriteOp { key, value } in batch(&pending).ops {
+                    match value {
+                        Some(value) => overlay.put(key, value),
+                        None => overlay.delete(key),
+                    }
+                }
+                prop_assert_eq!(overlay.head(&prefix).unwrap(), walked(&overlay, &prefix));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_key_that_was_read_stays_known_over_its_writes() {
+    let engine = CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7);
+    let known = |row| {
+        let prefix = engine_key(row, 0);
+        let shard = engine.cache.shards[engine.cache.shard_of(&prefix)].lock();
+        shard.entries.peek(&prefix[..]).map(|entry| entry.head.first.clone().map(|(_, value)| value[0]))
+    };
+    engine.snapshot().head(&engine_key(1, 0)).unwrap();
+    engine.write(batch(&vec![(1, 1, Some(10)), (2, 1, Some(20))])).unwrap();
+    assert_eq!((known(1), known(2)), (Some(Some(10)), None));
+    engine.drop_tables(&[keys::TABLE], &[]).unwrap();
+    assert_eq!(known(1), None);
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the race of real threads is what is tested")]
+fn writers_of_one_key_race_each_other_and_a_reader() {
+    let (engine, is_over) = (CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7), AtomicBool::new(false));
+    std::thread::scope(|threads| {
+        let write = |value| (0..5_000).for_each(|at| engine.write(batch(&vec![(1, at % 2, Some(value))])).unwrap());
+        let other = threads.spawn(move || write(1));
+        threads.spawn(|| {
+            while !is_over.load(Ordering::Relaxed) {
+                let (reader, prefix) = (engine.snapshot(), engine_key(1, 0));
+                assert_eq!(reader.head(&prefix).unwrap(), walked(&*reader, &prefix));
+            }
+        });
+        write(2);
+        other.join().unwrap();
+        is_over.store(true, Ordering::Relaxed);
+    });
+}
