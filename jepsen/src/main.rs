@@ -40,6 +40,8 @@ enum Command {
     Suite(suite::SuiteArguments),
     /// Run random statements on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
     Differential(suite::differential::DifferentialArguments),
+    /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
+    Regress(suite::regress::RegressArguments),
     /// Run workloads against PostgreSQL, at each isolation level, and compare what is found with what it promises.
     Control(control::ControlArguments),
     /// Check a history that a run left behind, again.
@@ -128,6 +130,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Mutants(arguments) => jepsen::sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => suite::run(&arguments).await,
         Command::Differential(arguments) => suite::differential::run(&arguments).await,
+        Command::Regress(arguments) => suite::regress::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
         Command::Check(arguments) => check(&arguments),
         Command::Allocator(arguments) => jepsen::allocator::run(&arguments),

@@ -24,6 +24,7 @@ mod memory;
 mod notifications;
 mod rebalance;
 mod recovery;
+pub mod regress;
 mod rust_driver;
 mod secure;
 mod sequential_keys;

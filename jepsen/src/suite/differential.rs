@@ -66,7 +66,8 @@ async fn compare_random(cluster: &Cluster, postgres: &Server, seed: u64) -> Resu
     drivers::run("random_queries.py", ports(cluster, postgres).into_iter().chain(which), BOUND).await
 }
 
-fn ports(cluster: &Cluster, postgres: &Server) -> [String; 2] {
+/// Those of the first node and of PostgreSQL.
+pub(super) fn ports(cluster: &Cluster, postgres: &Server) -> [String; 2] {
     [cluster.node(1).ports().sql, postgres.port()].map(|port| port.to_string())
 }
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use tokio::process::Command;
 
 use crate::cluster::{Cluster, child_command};
 
@@ -16,6 +17,23 @@ fn python() -> PathBuf {
     environment.map_or_else(|| "python3".into(), |path| path.join("bin/python"))
 }
 
+/// Where a script is.
+pub(super) fn path(script: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("drivers").join(script)
+}
+
+/// The command that runs a script, and leaves no compiled modules beside it.
+pub(super) fn command(script: &str) -> Command {
+    let mut command = child_command(python());
+    command.arg("-B").arg(path(script));
+    command
+}
+
+/// What to say when that does not start.
+pub(super) fn cannot_run() -> String {
+    format!("cannot run {}; .ci/tools installs the drivers", python().display())
+}
+
 pub(super) async fn check(cluster: &mut Cluster, script: &str) -> Result<String> {
     run(script, [cluster.node(1).ports().sql.to_string()], Duration::from_secs(120)).await
 }
@@ -25,11 +43,9 @@ pub(super) async fn check(cluster: &mut Cluster, script: &str) -> Result<String>
 /// # Errors
 /// When it fails, and when it does not end in time.
 pub(super) async fn run(script: &str, arguments: impl IntoIterator<Item = String>, bound: Duration) -> Result<String> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("drivers").join(script);
-    let python = python();
-    let output = child_command(&python).arg(path).args(arguments).output();
+    let output = command(script).args(arguments).output();
     let output = tokio::time::timeout(bound, output).await.context("it did not end")?;
-    let output = output.with_context(|| format!("cannot run {}; .ci/tools installs the drivers", python.display()))?;
+    let output = output.with_context(cannot_run)?;
     if !output.status.success() {
         bail!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     }

@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# Unpacks PostgreSQL 15's regression scripts into the directory $1, from Debian's source package. It asks the repositories that this
+# machine has its own packages from, and leaves the machine's apt as it is.
+set -euo pipefail
+into="$1"
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+mkdir -p lists/partial parts
+# shellcheck disable=SC2016
+apt-get indextargets --format 'deb-src $(REPO_URI) $(RELEASE) main' 'Origin: Debian' 'Label: Debian' | sort -u >sources.list
+apt=(apt-get -qq -o "Dir::Etc::SourceList=$work/sources.list" -o "Dir::Etc::SourceParts=$work/parts" -o "Dir::State::Lists=$work/lists"
+  -o "Dir::Cache=$work" -o "APT::Sandbox::User=$(id -un)")
+"${apt[@]}" update
+"${apt[@]}" source --download-only postgresql-15
+tar -xf postgresql-15_*.orig.tar.* --strip-components 3 --wildcards '*/src/test/regress'
+mkdir -p "$(dirname "$into")"
+mv regress "$into"
