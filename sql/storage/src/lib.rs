@@ -19,7 +19,7 @@ mod value;
 
 pub use key::{KeyColumn, decode_key, encode_key, is_key_type, key_keeps_value};
 pub use value::{Encoded, RowCodec, StoredColumn, StoredValue};
-pub use value::{integer_datum, pack, unpack};
+pub use value::{integer_datum, pack, unpack, unpack_into};
 
 #[cfg(test)]
 mod tests;

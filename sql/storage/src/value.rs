@@ -201,8 +201,20 @@ pub fn pack(out: &mut Vec<u8>, datum: &Datum) {
 
 /// Takes what [`pack`] has put.
 pub fn unpack(input: &mut &[u8]) -> Result<Datum, SqlError> {
+    let mut value = Datum::Null;
+    unpack_into(input, &mut value).map(|()| value)
+}
+
+/// The same, into a place. A string that is there already lends its room to the new one.
+pub fn unpack_into(input: &mut &[u8], slot: &mut Datum) -> Result<(), SqlError> {
     let header = take_varint(input)?;
-    take_datum(input, header & 7, PgType::from_code(header >> 3).unwrap_or(PgType::Unknown))
+    match slot {
+        Datum::Text(text) if header == PgType::Text.code() << 3 | BYTES && text.capacity() <= REUSED_BYTES_MAX => {
+            take_text(input)?.clone_into(text);
+        }
+        _ => *slot = take_datum(input, header & 7, PgType::from_code(header >> 3).unwrap_or(PgType::Unknown))?,
+    }
+    Ok(())
 }
 
 fn record_from(mut input: &[u8]) -> Result<Datum, SqlError> {

@@ -10,7 +10,7 @@ use super::datetime::{
 };
 use super::input::{fixed, insufficient, invalid, take_word, utf8};
 use super::interval::{DAY, Qualifier};
-use super::text::{char_byte, char_text, fit_string, pad};
+use super::text::{char_byte, char_text, fit_string, padding};
 use super::{
     ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, TsVector, TypeSettings, UserKind, bits, json,
     parse_text,
@@ -117,9 +117,8 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Record(record) => user::encode_record(record, out)?,
         Datum::Enum(value) => out.extend_from_slice(value.label.as_bytes()),
         Datum::Text(value) if ty == PgType::Bpchar => {
-            let mut padded = value.clone();
-            pad(value, typmod, &mut padded);
-            out.extend_from_slice(padded.as_bytes());
+            out.extend_from_slice(value.as_bytes());
+            out.resize(out.len() + padding(value, typmod), b' ');
         }
         Datum::Text(value) if ty == PgType::QChar => out.push(char_byte(value)),
         Datum::Text(value) | Datum::Json(value) => out.extend_from_slice(value.as_bytes()),

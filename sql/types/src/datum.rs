@@ -94,6 +94,7 @@ pub struct Interval {
 }
 
 /// Bytes that a row holds, about.
+#[inline]
 pub fn row_bytes(row: &[Datum]) -> usize {
     let datums: usize = row.iter().map(|datum| size_of::<Datum>() + datum.heap_bytes()).sum();
     size_of::<Vec<Datum>>() + datums
@@ -101,9 +102,19 @@ pub fn row_bytes(row: &[Datum]) -> usize {
 
 impl Datum {
     /// Bytes that it holds beside itself, about.
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
         match self {
-            Datum::Text(text) | Datum::Json(text) | Datum::Jsonb(text) => text.len(),
+            Datum::Null | Datum::Int4(_) | Datum::Int8(_) => 0,
+            Datum::Text(text) => text.len(),
+            _ => self.rarer_heap_bytes(),
+        }
+    }
+
+    /// Apart, so that the common cases cost no call.
+    fn rarer_heap_bytes(&self) -> usize {
+        match self {
+            Datum::Json(text) | Datum::Jsonb(text) => text.len(),
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Bits(bits) => bits.len(),
             Datum::TsVector(vector) => vector.size_bytes() + vector.words().len() * 2 * size_of::<String>(),

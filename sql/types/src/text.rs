@@ -76,7 +76,7 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Text(value) => {
             out.push_str(value);
             if ty == PgType::Bpchar {
-                pad(value, typmod, out);
+                out.extend(std::iter::repeat_n(' ', padding(value, typmod)));
             }
             Ok(())
         }
@@ -141,12 +141,9 @@ pub fn fit_string(text: &str, ty: PgType, typmod: i32, cut: bool) -> Result<Stri
     Ok(if ty == PgType::Bpchar { fitted.trim_end_matches(' ') } else { fitted }.to_owned())
 }
 
-/// Appends the blanks that `char(n)` shows.
-pub fn pad(value: &str, typmod: i32, out: &mut String) {
-    if typmod > 4 {
-        let missing = (typmod as usize - 4).saturating_sub(value.chars().count());
-        out.extend(std::iter::repeat_n(' ', missing));
-    }
+/// How many blanks `char(n)` shows behind a value.
+pub(crate) fn padding(value: &str, typmod: i32) -> usize {
+    if typmod > 4 { (typmod as usize - 4).saturating_sub(value.chars().count()) } else { 0 }
 }
 
 /// The one byte of a `"char"`: the first of a text, or the one that it spells in octal; zero of the empty text.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use sql_bind::tree::{Aggregate, ColumnId, Rel};
 use sql_functions::Accumulator;
+use sql_storage::pack;
 use sql_types::Datum;
 
 use super::buffer::{KeyMap, key_of, load, packed, put_key, sort_key, unpacked};
@@ -82,11 +83,10 @@ pub(super) async fn open<'p>(rel: &'p Rel, aggregate: &'p Aggregate, run: &mut E
 
 impl<'p> Groups<'p> {
     fn new_group(&self, set: usize, run: &Execution<'p>) -> Group {
-        Group {
-            set,
-            keys: packed(run.values(&self.sets[set])),
-            states: self.aggregate.calls.iter().map(|_| State::default()).collect(),
-        }
+        // Packed values are about as long as their key.
+        let mut keys = Vec::with_capacity(self.key.len() + 8);
+        run.values(&self.sets[set]).for_each(|value| pack(&mut keys, value));
+        Group { set, keys, states: self.aggregate.calls.iter().map(|_| State::default()).collect() }
     }
 
     /// The place of the group that the row at hand has in a set.
@@ -151,7 +151,23 @@ impl Group {
 #[async_trait]
 impl<'p> Operator<'p> for Groups<'p> {
     async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let Some(group) = self.next_group(run).await? else { return Ok(false) };
+        let group = self.next_group(run).await?;
+        self.give(group, run)
+    }
+
+    fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
+        if self.rest.is_some() {
+            return Ok(None);
+        }
+        let group = self.groups.pop_front();
+        self.give(group, run).map(Some)
+    }
+}
+
+impl<'p> Groups<'p> {
+    /// Makes a group the row at hand, if there is one.
+    fn give(&self, group: Option<Group>, run: &mut Execution<'p>) -> Result<bool> {
+        let Some(group) = group else { return Ok(false) };
         if let Some((which, _)) = &self.aggregate.sets {
             run.set_null(&self.aggregate.keys);
             run.row[*which] = Datum::Int4(group.set as i32);

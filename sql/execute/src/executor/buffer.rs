@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use sql_bind::tree::{ColumnId, SortKey};
-use sql_storage::{KeyColumn, encode_key, pack, unpack};
+use sql_storage::{KeyColumn, encode_key, pack, unpack, unpack_into};
 use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
@@ -13,7 +13,7 @@ use super::{Execution, Result};
 
 /// A hash table by keys. It is never walked, so that its order decides nothing.
 #[allow(clippy::disallowed_types, reason = "its order is never seen")]
-pub(super) type KeyMap<T> = HashMap<Vec<u8>, T>;
+pub(super) type KeyMap<T> = HashMap<Vec<u8>, T, foldhash::fast::RandomState>;
 
 #[derive(Default)]
 pub(super) struct RowBuffer {
@@ -60,7 +60,7 @@ pub(super) fn unpacked(mut bytes: &[u8]) -> Result<Vec<Datum>> {
 }
 
 pub(super) fn load(mut bytes: &[u8], ids: &[ColumnId], row: &mut [Datum]) -> Result<()> {
-    ids.iter().try_for_each(|id| unpack(&mut bytes).map(|value| row[*id] = value))
+    ids.iter().try_for_each(|id| unpack_into(&mut bytes, &mut row[*id]))
 }
 
 /// Equal for values that are not distinct: `1.0` and `1.00`, NULL and NULL.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use futures::{FutureExt, SinkExt, StreamExt, stream};
-use sql_bind::tree::{Node, Traits};
+use sql_bind::tree::{Expr, Node, Traits};
 use sql_context::apart::Items;
 use sql_context::interrupt::Work;
 use sql_context::memory::PIECE_BYTES;
@@ -105,9 +105,15 @@ impl<'p> Execution<'p> {
     /// The next rows of the plan, until they take so many bytes. Whoever gets them frees them.
     async fn rows(&mut self, cursor: &mut Cursor<'p>, bytes_max: usize) -> Result<Vec<Row>> {
         let (mut rows, mut bytes, outputs) = (Vec::new(), 0, &self.plan.outputs);
+        let columns: Option<Vec<_>> = outputs.iter().map(Expr::as_column).collect();
         while bytes < bytes_max && cursor.next(self).await? {
-            let row = self.eval_all(outputs).await?;
-            bytes += row_bytes(&row);
+            let row = match &columns {
+                Some(columns) => self.values(columns).cloned().collect(),
+                None => self.eval_all(outputs).await?,
+            };
+            let size = row_bytes(&row);
+            self.spend(size)?;
+            bytes += size;
             match self.account.as_deref() {
                 account @ Some(_) => aside(account, || rows.push(row.clone())),
                 None => rows.push(row),

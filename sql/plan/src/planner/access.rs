@@ -87,7 +87,8 @@ fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path,
     (path, exact)
 }
 
-/// Whether an expression is a column of an index: as it is (`true`), or under a cast that keeps its order.
+/// Whether an expression is a column of an index: with the keys that it has (`true`), which integers of all widths share, or under a cast
+/// that only keeps their order.
 fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
     use PgType::{Date, Float8, Int2, Int4, Int8, Numeric, Text, Timestamp, TimestampTz, Varchar};
     if scan.is_column(part.column_id, expr) {
@@ -100,16 +101,17 @@ fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
         | (Op::Cast(_), Some(Varchar), Text)
             if expr.ty.typmod < 0 =>
         {
-            scan.is_column(part.column_id, &expr.args[0]).then_some(false)
+            scan.is_column(part.column_id, &expr.args[0]).then_some(expr.ty.base.is_integer())
         }
         _ => None,
     }
 }
 
-/// Whether a condition compares a column, under no cast, with one value of its own type.
+/// Whether a condition compares a column with one value whose key is of the column's kind.
 fn compares_as_it_is(scan: &Scan, part: &IndexColumn, condition: &Expr) -> bool {
     matches!((&condition.op, &condition.args[..]), (Op::Compare(_), [one, other])
-        if one.ty.base == other.ty.base && [one, other].into_iter().any(|side| as_key(scan, part, side) == Some(true)))
+        if (one.ty.base == other.ty.base || (one.ty.base.is_integer() && other.ty.base.is_integer()))
+            && [one, other].into_iter().any(|side| as_key(scan, part, side) == Some(true)))
 }
 
 fn is_value(scan: &Scan, expr: &Expr) -> bool {
