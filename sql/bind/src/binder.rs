@@ -30,6 +30,7 @@ mod variable;
 mod view;
 mod window;
 mod with;
+mod written;
 
 pub use call::is_built_in;
 pub use names::{check_collation, find_relation, find_table, name_parts, normalize};
@@ -39,6 +40,7 @@ pub use scope::{Clause, ColumnInfo};
 pub use type_name::{find_type, find_type_named};
 pub use variable::{VariableName, Variables};
 pub use with::Steps;
+pub use written::{Written, WrittenRow};
 
 use std::collections::BTreeSet;
 

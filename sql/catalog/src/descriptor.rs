@@ -28,7 +28,7 @@ pub use routine::{
 pub use sequence::{Counter, SequenceDescriptor};
 pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
-pub use view::{Abbreviation, Dependency, ViewDefinition};
+pub use view::{Abbreviation, BaseRelation, Dependency, ViewDefinition};
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -486,6 +486,16 @@ impl TableDescriptor {
     pub fn has_option(&self, name: &str) -> bool {
         let is_on = |value: &str| sql_context::settings::boolean(name, value.trim_matches('\'')) == Ok(true);
         self.options.iter().any(|(own, value)| own == name && is_on(value))
+    }
+
+    /// Of a view WITH CHECK OPTION: `local` or `cascaded`.
+    pub fn check_option(&self) -> Option<&str> {
+        self.options.iter().find(|(name, _)| name == "check_option").map(|(_, value)| &**value)
+    }
+
+    /// Whether a trigger takes the rows that a command writes to this view.
+    pub fn has_instead_of(&self, command: Command) -> bool {
+        self.triggers.iter().any(|trigger| trigger.is_instead && trigger.events.contains(&command))
     }
 
     /// Whether it depends on the type of this OID, however indirectly.

@@ -47,13 +47,14 @@ mod readable;
 mod snapshot;
 mod store;
 mod table;
+mod write_path;
 mod zones;
 
 pub use descriptor::{
-    Abbreviation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor, Deferrability, Dependency,
-    Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor,
-    OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor, SequenceDescriptor, TableDescriptor, TableLock,
-    TablePart, TypeDefinition, TypeDescriptor, ViewDefinition,
+    Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor, Deferrability,
+    Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn,
+    IndexDescriptor, OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor, SequenceDescriptor,
+    TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,
@@ -69,6 +70,7 @@ pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
 pub use table::{Table, index_span};
+pub use write_path::WritePath;
 
 pub use descriptor::FIRST_INDEX_ID;
 pub use keys::{sequence_key, sequence_offset_key};

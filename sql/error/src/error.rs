@@ -95,6 +95,7 @@ pub mod code {
     pub const INVALID_OBJECT_DEFINITION: &str = "42P17";
     pub const INDETERMINATE_DATATYPE: &str = "42P18";
     pub const CANNOT_COERCE: &str = "42846";
+    pub const WITH_CHECK_OPTION_VIOLATION: &str = "44000";
     pub const DISK_FULL: &str = "53100";
     pub const TOO_MANY_CONNECTIONS: &str = "53300";
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";

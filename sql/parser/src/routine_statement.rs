@@ -112,7 +112,9 @@ pub struct RoutineName {
 pub struct NewTrigger {
     pub or_replace: bool,
     pub name: Ident,
+    /// BEFORE or INSTEAD OF.
     pub is_before: bool,
+    pub is_instead: bool,
     pub events: Vec<&'static str>,
     /// Those of UPDATE OF.
     pub columns: Vec<Ident>,

@@ -46,7 +46,7 @@ impl Binder<'_> {
         self.add_item(Item { name: Some(name.to_owned()), ..item }, None).map(|()| rel)
     }
 
-    fn scan(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
+    pub(super) fn scan(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
         let (first, columns) = (self.columns.len(), self.row_of(table));
         let mut item = self.item_of(table, &columns);
         self.tables.insert(table.id);

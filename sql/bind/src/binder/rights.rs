@@ -32,6 +32,11 @@ impl Rights {
     pub fn of_session(context: FunctionContext<'_>) -> Self {
         Rights { roles: context.catalog.enabled_in(context.session), is_checked: true, checks_names: false }
     }
+
+    /// Whose privileges count.
+    pub fn counted(&self) -> EnabledRoles {
+        if self.is_checked { self.roles.clone() } else { EnabledRoles::unchecked() }
+    }
 }
 
 impl Binder<'_> {
@@ -44,7 +49,7 @@ impl Binder<'_> {
 
     /// Whose privileges count.
     pub fn roles(&self) -> EnabledRoles {
-        if self.rights.is_checked { self.rights.roles.clone() } else { EnabledRoles::unchecked() }
+        self.rights.counted()
     }
 
     /// The rights with which the query of a view is bound.

@@ -21,7 +21,7 @@ use super::query::only_expression;
 use super::rights::Rights;
 use super::scope::{Item, Scope, only_column, visible};
 use super::type_name::find_type;
-use super::{Binder, Clause, Query, Result, fail, name_parts};
+use super::{Binder, Clause, Output, Query, Result, fail, name_parts};
 use crate::tree::{ColumnId, Columns, Expr, Node, Rel};
 
 /// What makes a statement of a condition.
@@ -54,9 +54,11 @@ impl Binder<'_> {
     pub fn define_view(mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
         self.begin_definition(vec![id]);
         let bound = self.resolved_query(&query.tree)?;
+        let found = self.base_relation(&query.tree)?;
+        let (base, not_updatable) = (found.clone().ok(), found.err().map(str::to_owned));
         let definition = self.end_definition(&query.text, query.offset, parse_view(&query.text)?.levels())?;
         let output_names = bound.names();
-        Ok((bound, ViewDefinition { output_names, ..definition }))
+        Ok((bound, ViewDefinition { output_names, base, not_updatable, ..definition }))
     }
 
     /// What is to be kept of the condition of a policy or a trigger, in which a row of its table has each of these names.
@@ -108,6 +110,8 @@ impl Binder<'_> {
             is_populated: true,
             abbreviations: abbreviations.into_iter().map(|(at, what)| (at - offset, what)).collect(),
             output_names: Vec::new(),
+            base: None,
+            not_updatable: None,
         })
     }
 
@@ -162,7 +166,7 @@ impl Binder<'_> {
     }
 
     /// Binds what the relation of this OID keeps, as it was meant then, and as part of the statement at hand.
-    fn within_kept<T>(
+    pub(super) fn within_kept<T>(
         &mut self,
         id: u32,
         definition: &ViewDefinition,
@@ -221,13 +225,24 @@ impl Binder<'_> {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return fail(code::INVALID_OBJECT_DEFINITION, message);
         }
+        let (Query { rel, outputs }, lockable) = self.view_in_from(view.id, definition, lock)?;
+        let (computed, item) = self.columns_of_view(view, outputs)?;
+        let rel = if view.has_option("security_barrier") { rel.then(Node::Barrier) } else { rel };
+        Ok((rel.map(computed), Item { lockable, ..item }))
+    }
+
+    /// New columns for a view, each with the output of its query that it is.
+    pub(super) fn columns_of_view(
+        &mut self,
+        view: &Arc<Table>,
+        outputs: Vec<Output>,
+    ) -> Result<(Vec<(ColumnId, Expr)>, Item)> {
         let restricted = self.context.session.settings.changed("restrict_nonsystem_relation_kind");
         if restricted.is_some_and(|kinds| kinds.to_ascii_lowercase().contains("view")) {
             let message = format!("access to non-system view \"{}\" is restricted", view.name);
             return fail(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         }
         self.tables.insert(view.id);
-        let (Query { rel, outputs }, lockable) = self.view_in_from(view.id, definition, lock)?;
         let mut computed = Vec::new();
         for (position, output) in outputs.into_iter().enumerate().take(view.columns.len()) {
             let id = self.new_column(output.expr.ty.clone());
@@ -236,8 +251,7 @@ impl Binder<'_> {
         }
         let names = view.columns.iter().map(|column| column.name.clone()).collect();
         let columns = self.named_columns(names, &computed.iter().map(|(id, _)| *id).collect::<Vec<_>>());
-        let rel = if view.has_option("security_barrier") { rel.then(Node::Barrier) } else { rel };
-        Ok((rel.map(computed), Item { columns, lockable, ..Item::default() }))
+        Ok((computed, Item { columns, relation: Some(view.id), ..Item::default() }))
     }
 
     pub(super) fn is_within_view(&self) -> bool {

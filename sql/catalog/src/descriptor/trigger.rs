@@ -23,8 +23,11 @@ pub struct TriggerDescriptor {
     pub id: u32,
     /// Name, unique in the table. Triggers fire in the order of their names.
     pub name: String,
-    /// BEFORE, not AFTER.
+    /// BEFORE or INSTEAD OF, not AFTER.
     pub is_before: bool,
+    /// INSTEAD OF: it fires as one BEFORE a row does, of a view, to which nothing is written afterwards.
+    #[serde(default)]
+    pub is_instead: bool,
     /// FOR EACH ROW, not STATEMENT.
     pub is_for_each_row: bool,
     /// What it fires at, in order.
@@ -99,9 +102,13 @@ impl Command {
 }
 
 impl TriggerDescriptor {
-    /// `BEFORE` or `AFTER`.
+    /// `BEFORE`, `INSTEAD OF` or `AFTER`.
     pub fn timing(&self) -> &'static str {
-        if self.is_before { "BEFORE" } else { "AFTER" }
+        match (self.is_instead, self.is_before) {
+            (true, _) => "INSTEAD OF",
+            (_, true) => "BEFORE",
+            _ => "AFTER",
+        }
     }
 
     /// `ROW` or `STATEMENT`.

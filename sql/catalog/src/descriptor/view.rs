@@ -32,6 +32,21 @@ pub struct ViewDefinition {
     /// What the query calls its columns, which the view may call otherwise.
     #[serde(default)]
     pub output_names: Vec<String>,
+    /// Where the rows go that are written to it, if it is automatically updatable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<BaseRelation>,
+    /// Else the views that it is one of, such as "containing DISTINCT".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_updatable: Option<String>,
+}
+
+/// The one table or view of whose rows a view shows some, each by itself.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BaseRelation {
+    /// Its OID.
+    pub table: u32,
+    /// For each column of the view, the ID of the column of the base that it is; none if it is computed.
+    pub column_ids: Vec<Option<u32>>,
 }
 
 /// Something in the text of a view that has to be written out for it to mean the same elsewhere.

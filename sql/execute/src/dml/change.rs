@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use sql_bind::tree::{EvalContext, Expr, JoinKind, Node, Traits};
 use sql_bind::{Binder, Clause};
 use sql_catalog::{Command, Table};
@@ -19,10 +20,10 @@ use sql_types::{Datum, row_bytes};
 use sqlparser::ast;
 use txn::{Isolation, KeyValue, LockStrength};
 
-use super::clauses::{Assignments, Changed, Returning, Target};
+use super::clauses::{Assignments, Changed, Returning, Target, target_name, written};
 use super::current_of::CurrentOf;
 use super::pending::Pending;
-use super::policies::{RowCheck, select_if};
+use super::policies::select_if;
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::Running;
 use crate::codec::{decode_row, row_key_of};
@@ -78,21 +79,28 @@ impl ChangePlan {
     }
 
     fn bind(clauses: &Clauses<'_>, binder: &mut Binder<'_>) -> Result<ChangePlan, SqlError> {
-        let target = Target::bind(&clauses.target.relation, binder)?;
+        let command = if clauses.assignments.is_some() { Command::Update } else { Command::Delete };
+        let (name, alias) = target_name(&clauses.target.relation)?;
+        let target = Target::named(&written(name, command, true, binder)?, alias.as_deref(), binder)?;
+        let is_view = target.written.named().is_plain_view();
         let others = (!clauses.others.is_empty()).then(|| binder.sources_beside_target(clauses.others)).transpose()?;
         let cursor = clauses.condition.and_then(sql_parser::current_of);
+        if is_view && cursor.is_some() {
+            return Err(SqlError::unsupported("WHERE CURRENT OF on a view"));
+        }
         let conditions = binder.conditions(clauses.condition.filter(|_| cursor.is_none()), Clause::Row("WHERE"))?;
         let (assignments, values) =
-            Assignments::bind(clauses.assignments.unwrap_or_default(), &target.table, &target.columns, binder)?;
-        let returning = Returning::bind(clauses.returning, &target.columns, binder)?;
-        let mut change = RowChange::bind_checked(&target.table, clauses.assignments.map(|_| assignments), binder)?;
+            Assignments::bind(clauses.assignments.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
+        let returning = Returning::bind(clauses.returning, &target.row, binder)?;
+        let mut change = RowChange::bind_checked(&target.written, clauses.assignments.map(|_| assignments), binder)?;
         let used = conditions.iter().chain(&values).flat_map(Expr::columns);
         let used = used.chain(returning.iter().flat_map(|returning| returning.used.iter().copied())).collect();
-        let (seen_by, Target { table, rel, columns }) = (select_if(target.require_reading(&used, binder)?), target);
-        let command = if clauses.assignments.is_some() { Command::Update } else { Command::Delete };
-        let mut rel = binder.behind_policies(rel, &table, &columns, &[&[command], seen_by].concat())?;
+        let (seen_by, Target { written, rel, row }) = (select_if(target.require_reading(&used)?), target);
+        let (table, columns, commands) = (written.table().clone(), row.columns.clone(), [&[command], seen_by].concat());
+        let mut rel =
+            row.shown(binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &columns, &commands))?);
         if command == Command::Update {
-            change.rules.policies = RowCheck::bind(&table, Some(command), seen_by, binder)?;
+            change.rules.bind_row_checks(&written, command, seen_by, binder)?;
         }
         if let Some(others) = others {
             rel = rel.join(JoinKind::Inner, others, Vec::new());
@@ -100,6 +108,7 @@ impl ChangePlan {
         let (current_of, on_key) = cursor.map(|cursor| CurrentOf::bind(cursor, &table, &columns, binder)).unzip();
         let rel = rel.filter(conditions).filter(on_key.unwrap_or_default());
         let is_direct = clauses.others.is_empty()
+            && !is_view
             && columns[0] == 0
             && !binder.has_steps
             && !binder.is_subject_to_policies(&table)?
@@ -109,7 +118,7 @@ impl ChangePlan {
         let (outputs, direct) = match is_direct {
             true => (Vec::new(), Some(Projection::new(columns, values, &binder.columns))),
             false => {
-                let key = table.primary_positions.iter().map(|position| binder.column(columns[*position]));
+                let key = identifying(&table).iter().map(|position| binder.column(columns[*position]));
                 let others = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
                 (key.chain(values).chain(others).collect(), None)
             }
@@ -212,6 +221,12 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
+        if self.table.is_plain_view() {
+            let width = identifying(&self.table).len();
+            let found =
+                |row: &mut Row| Found { key: Bytes::new(), values: row.split_off(width), old: std::mem::take(row) };
+            return self.change(running, rows.iter_mut().map(found).collect(), changed, pending).await;
+        }
         for rows in rows.chunks_mut(BATCH_ROWS) {
             let mut wanted = Vec::new();
             for row in rows {
@@ -234,6 +249,11 @@ impl ChangePlan {
         changed.rows += count;
         changed.give(running, self.returning.as_ref(), returned).await
     }
+}
+
+/// The positions of the columns by which a query tells of a row that it has found: a table's key, or all that a view's triggers get.
+fn identifying(table: &Table) -> &[usize] {
+    if table.is_plain_view() { &table.visible_positions } else { &table.primary_positions }
 }
 
 fn all_hold(conditions: &[Expr], context: &EvalContext<'_>) -> Result<bool, SqlError> {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
-use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
-use sql_catalog::{ColumnDescriptor, Privileges, Table};
+use sql_bind::{Binder, Clause, Written, WrittenRow, find_relation, name_parts, normalize};
+use sql_catalog::{ColumnDescriptor, Command, Privileges, Table};
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Field};
@@ -15,58 +15,69 @@ use super::rules::{default_of, refuse_generated_update};
 use crate::executor::Projection;
 use crate::{KeptRows, Running};
 
-/// The table that a statement changes, made known to its binder.
+/// The relation that a statement changes, made known to its binder.
 pub(super) struct Target {
-    pub table: Arc<Table>,
+    pub written: Written,
+    /// All rows of the table.
     pub rel: Rel,
-    /// One for each of the table's.
-    pub columns: Vec<ColumnId>,
+    pub row: WrittenRow,
 }
 
 impl Target {
-    /// For a statement that changes or deletes rows.
-    pub fn bind(target: &ast::TableFactor, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
-        let ast::TableFactor::Table { name, alias, .. } = target else {
-            return Err(SqlError::syntax("only a table can be changed"));
-        };
-        let table = written_table(name, true, binder)?;
-        Target::named(&table, alias.as_ref().map(|alias| normalize(&alias.name)).as_deref(), binder)
+    pub fn named(written: &Written, alias: Option<&str>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let (rel, row) = binder.add_written(written, alias.unwrap_or(&written.named().name))?;
+        Ok(Target { written: written.clone(), rel, row })
     }
 
-    pub fn named(table: &Arc<Table>, alias: Option<&str>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
-        let rel = binder.add_table(table, alias.unwrap_or(&table.name))?;
-        Ok(Target { table: table.clone(), columns: rel.defined().into_iter().collect(), rel })
-    }
-
-    /// Refuses unless the statement's user may read those of these columns that are the table's. Answers whether any is.
-    pub fn require_reading(&self, used: &Columns, binder: &Binder<'_>) -> Result<bool, SqlError> {
-        let read: Vec<usize> = (0..self.columns.len()).filter(|at| used.contains(&self.columns[*at])).collect();
+    /// Refuses unless the statement's user may read those of these columns that are the relation's. Answers whether any is.
+    pub fn require_reading(&self, used: &Columns) -> Result<bool, SqlError> {
+        let columns = self.row.named_columns();
+        let read: Vec<usize> = (0..columns.len()).filter(|at| used.contains(&columns[*at])).collect();
         if !read.is_empty() {
-            binder.roles().require_on_columns(&self.table, &read, Privileges::SELECT)?;
+            self.written.require_reading(&read)?;
         }
         Ok(!read.is_empty())
     }
 }
 
-/// The table that a statement writes; `removes_keys` unless it only adds rows. The statement uses those that its foreign keys lead to.
+/// The name and the alias of what a statement changes or deletes from.
+pub(super) fn target_name(target: &ast::TableFactor) -> Result<(&ast::ObjectName, Option<String>), SqlError> {
+    match target {
+        ast::TableFactor::Table { name, alias, .. } => Ok((name, alias.as_ref().map(|alias| normalize(&alias.name)))),
+        _ => Err(SqlError::syntax("only a table can be changed")),
+    }
+}
+
+/// What a statement writes; `removes_keys` unless it only adds rows. The statement uses the tables that foreign keys lead to.
 ///
 /// # Errors
-/// As [`find_relation`]; 0A000 for a view, 42809 for a materialized one.
+/// As [`find_relation`] and [`Binder::written`].
+pub(super) fn written(
+    name: &ast::ObjectName,
+    command: Command,
+    removes_keys: bool,
+    binder: &mut Binder<'_>,
+) -> Result<Written, SqlError> {
+    let named = find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
+    let written = binder.written(&named, command)?;
+    binder.tables.append(&mut related_tables(binder.context.catalog, written.table(), removes_keys));
+    Ok(written)
+}
+
+/// The same for a statement that takes no view, and says so by `refusal` of its name.
+///
+/// # Errors
+/// That; as [`find_relation`]; 42809 for a materialized view.
 pub fn written_table(
     name: &ast::ObjectName,
     removes_keys: bool,
     binder: &mut Binder<'_>,
-) -> Result<Arc<Table>, SqlError> {
-    let table = find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)?;
-    match &table.view {
-        None => binder.tables.append(&mut related_tables(binder.context.catalog, &table, removes_keys)),
-        Some(view) if view.is_materialized => {
-            let message = format!("cannot change materialized view \"{}\"", table.name);
-            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
-        }
-        Some(_) => return Err(SqlError::unsupported("changing rows through a view")),
+    refusal: impl FnOnce(&str) -> SqlError,
+) -> Result<Written, SqlError> {
+    match find_relation(binder.context.catalog, binder.context.session, &name_parts(name)?)? {
+        view if view.is_plain_view() => Err(refusal(&view.name)),
+        _ => written(name, Command::Insert, removes_keys, binder),
     }
-    Ok(table)
 }
 
 /// Where the values of SET go.
@@ -85,18 +96,19 @@ impl Assignments {
     /// Returns the values too, cast to their columns' types. `old` are the columns of the row as it was.
     pub fn bind(
         list: &[ast::Assignment],
-        table: &Table,
+        written: &Written,
         old: &[ColumnId],
         binder: &mut Binder<'_>,
     ) -> Result<(Assignments, Vec<Expr>), SqlError> {
-        let (mut assigned, mut values) = (Vec::new(), Vec::new());
+        let (table, mut assigned, mut values) = (written.table(), Vec::new(), Vec::new());
         binder.in_clause(Clause::Row("UPDATE"), |binder| {
             for ast::Assignment { target, value } in list {
                 let (names, given) = match target {
                     AssignmentTarget::ColumnName(name) => (std::slice::from_ref(name), Some(vec![value])),
                     AssignmentTarget::Tuple(names) => (&names[..], fields(value)),
                 };
-                let targets = names.iter().map(|name| target_column(table, name)).collect::<Result<Vec<_>, _>>()?;
+                let targets = names.iter().map(|name| target_column(written, name, Privileges::UPDATE));
+                let targets = targets.collect::<Result<Vec<_>, _>>()?;
                 match (given, value) {
                     (Some(given), _) if given.len() == targets.len() => {
                         for ((position, part), value) in targets.into_iter().zip(given) {
@@ -255,12 +267,18 @@ impl Part<'_> {
     }
 }
 
-pub(super) fn target_column<'s>(table: &Table, name: &'s ast::ObjectName) -> Result<TargetColumn<'s>, SqlError> {
+/// A view on the way to the table must grant the privilege for it.
+pub(super) fn target_column<'s>(
+    written: &Written,
+    name: &'s ast::ObjectName,
+    privilege: Privileges,
+) -> Result<TargetColumn<'s>, SqlError> {
+    let position = |name: &str| written.position(find_column(written.named(), name)?, privilege);
     if let Some((column, subscripts)) = sql_parser::subscripted_target(name) {
-        return Ok((find_column(table, &normalize(column))?, Part::Subscripts(subscripts)));
+        return Ok((position(&normalize(column))?, Part::Subscripts(subscripts)));
     }
     let parts = name_parts(name)?;
-    Ok((find_column(table, &parts[0])?, if parts.len() == 1 { Part::Whole } else { Part::Field(name) }))
+    Ok((position(&parts[0])?, if parts.len() == 1 { Part::Whole } else { Part::Field(name) }))
 }
 
 /// The position of a column that a statement names as a target.
@@ -289,7 +307,7 @@ pub struct Returning {
 impl Returning {
     pub(super) fn bind(
         items: Option<&[ast::SelectItem]>,
-        own: &[ColumnId],
+        row: &WrittenRow,
         binder: &mut Binder<'_>,
     ) -> Result<Option<Self>, SqlError> {
         let Some(items) = items else { return Ok(None) };
@@ -300,11 +318,13 @@ impl Returning {
         let (columns, exprs) =
             (binder.describe(&outputs), outputs.into_iter().map(|output| output.expr).collect::<Vec<_>>());
         let used: Columns = exprs.iter().flat_map(Expr::columns).collect();
-        let others = Vec::from_iter(used.iter().copied().filter(|id| !own.contains(id)));
+        let (own, computed) = (&row.columns[..], row.computed_for(used.clone()));
+        let is_other = |id: &ColumnId| !own.contains(id) && computed.iter().all(|(of_view, _)| of_view != id);
+        let others = Vec::from_iter(used.iter().copied().filter(is_other));
         Ok(Some(Returning {
             columns,
             fields,
-            projection: Projection::new([own, &others].concat(), exprs, &binder.columns),
+            projection: Projection::behind([own, &others].concat(), computed, exprs, &binder.columns),
             others,
             used,
         }))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clock::TimeSlice;
 use sql_bind::tree::{Expr, Rel};
-use sql_bind::{Binder, Clause, Query, is_bare, normalize};
+use sql_bind::{Binder, Clause, Query, Written, is_bare, normalize};
 use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -13,9 +13,9 @@ use sql_plan::QueryPlan;
 use sql_types::Datum;
 use sqlparser::ast::{self, SetExpr, TableObject};
 
-use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written_table};
+use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written};
 use super::pending::Pending;
-use super::policies::{RowCheck, select_if};
+use super::policies::select_if;
 use super::row_change::BATCH_ROWS;
 use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::OnConflict;
@@ -103,29 +103,33 @@ impl InsertPlan {
         let TableObject::TableName(name) = &insert.table else {
             return Err(SqlError::unsupported(format!("INSERT INTO {}", insert.table)));
         };
-        let table = written_table(name, insert.on.is_some(), binder)?;
+        let written = written(name, Command::Insert, insert.on.is_some(), binder)?;
+        let table = written.table().clone();
         let given = match insert.source.as_deref() {
             None => Given::default(),
             Some(query) if let (SetExpr::Values(values), None, true) = (&*query.body, &query.with, is_bare(query)) => {
                 let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
                 let values = binder.without_stars(values)?;
-                binder.nested(|binder| from_values(&insert.columns, &table, &values, clause, binder))?
+                binder.nested(|binder| from_values(&insert.columns, &written, &values, clause, binder))?
             }
-            Some(query) => from_query(insert, &table, query, binder)?,
+            Some(query) => from_query(insert, &written, query, binder)?,
         };
         given.refuse_generated(&table, binder.annotations.overrides_system_value(&insert.insert_token))?;
         let Given { rel, values, positions } = given;
         let alias = insert.table_alias.as_ref().map(|alias| normalize(&alias.alias));
-        binder.roles().require_on_columns(&table, &positions, Privileges::INSERT)?;
+        written.writer().require_on_columns(&table, &positions, Privileges::INSERT)?;
         let (mut returning, mut conflict, mut reads) = (None, None, false);
         if insert.returning.is_some() || insert.on.is_some() {
-            let target = Target::named(&table, alias.as_deref(), binder)?;
-            returning = Returning::bind(insert.returning.as_deref(), &target.columns, binder)?;
+            let target = Target::named(&written, alias.as_deref(), binder)?;
+            returning = Returning::bind(insert.returning.as_deref(), &target.row, binder)?;
             if let Some(returning) = &returning {
-                reads = target.require_reading(&returning.used, binder)?;
+                reads = target.require_reading(&returning.used)?;
             }
             conflict = match &insert.on {
                 None => None,
+                Some(_) if table.is_plain_view() => {
+                    return Err(SqlError::unsupported("ON CONFLICT with an INSTEAD OF trigger"));
+                }
                 Some(ast::OnInsert::OnConflict(conflict)) => {
                     Some(OnConflict::bind(conflict, binder.annotations.inference(insert), &target, binder)?)
                 }
@@ -134,7 +138,7 @@ impl InsertPlan {
         }
         let seen_by = select_if(reads || conflict.as_ref().is_some_and(|conflict| conflict.reads));
         let mut new_rows = NewRows::bind(&table, &positions, binder.context)?;
-        new_rows.rules.policies = RowCheck::bind(&table, Some(Command::Insert), seen_by, binder)?;
+        new_rows.rules.bind_row_checks(&written, Command::Insert, seen_by, binder)?;
         let source = QueryPlan::new(rel, values, binder.columns.clone());
         Ok(InsertPlan { table, source, new_rows, conflict, returning })
     }
@@ -156,6 +160,8 @@ impl InsertPlan {
             for given in given.chunks_mut(self.new_rows.batch_rows()) {
                 let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
+                    // Its triggers have taken them.
+                    None if self.table.is_plain_view() => {}
                     None => {
                         // Only another part of the statement can come upon these rows.
                         for row in rows.iter().filter(|_| !running.steps.is_empty()) {
@@ -179,14 +185,16 @@ impl InsertPlan {
 }
 
 /// The columns that rows of so many values are for. One may be named several times, if each time in part.
-fn targets<'s>(names: &'s [ast::ObjectName], table: &Table, width: usize) -> Result<Vec<TargetColumn<'s>>, SqlError> {
-    let mut targets: Vec<TargetColumn<'s>> = if names.is_empty() {
-        table.visible_positions.iter().map(|position| (*position, Part::Whole)).take(width).collect()
-    } else {
-        Vec::new()
-    };
-    for name in names {
-        let (position, part) = target_column(table, name)?;
+fn targets<'s>(
+    names: &'s [ast::ObjectName],
+    written: &Written,
+    width: usize,
+) -> Result<Vec<TargetColumn<'s>>, SqlError> {
+    let (table, mut targets) = (written.table(), Vec::<TargetColumn<'s>>::new());
+    let unnamed = written.named().visible_positions.iter().take(if names.is_empty() { width } else { 0 });
+    let unnamed = unnamed.map(|position| Ok((written.position(*position, Privileges::INSERT)?, Part::Whole)));
+    for target in names.iter().map(|name| target_column(written, name, Privileges::INSERT)).chain(unnamed) {
+        let (position, part) = target?;
         let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
         if earlier.is_some_and(|(_, earlier)| earlier.is_whole() || part.is_whole()) {
             let message = format!("column \"{}\" specified more than once", table.columns[position].name);
@@ -231,14 +239,14 @@ impl Given {
 
 fn from_query(
     insert: &ast::Insert,
-    table: &Table,
+    written: &Written,
     query: &ast::Query,
     binder: &mut Binder<'_>,
 ) -> Result<Given, SqlError> {
     let Query { rel, outputs } = binder.query(query)?;
     let mut given = Given { rel, ..Given::default() };
-    for (target, output) in targets(&insert.columns, table, outputs.len())?.into_iter().zip(outputs) {
-        given.push(target, output.expr, table, binder)?;
+    for (target, output) in targets(&insert.columns, written, outputs.len())?.into_iter().zip(outputs) {
+        given.push(target, output.expr, written.table(), binder)?;
     }
     Ok(given)
 }
@@ -246,19 +254,19 @@ fn from_query(
 /// Each value takes the type of its column by itself. A column that is DEFAULT in all rows is not given.
 pub(super) fn from_values(
     names: &[ast::ObjectName],
-    table: &Table,
+    written: &Written,
     values: &ast::Values,
     clause: Clause,
     binder: &mut Binder<'_>,
 ) -> Result<Given, SqlError> {
-    let width = values.rows.first().map_or(0, |row| row.len());
+    let (table, width) = (written.table(), values.rows.first().map_or(0, |row| row.len()));
     if values.rows.iter().any(|row| row.len() != width) {
         return Err(SqlError::syntax("VALUES lists must all be the same length"));
     }
     let is_given = |(place, (_, part)): &(usize, TargetColumn<'_>)| {
         !part.is_whole() || !values.rows.iter().all(|row| is_default(&row[*place]))
     };
-    let targets: Vec<_> = targets(names, table, width)?.into_iter().enumerate().filter(is_given).collect();
+    let targets: Vec<_> = targets(names, written, width)?.into_iter().enumerate().filter(is_given).collect();
     let (mut rows, mut given) = (Vec::with_capacity(values.rows.len()), Given::default());
     for row in &values.rows {
         given.positions.clear();

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use sql_bind::tree::{Expr, JoinKind, Op};
-use sql_bind::{Binder, Clause};
+use sql_bind::{Binder, Clause, Written};
 use sql_catalog::{Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -16,7 +16,7 @@ use sql_plan::QueryPlan;
 use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, MergeAction, MergeClauseKind, MergeInsertKind};
 
-use super::clauses::{Assignments, Changed, Target, written_table};
+use super::clauses::{Assignments, Changed, Target, target_name, written_table};
 use super::insert::{NewRows, from_values};
 use super::pending::Pending;
 use super::row_change::{BATCH_ROWS, RowChange};
@@ -52,33 +52,34 @@ impl MergePlan {
     /// Binds and plans a MERGE.
     pub fn bind(merge: &ast::Merge, binder: &mut Binder<'_>) -> Result<MergePlan, SqlError> {
         refuse_unreachable(&merge.clauses)?;
-        let ast::TableFactor::Table { name, .. } = &merge.table else {
-            return Err(SqlError::syntax("only a table can be changed"));
-        };
-        let (table, source) = (written_table(name, true, binder)?, binder.source(&merge.source)?);
+        let (name, alias) = target_name(&merge.table)?;
+        let written = written_table(name, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
+        let (table, source) = (written.table().clone(), binder.source(&merge.source)?);
         if binder.is_subject_to_policies(&table)? {
             return Err(SqlError::unsupported("MERGE into a table with row-level security"));
         }
         // What is done with a row that has no partner does not see the target.
         let (matched, unmatched): (Vec<_>, Vec<_>) =
             merge.clauses.iter().partition(|clause| clause.clause_kind == MergeClauseKind::Matched);
-        let bind = |clause| When::bind(clause, &table, &[], binder);
+        let bind = |clause| When::bind(clause, &written, &[], binder);
         let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
         let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
-        let (target, on) =
-            (Target::bind(&merge.table, binder)?, binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?);
+        let (target, on) = (
+            Target::named(&written, alias.as_deref(), binder)?,
+            binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?,
+        );
         // Rows are changed before others are added, which may take the keys that went.
-        let bind = |clause| When::bind(clause, &table, &target.columns, binder);
+        let bind = |clause| When::bind(clause, &written, &target.row.columns, binder);
         clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
         let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
         let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
-        target.require_reading(&exprs.flat_map(Expr::columns).collect(), binder)?;
+        target.require_reading(&exprs.flat_map(Expr::columns).collect())?;
         binder.roles().require_on_columns(
             &table,
             &[],
             Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
         )?;
-        let (joined, columns) = (source.join(kind, target.rel, on), target.columns);
+        let (joined, columns) = (source.join(kind, target.rel, on), target.row.columns);
         let key: Vec<Expr> = table.primary_positions.iter().map(|position| binder.column(columns[*position])).collect();
         let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
         let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
@@ -142,23 +143,24 @@ impl When {
     /// `old` are the columns of the target, if the clause sees it.
     fn bind(
         clause: &ast::MergeClause,
-        table: &Arc<Table>,
+        written: &Written,
         old: &[usize],
         binder: &mut Binder<'_>,
     ) -> Result<When, SqlError> {
+        let table = written.table();
         let conditions = binder.conditions(clause.predicate.as_ref(), Clause::Row("MERGE WHEN conditions"))?;
         let action = match &clause.action {
             MergeAction::Update(update) if update.assignments.is_empty() => None,
             MergeAction::Update(update) => {
-                let (assignments, values) = Assignments::bind(&update.assignments, table, old, binder)?;
-                Some((Action::Change(RowChange::bind_checked(table, Some(assignments), binder)?), values))
+                let (assignments, values) = Assignments::bind(&update.assignments, written, old, binder)?;
+                Some((Action::Change(RowChange::bind_checked(written, Some(assignments), binder)?), values))
             }
             MergeAction::Delete { .. } => {
-                Some((Action::Change(RowChange::bind_checked(table, None, binder)?), Vec::new()))
+                Some((Action::Change(RowChange::bind_checked(written, None, binder)?), Vec::new()))
             }
             MergeAction::Insert(insert) => {
                 let MergeInsertKind::Values(values) = &insert.kind else { return Err(SqlError::unsupported(insert)) };
-                let given = from_values(&insert.columns, table, values, Clause::Row("VALUES"), binder)?;
+                let given = from_values(&insert.columns, written, values, Clause::Row("VALUES"), binder)?;
                 given.refuse_generated(table, binder.annotations.overrides_system_value(&insert.insert_token))?;
                 binder.roles().require_on_columns(table, &given.positions, Privileges::INSERT)?;
                 Some((Action::Insert(NewRows::bind(table, &given.positions, binder.context)?), given.values))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::Binder;
+use sql_bind::{Binder, Written};
 use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -47,15 +47,14 @@ impl RowChange {
 
     /// The same for a statement whose user has to be allowed it.
     pub fn bind_checked(
-        table: &Arc<Table>,
+        written: &Written,
         assignments: Option<Assignments>,
         binder: &Binder<'_>,
     ) -> Result<Self, SqlError> {
+        let (table, roles) = (written.table(), written.writer());
         match &assignments {
-            Some(set) => {
-                binder.roles().require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?
-            }
-            None => binder.roles().require(table.securable(), Privileges::DELETE)?,
+            Some(set) => roles.require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?,
+            None => roles.require(table.securable(), Privileges::DELETE)?,
         }
         Self::bind(table, assignments, binder.context)
     }
@@ -111,7 +110,7 @@ impl RowChange {
     ) -> Result<(u64, Vec<Row>), SqlError> {
         let (mut writer, mut changes, mut returned) =
             (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
-        let (mut count, is_row_by_row) = (0, self.rules.go_row_by_row());
+        let (mut count, is_row_by_row, is_stored) = (0, self.rules.go_row_by_row(), !self.rules.table.is_plain_view());
         for Found { key, mut old, values } in found {
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
@@ -123,12 +122,13 @@ impl RowChange {
             if !is_wanted {
                 continue;
             }
-            if running.routines.as_ref().is_some_and(|routines| routines.has_written()) {
+            if is_stored && running.routines.as_ref().is_some_and(|routines| routines.has_written()) {
                 Box::pin(self.check_unchanged(running, &key, &old)).await?;
             }
             count += 1;
             returned.extend(returns.then(|| new.as_ref().unwrap_or(&old).iter().cloned().chain(values).collect()));
             match new {
+                _ if !is_stored => {}
                 Some(new) if is_row_by_row => Box::pin(writer.update(&mut [Replacement { key, old, new }])).await?,
                 Some(new) => changes.push(Replacement { key, old, new }),
                 None => writer.delete(&key, &mut old).await?,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::tree::{Effect, EvalContext, Expr, Node, Op, Traits};
-use sql_bind::{Binder, Clause};
+use sql_bind::{Binder, Clause, Written};
 use sql_catalog::{Catalog, CheckDescriptor, ColumnDescriptor, Command, Identity, Table};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
@@ -32,7 +32,9 @@ pub struct Rules {
     waiting_checks: Vec<(String, Projection)>,
     /// Those of the statement that they are for; none if it has none.
     pub(crate) triggers: Option<Triggers>,
-    pub(super) policies: Option<RowCheck>,
+    policies: Option<RowCheck>,
+    /// Of the views that the rows are written through.
+    check_options: Vec<RowCheck>,
 }
 
 impl Rules {
@@ -50,6 +52,18 @@ impl Rules {
     ) -> Result<Rules, SqlError> {
         let triggers = Some(Triggers::bind(table, command, assigned, context)?).filter(|triggers| !triggers.is_empty());
         Ok(Rules { triggers, ..Self::bind(table, context)? })
+    }
+
+    /// Adds what policies and views demand of the rows that a command writes, which must be there for the commands `seen_by`.
+    pub(super) fn bind_row_checks(
+        &mut self,
+        written: &Written,
+        command: Command,
+        seen_by: &[Command],
+        binder: &mut Binder<'_>,
+    ) -> Result<(), SqlError> {
+        self.policies = RowCheck::of_policies(written, Some(command), seen_by, binder)?;
+        RowCheck::of_views(written, binder).map(|checks| self.check_options = checks)
     }
 
     /// The same as [`Rules::bind`] without the checks that older rows may break.
@@ -71,6 +85,7 @@ impl Rules {
             waiting_checks: Vec::new(),
             triggers: None,
             policies: None,
+            check_options: Vec::new(),
         };
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
@@ -127,7 +142,7 @@ impl Rules {
     /// Answers whether it is to be written.
     ///
     /// # Errors
-    /// As [`Rules::verify`]; 42501; what computing meets.
+    /// As [`Rules::verify`]; 42501; 44000; what computing meets.
     pub async fn admit(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<bool, SqlError> {
         if let Some(triggers) = &self.triggers
             && !Box::pin(triggers.before_row(running, old, Some(row))).await?
@@ -140,6 +155,9 @@ impl Rules {
             Box::pin(policies.verify(running, row)).await?;
         }
         self.verify(running, row).await?;
+        for check in &self.check_options {
+            Box::pin(check.verify(running, row)).await?;
+        }
         self.compute_virtual(row, context).map(|()| true)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql_bind::tree::{Columns, Expr, Node};
 use sql_bind::{Binder, Clause, name_parts, normalize};
-use sql_catalog::{Command, IndexDescriptor, Table};
+use sql_catalog::{Command, IndexDescriptor, Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_parser::Inference;
@@ -46,9 +46,10 @@ impl OnConflict {
     pub fn bind(
         conflict: &ast::OnConflict,
         inference: Option<&Inference>,
-        target @ Target { table, columns, .. }: &Target,
+        target @ Target { written, row, .. }: &Target,
         binder: &mut Binder<'_>,
     ) -> Result<Self, SqlError> {
+        let (table, columns) = (written.table(), &row.columns);
         let arbiters = find_arbiters(conflict.conflict_target.as_ref(), inference, target, binder)?;
         if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
             let message =
@@ -71,20 +72,22 @@ impl OnConflict {
                 ));
             }
             ast::OnConflictAction::DoUpdate(update) => {
-                let both = [columns.clone(), Target::named(table, Some("excluded"), binder)?.columns].concat();
-                let (assignments, values) = Assignments::bind(&update.assignments, table, columns, binder)?;
+                let excluded = Target::named(written, Some("excluded"), binder)?.row;
+                let (assignments, values) = Assignments::bind(&update.assignments, written, columns, binder)?;
                 let conditions = binder.conditions(update.selection.as_ref(), Clause::Row("WHERE"))?;
                 used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
-                let mut change = RowChange::bind_checked(table, Some(assignments), binder)?;
-                change.rules.policies = RowCheck::bind(table, Some(Command::Update), &[Command::Select], binder)?;
-                let policies = RowCheck::bind(table, None, &[Command::Update, Command::Select], binder)?;
-                let [conditions, values] =
-                    [conditions, values].map(|exprs| Projection::new(both.clone(), exprs, &binder.columns));
+                let mut change = RowChange::bind_checked(written, Some(assignments), binder)?;
+                change.rules.bind_row_checks(written, Command::Update, &[Command::Select], binder)?;
+                let policies = RowCheck::of_policies(written, None, &[Command::Update, Command::Select], binder)?;
+                let computed = [row, &excluded].map(|row| row.computed_for(used.clone())).concat();
+                let [conditions, values] = [conditions, values].map(|exprs| {
+                    let both = [&columns[..], &excluded.columns].concat();
+                    Projection::behind(both, computed.clone(), exprs, &binder.columns)
+                });
                 Some(Update { conditions, values, change, policies })
             }
         };
-        let (arbiters, reads) =
-            (arbiters.iter().map(|index| index.id).collect(), target.require_reading(&used, binder)?);
+        let (arbiters, reads) = (arbiters.iter().map(|index| index.id).collect(), target.require_reading(&used)?);
         Ok(OnConflict { table: table.clone(), arbiters, reads, update })
     }
 
@@ -161,9 +164,10 @@ impl OnConflict {
 fn find_arbiters<'t>(
     written: Option<&ast::ConflictTarget>,
     inference: Option<&Inference>,
-    Target { table, rel, columns }: &'t Target,
+    Target { written: relation, rel, row }: &'t Target,
     binder: &mut Binder<'_>,
 ) -> Result<Vec<&'t IndexDescriptor>, SqlError> {
+    let table = relation.table();
     let candidates = table.primary_key().into_iter().chain(&table.indexes);
     let mut candidates = candidates.filter(|index| index.unique || index.exclusion.is_some());
     let names = match written {
@@ -176,7 +180,13 @@ fn find_arbiters<'t>(
             return found.map(|index| vec![index]).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message));
         }
     };
-    let named = names.iter().map(|name| Ok(binder.column(columns[find_column(table, &normalize(name))?])));
+    if relation.named().is_plain_view()
+        && inference.is_some_and(|inference| inference.predicate.is_some() || !inference.expressions.is_empty())
+    {
+        return Err(SqlError::unsupported("ON CONFLICT with an expression or a predicate on a view"));
+    }
+    let position = |name| relation.position(find_column(relation.named(), &normalize(name))?, Privileges::SELECT);
+    let named = names.iter().map(|name| Ok(binder.column(row.columns[position(name)?])));
     let mut elements = named.collect::<Result<Vec<Expr>, SqlError>>()?;
     for expr in inference.iter().flat_map(|inference| &inference.expressions) {
         elements.push(binder.in_clause(Clause::Plain("index expression"), |binder| binder.bind_resolved(expr))?);

@@ -16,13 +16,27 @@ use crate::Running;
 pub struct Projection {
     /// The columns that the values of a given row are.
     inputs: Vec<ColumnId>,
+    /// The columns that the first outputs of the plan are, for the later ones to use.
+    computed: Vec<ColumnId>,
     plan: Arc<QueryPlan>,
 }
 
 impl Projection {
     /// Computes `outputs` of rows whose values are the columns `inputs`, among a statement's `columns`.
     pub fn new(inputs: Vec<ColumnId>, outputs: Vec<Expr>, columns: &[ColumnInfo]) -> Self {
-        Projection { inputs, plan: QueryPlan::new(Rel::default(), outputs, columns.to_vec()) }
+        Projection::behind(inputs, Vec::new(), outputs, columns)
+    }
+
+    /// The same, where further columns are computed first, each of those before it.
+    pub fn behind(
+        inputs: Vec<ColumnId>,
+        computed: Vec<(ColumnId, Expr)>,
+        outputs: Vec<Expr>,
+        columns: &[ColumnInfo],
+    ) -> Self {
+        let (computed, mut all): (_, Vec<_>) = computed.into_iter().unzip();
+        all.extend(outputs);
+        Projection { inputs, computed, plan: QueryPlan::new(Rel::default(), all, columns.to_vec()) }
     }
 
     /// What is costly is computed on a thread of its own, which writes nothing, so that it can be left behind at any time.
@@ -45,7 +59,11 @@ impl Projection {
     async fn apply_in<'p>(&'p self, mut run: Execution<'p>, mut rows: Vec<Row>) -> Result<Vec<Row>> {
         for row in &mut rows {
             self.inputs.iter().zip(row.drain(..)).for_each(|(id, value)| run.row[*id] = value);
-            *row = run.eval_all(&self.plan.outputs).await?;
+            let (computed, outputs) = self.plan.outputs.split_at(self.computed.len());
+            for (id, value) in self.computed.iter().zip(computed) {
+                run.row[*id] = run.eval(value).await?;
+            }
+            *row = run.eval_all(outputs).await?;
         }
         Ok(rows)
     }

@@ -17,9 +17,9 @@ impl Grammar<'_, '_> {
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<RoutineStatement> {
         self.advance();
         let name = self.name()?;
-        self.refuse("instead of", "INSTEAD OF")?;
-        let (is_before, mut events, mut columns) =
-            (self.one_of([("before", true), ("after", false)])?, Vec::new(), Vec::new());
+        let is_instead = self.take("instead of");
+        let is_before = is_instead || self.one_of([("before", true), ("after", false)])?;
+        let (mut events, mut columns) = (Vec::new(), Vec::new());
         while events.is_empty() || self.take("or") {
             let event = self.one_of(["insert", "delete", "update", "truncate"].map(|word| (word, word)))?;
             if events.contains(&event) {
@@ -50,6 +50,7 @@ impl Grammar<'_, '_> {
             or_replace,
             name,
             is_before,
+            is_instead,
             events,
             columns,
             table,

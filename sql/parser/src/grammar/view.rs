@@ -1,14 +1,14 @@
 //! What is made of a query: views, materialized views, CREATE TABLE AS and SELECT INTO.
 
 use sql_error::SqlError;
-use sqlparser::ast::{ObjectType, Query, SelectInto, SetExpr, Statement};
+use sqlparser::ast::{Expr, Ident, ObjectType, Query, SelectInto, SetExpr, SqlOption, Statement};
 
 use super::{Grammar, Result};
 use crate::statement::StatementKind;
 use crate::table_statement::{KeptQuery, NewRelation, TableStatement};
 
 impl Grammar<'_, '_> {
-    /// `VIEW name [(column, …)] AS query`.
+    /// `VIEW name [(column, …)] AS query [WITH [CASCADED | LOCAL] CHECK OPTION]`.
     pub(super) fn create_view(&mut self, or_replace: bool, is_temporary: bool) -> Result<StatementKind> {
         self.advance();
         if self.at("if not") {
@@ -19,7 +19,13 @@ impl Grammar<'_, '_> {
         new.columns = self.optional_tuple(Self::name)?;
         new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         let query = self.kept_query()?;
-        self.refuse_any("", &["with check option", "with cascaded check option", "with local check option"])?;
+        if self.take("with") {
+            let reach = if self.take("local") { "local" } else { "cascaded" };
+            _ = reach == "cascaded" && self.take(reach);
+            self.expect("check option")?;
+            let value = Expr::Identifier(Ident::new(reach));
+            new.options.push(SqlOption::KeyValue { key: Ident::new("check_option"), value });
+        }
         Ok(StatementKind::Table(Box::new(TableStatement::CreateView { new, query, or_replace })))
     }
 

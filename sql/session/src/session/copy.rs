@@ -35,7 +35,9 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (table, used) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
-            (written_table(table_name, false, &mut binder)?, Vec::from_iter(binder.tables))
+            let refusal =
+                |view: &str| SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot copy to view \"{view}\""));
+            (written_table(table_name, false, &mut binder, refusal)?.table().clone(), Vec::from_iter(binder.tables))
         };
         self.use_tables(&used).await?;
         let mut targets = Vec::new();

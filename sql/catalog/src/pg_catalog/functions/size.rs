@@ -5,9 +5,10 @@ use sql_types::{Datum, PgType};
 use super::{Definition, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::Relation;
+use crate::{Command, WritePath};
 
-/// The events a table takes, as `pg_relation_is_updatable` numbers them: INSERT, UPDATE, DELETE.
-const UPDATABLE: i32 = (1 << 3) | (1 << 2) | (1 << 4);
+/// The events that a relation may take, as `pg_relation_is_updatable` numbers them.
+const EVENTS: [(Command, i32); 3] = [(Command::Update, 1 << 2), (Command::Insert, 1 << 3), (Command::Delete, 1 << 4)];
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_relation_size", PgType::Int8, (1, 2), relation_size),
@@ -30,12 +31,25 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         user_table(context, arguments).map_or(Datum::Null, Datum::Bool)
     }),
     strict("pg_relation_is_updatable", PgType::Int4, (2, 2), |context, arguments| {
-        user_table(context, arguments).map_or(Datum::Null, |table| Datum::Int4(if table { UPDATABLE } else { 0 }))
+        let taken = EVENTS.iter().filter(|(command, _)| path(context, arguments, *command).is_some());
+        Datum::Int4(taken.map(|(_, bit)| bit).sum())
     }),
     strict("pg_column_is_updatable", PgType::Bool, (3, 3), |context, arguments| {
-        user_table(context, arguments).map_or(Datum::Null, Datum::Bool)
+        let has_column = |path: WritePath| {
+            let id = arguments[1].as_i64().and_then(|id| u32::try_from(id).ok());
+            id.and_then(|id| path.relations()[0].position_of_id(id)).is_some_and(|at| path.positions(at).is_ok())
+        };
+        let is_updated = path(context, arguments, Command::Update).is_some_and(has_column);
+        Datum::Bool(is_updated && path(context, arguments, Command::Delete).is_some())
     }),
 ];
+
+/// From the relation that is the first argument. The last one says whether triggers count.
+fn path(context: &Context, arguments: &[Datum], command: Command) -> Option<WritePath> {
+    let table = context.catalog.table(relation_argument(context, arguments, 0)?)?;
+    let with_triggers = arguments.last().is_some_and(|last| last.as_bool() == Some(true) || last.as_str() == Some("t"));
+    WritePath::of(&context.catalog, table, command, with_triggers).ok()
+}
 
 /// Whether the first argument is a user's table; none if it is no relation.
 fn user_table(context: &Context, arguments: &[Datum]) -> Option<bool> {

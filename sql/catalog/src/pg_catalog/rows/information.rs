@@ -6,13 +6,15 @@ mod privileges;
 mod routines;
 mod user_types;
 
+use std::sync::Arc;
+
 use sql_context::Row;
 use sql_types::{Datum, format_type};
 
 use super::super::context::shown_columns;
 use super::super::{Context, SystemTable, layout};
 use super::{Maker, Rows, optional, text};
-use crate::{ObjectKind, SUPERUSER_OID, Table};
+use crate::{Command, ObjectKind, SUPERUSER_OID, Table, WritePath};
 
 /// What makes the rows of an `information_schema` table.
 pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
@@ -57,8 +59,8 @@ fn schema(context: &Context, schema_id: u32) -> Datum {
 }
 
 /// The tables and views that the current user has to do with, but for materialized ones, which the standard does not know.
-fn standard_tables(context: &Context) -> impl Iterator<Item = &Table> {
-    let (roles, all) = (context.roles(), context.tables().map(|table| &**table));
+fn standard_tables(context: &Context) -> impl Iterator<Item = &Arc<Table>> {
+    let (roles, all) = (context.roles(), context.tables());
     all.filter(|table| table.view.as_ref().is_none_or(|view| !view.is_materialized))
         .filter(move |table| roles.has(table.owner) || roles.may_on_any_column(table, ObjectKind::Table.privileges()))
 }
@@ -88,7 +90,7 @@ fn tables(table: &SystemTable, context: &Context) -> Vec<Row> {
                 None if context.catalog.is_temporary(user.schema_id) => "LOCAL TEMPORARY",
                 None => "BASE TABLE",
             }),
-            yes_or_no(user.view.is_none()),
+            yes_or_no(WritePath::of(&context.catalog, user, Command::Insert, false).is_ok()),
             yes_or_no(false),
         ]);
     }
@@ -96,16 +98,40 @@ fn tables(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let names = ["table_catalog", "table_schema", "table_name", "view_definition", "check_option", "is_updatable"];
+    let names = [
+        "table_catalog",
+        "table_schema",
+        "table_name",
+        "view_definition",
+        "check_option",
+        "is_updatable",
+        "is_insertable_into",
+        "is_trigger_updatable",
+        "is_trigger_deletable",
+        "is_trigger_insertable_into",
+    ];
     let mut rows = Rows::new(table, names);
-    let mut push = |schema: Datum, name: &str, definition: Option<String>| {
-        rows.push([catalog(context), schema, text(name), optional(definition), text("NONE"), yes_or_no(false)]);
+    let mut push = |schema: Datum, name: &str, view: Option<&Arc<Table>>| {
+        let takes = |command| view.is_some_and(|view| WritePath::of(&context.catalog, view, command, false).is_ok());
+        let by_trigger = |command| yes_or_no(view.is_some_and(|view| view.has_instead_of(command)));
+        rows.push([
+            catalog(context),
+            schema,
+            text(name),
+            optional(view.and_then(|view| context.view_definition(view))),
+            text(view.and_then(|view| view.check_option()).unwrap_or("none").to_uppercase()),
+            yes_or_no(takes(Command::Update)),
+            yes_or_no(takes(Command::Insert)),
+            by_trigger(Command::Update),
+            by_trigger(Command::Delete),
+            by_trigger(Command::Insert),
+        ]);
     };
     for system in layout::tables().filter(|system| system.kind == 'v') {
         push(text(system.schema), system.name, None);
     }
     for view in standard_tables(context).filter(|table| table.is_plain_view()) {
-        push(schema(context, view.schema_id), &view.name, context.view_definition(view));
+        push(schema(context, view.schema_id), &view.name, Some(view));
     }
     rows.finish()
 }

@@ -108,7 +108,11 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context) -> Vec<Row> {
                 oid(user.id),
                 text(&*trigger.name),
                 oid(trigger.function),
-                int2(usize::from(trigger.is_for_each_row) + 2 * usize::from(trigger.is_before) + events),
+                int2(
+                    usize::from(trigger.is_for_each_row)
+                        + if trigger.is_instead { 64 } else { 2 * usize::from(trigger.is_before) }
+                        + events,
+                ),
                 char(['O', 'R', 'A', 'D'][trigger.firing as usize]),
                 int2(trigger.arguments.len()),
                 Datum::vector(PgType::Int2, trigger.columns.iter().map(|id| int2(*id as usize)).collect()),

@@ -140,7 +140,9 @@ impl Session {
                 let new = relation_options(options, table.is_plain_view())?;
                 let kept = table.options.iter().filter(|(own, _)| new.iter().all(|(name, _)| name != own));
                 let options = kept.chain(&new).cloned().collect();
-                self.put_changed(&table, |table| table.options = options).await
+                let changed = TableDescriptor { options, ..table.descriptor().clone() };
+                super::view::check_may_have_check_option(&changed)?;
+                self.put_table(changed).await
             }
             Operation::ReplicaIdentity { identity: ast::ReplicaIdentity::Default } => Ok(table),
             other => Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),

@@ -164,7 +164,12 @@ pub(super) fn relation_options(options: &[SqlOption], is_view: bool) -> Result<V
             return boolean(&name, value.trim_matches('\'')).map(|is_on| Some((name, is_on.to_string())));
         }
         if is_view && name == "check_option" {
-            return Err(SqlError::unsupported("the option check_option of a view"));
+            let reach = value.trim_matches('\'').to_lowercase();
+            if !matches!(&*reach, "local" | "cascaded") {
+                let message = format!("invalid value for enum option \"check_option\": {reach}");
+                return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+            }
+            return Ok(Some((name, reach)));
         }
         if !is_view && PARAMETERS.iter().any(|known| name.starts_with(known)) {
             return Ok(Some((name, value)));

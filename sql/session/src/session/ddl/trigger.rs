@@ -17,7 +17,7 @@ impl Session {
     pub(super) async fn create_trigger(&mut self, new: &NewTrigger) -> Result<Outcome, SqlError> {
         let (name, parts) = (normalize(&new.name), name_parts(&new.table)?);
         let found = self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
-        check_is_table(&found)?;
+        check_kind(&found, new)?;
         let table = self
             .locked_table_if(found.id, |roles, table| roles.require(table.securable(), Privileges::TRIGGER))
             .await?;
@@ -58,12 +58,13 @@ impl Session {
             Some(_) => return Err(part_exists(true, &name, &table)),
             None => self.shared.manager.allocate_id().await?,
         };
-        let NewTrigger { is_before, is_for_each_row, .. } = *new;
+        let NewTrigger { is_before, is_instead, is_for_each_row, .. } = *new;
         let (function, arguments, firing) = (function.id, new.arguments.clone(), Firing::Origin);
         descriptor.triggers.push(TriggerDescriptor {
             id,
             name,
             is_before,
+            is_instead,
             is_for_each_row,
             events,
             columns,
@@ -177,6 +178,24 @@ fn condition_of(
         rows.filter(|(_, lacking)| is_for_each_row && !events.contains(lacking)).map(|(name, _)| name).collect();
     let message = "the WHEN condition of a trigger cannot reference a row that its events do not have";
     define(&there).map(|_| definition).map_err(|_| SqlError::new(code::INVALID_OBJECT_DEFINITION, message))
+}
+
+/// A view has triggers INSTEAD OF rows, and around statements; a table has all others.
+fn check_kind(table: &Table, new: &NewTrigger) -> Result<(), SqlError> {
+    let wrong = |kind, detail| {
+        Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is a {kind}", table.name)).detail(detail))
+    };
+    let refuse = |what| Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("INSTEAD OF triggers {what}")));
+    match (table.is_plain_view(), new.is_instead) {
+        (false, false) => check_is_table(table),
+        (false, true) => wrong(table.kind(), "Tables cannot have INSTEAD OF triggers."),
+        (true, false) if new.is_for_each_row => wrong("view", "Views cannot have row-level BEFORE or AFTER triggers."),
+        _ if new.events.contains(&"truncate") => wrong("view", "Views cannot have TRUNCATE triggers."),
+        (_, true) if !new.is_for_each_row => refuse("must be FOR EACH ROW"),
+        (_, true) if new.condition.is_some() => refuse("cannot have WHEN conditions"),
+        (_, true) if !new.columns.is_empty() => refuse("cannot have column lists"),
+        _ => Ok(()),
+    }
 }
 
 pub(super) fn check_is_table(table: &Table) -> Result<(), SqlError> {

@@ -50,6 +50,7 @@ impl Session {
             None => self.begin_relation(new, is_temporary, true).await?.ok_or_else(|| super::exists_already(&name))?,
         };
         let mut view = self.view_of(statement, &blank, new, query)?.table;
+        check_may_have_check_option(&view)?;
         match old {
             Some(old) => {
                 self.check_replacement(&old, &view)?;
@@ -180,4 +181,14 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// Refuses a view WITH CHECK OPTION whose rows would go nowhere.
+pub(super) fn check_may_have_check_option(view: &TableDescriptor) -> Result<(), SqlError> {
+    let base = view.view.as_ref().and_then(|definition| definition.base.as_ref());
+    if view.check_option().is_none() || base.is_some_and(|base| base.column_ids.iter().any(Option::is_some)) {
+        return Ok(());
+    }
+    let message = "WITH CHECK OPTION is supported only on automatically updatable views";
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }

@@ -8,7 +8,7 @@ use super::{
     Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, standard_tables, text, yes_or_no,
 };
 use crate::pg_catalog::rows::{has_default, optional, shown_default};
-use crate::{ColumnDescriptor, Identity};
+use crate::{ColumnDescriptor, Command, Identity, WritePath};
 
 const NAMES: [&str; 32] = [
     "table_catalog",
@@ -62,9 +62,10 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
     for user in standard_tables(context) {
-        let place =
-            Place { schema: schema(context, user.schema_id), table: &user.name, updatable: user.view.is_none() };
-        for column in shown_columns(user) {
+        let mut place = Place { schema: schema(context, user.schema_id), table: &user.name, updatable: false };
+        let path = WritePath::of(&context.catalog, user, Command::Update, false).ok();
+        for (position, column) in shown_columns(user).enumerate() {
+            place.updatable = path.as_ref().is_some_and(|path| path.positions(position).is_ok());
             rows.push(column_row(context, &place, column));
         }
     }

@@ -1,0 +1,285 @@
+//! The relation that a statement writes: a table, or a view through which the rows go to one.
+//!
+//! ```text
+//!   the table's columns ─▶ the inner view's WHERE, its columns ─▶ the outer view's WHERE, its columns ─▶ what the statement names
+//! ```
+//!
+//! A view's select list and its WHERE are bound over a row of the table. That row may be one that a scan finds, one that is returned,
+//! or one that WITH CHECK OPTION is asked about. Below each view, the privileges that count are those of its owner.
+//!
+//! Source: PostgreSQL 15 manual, CREATE VIEW (updatable views).
+
+use std::sync::Arc;
+
+use sql_catalog::{BaseRelation, Command, EnabledRoles, Privileges, Table, WritePath};
+use sql_error::SqlError;
+use sql_parser::parse_view;
+use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
+
+use super::rights::Rights;
+use super::scope::Item;
+use super::{Binder, Clause, Output, Result};
+use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel};
+
+/// What a statement names to write to, and where its rows go.
+#[derive(Clone)]
+pub struct Written {
+    path: WritePath,
+    /// As whom each relation of the path is used.
+    rights: Vec<Rights>,
+}
+
+/// A row of the table that is written, and what the views make of it.
+pub struct WrittenRow {
+    /// One for each of the table's.
+    pub columns: Vec<ColumnId>,
+    /// The innermost first.
+    views: Vec<ViewRow>,
+}
+
+struct ViewRow {
+    view: Arc<Table>,
+    conditions: Vec<Expr>,
+    columns: Vec<(ColumnId, Expr)>,
+}
+
+impl Written {
+    /// The relation that the statement names.
+    pub fn named(&self) -> &Arc<Table> {
+        &self.path.relations()[0]
+    }
+
+    /// The table that gets the rows, or the view whose INSTEAD OF triggers do.
+    pub fn table(&self) -> &Arc<Table> {
+        self.path.end()
+    }
+
+    /// Whose privileges on that count.
+    pub fn writer(&self) -> EnabledRoles {
+        self.rights[self.rights.len() - 1].counted()
+    }
+
+    /// The position in the table of a column of the named relation, for which the views on the way must grant a privilege.
+    ///
+    /// # Errors
+    /// 0A000 if a view computes it; 42501.
+    pub fn position(&self, named: usize, privilege: Privileges) -> Result<usize> {
+        let positions = self.path.positions(named)?;
+        for ((view, rights), position) in self.views().zip(&positions) {
+            rights.counted().require_on_columns(view, &[*position], privilege)?;
+        }
+        Ok(positions[positions.len() - 1])
+    }
+
+    /// Refuses unless the named relation's columns in these positions may be read, and all that the views read below it.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_reading(&self, positions: &[usize]) -> Result<()> {
+        let (relations, mut read) = (self.path.relations(), positions.to_vec());
+        for (level, (relation, rights)) in relations.iter().zip(&self.rights).enumerate() {
+            rights.counted().require_on_columns(relation, &read, Privileges::SELECT)?;
+            if let Some((view, base)) = relation.view.as_ref().zip(relations.get(level + 1)) {
+                read = base.positions_of_ids(view.dependency_on(base.id).map_or(&[], |used| &used.columns));
+            }
+        }
+        Ok(())
+    }
+
+    /// Those that the rows pass through, the outermost first.
+    fn views(&self) -> impl Iterator<Item = (&Arc<Table>, &Rights)> {
+        self.path.relations().iter().zip(&self.rights).take(self.rights.len() - 1)
+    }
+}
+
+impl WrittenRow {
+    /// The columns of the relation that the statement names.
+    pub fn named_columns(&self) -> Vec<ColumnId> {
+        self.views
+            .last()
+            .map_or_else(|| self.columns.clone(), |named| named.columns.iter().map(|(id, _)| *id).collect())
+    }
+
+    /// Those of the table's rows that the views show, with the views' columns.
+    pub fn shown(&self, rows: Rel) -> Rel {
+        self.views.iter().fold(rows, |rows, ViewRow { view, conditions, columns }| {
+            let rows = rows.filter(conditions.clone());
+            if view.has_option("security_barrier") { rows.then(Node::Barrier) } else { rows }.map(columns.clone())
+        })
+    }
+
+    /// The columns of the views that these need, themselves included, in the order in which they are computed.
+    pub fn computed_for(&self, mut used: Columns) -> Vec<(ColumnId, Expr)> {
+        let mut computed = Vec::new();
+        for (id, value) in self.views.iter().rev().flat_map(|view| &view.columns) {
+            if used.contains(id) {
+                used.extend(value.columns());
+                computed.push((*id, value.clone()));
+            }
+        }
+        computed.reverse();
+        computed
+    }
+
+    /// The views that must show a new row, by name, the innermost first, each with the condition for that.
+    pub fn check_options(&self) -> Vec<(&str, Expr)> {
+        let (mut checks, mut cascades) = (Vec::new(), false);
+        for ViewRow { view, conditions, .. } in self.views.iter().rev() {
+            if (cascades || view.check_option().is_some()) && !conditions.is_empty() {
+                checks.insert(0, (&*view.name, Expr::connect(Op::And, conditions.clone())));
+            }
+            cascades |= view.check_option() == Some("cascaded");
+        }
+        checks
+    }
+}
+
+impl Binder<'_> {
+    /// Where the rows go that a command writes to a relation.
+    ///
+    /// # Errors
+    /// As [`WritePath::of`]; 42501 if a view does not grant the command.
+    pub fn written(&mut self, named: &Arc<Table>, command: Command) -> Result<Written> {
+        let path = WritePath::of(self.context.catalog, named, command, true)?;
+        self.tables.extend(path.relations().iter().map(|relation| relation.id));
+        let below = path.relations().iter().map(|view| self.rights_within(view.id));
+        let rights = std::iter::once(self.rights.clone()).chain(below).take(path.relations().len()).collect();
+        let written = Written { path, rights };
+        for (view, rights) in written.views() {
+            match command {
+                Command::Delete => rights.counted().require(view.securable(), Privileges::DELETE)?,
+                Command::Insert => rights.counted().require_on_columns(view, &[], Privileges::INSERT)?,
+                _ => rights.counted().require_on_columns(view, &[], Privileges::UPDATE)?,
+            }
+        }
+        Ok(written)
+    }
+
+    /// Binds the policies of the table as whoever writes to it.
+    pub fn as_writer<T>(&mut self, written: &Written, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let own = std::mem::replace(&mut self.rights, written.rights[written.rights.len() - 1].clone());
+        let bound = bind(self);
+        self.rights = own;
+        bound
+    }
+
+    /// Makes the written relation known under a name. Returns all rows of the table: see [`WrittenRow::shown`].
+    pub fn add_written(&mut self, written: &Written, name: &str) -> Result<(Rel, WrittenRow)> {
+        let table = written.table();
+        let (rel, item, columns) = match &table.view {
+            Some(definition) => {
+                let (rel, item) = self.expand_view(table, definition, None)?;
+                let columns = item.columns.iter().filter_map(|column| column.expr.as_column()).collect();
+                (rel, item, columns)
+            }
+            None => {
+                let (rel, item) = self.scan(table)?;
+                let columns = rel.defined().into_iter().collect();
+                (rel, item, columns)
+            }
+        };
+        let (views, item) = self.through(written.path.relations(), item)?;
+        self.add_item(Item { name: Some(name.to_owned()), ..item }, None)?;
+        Ok((rel, WrittenRow { columns, views }))
+    }
+
+    /// A new row of the table that no name leads to; none unless a view on the way is WITH CHECK OPTION.
+    pub fn checked_row(&mut self, written: &Written) -> Result<Option<WrittenRow>> {
+        if written.views().all(|(view, _)| view.check_option().is_none()) {
+            return Ok(None);
+        }
+        let columns = self.row_of(written.table());
+        let (views, _) = self.through(written.path.relations(), self.item_of(written.table(), &columns))?;
+        Ok(Some(WrittenRow { columns, views }))
+    }
+
+    /// What the first of these relations makes of a row of the last.
+    fn through(&mut self, relations: &[Arc<Table>], row: Item) -> Result<(Vec<ViewRow>, Item)> {
+        let ([view, base, ..], Some(definition)) = (relations, &relations[0].view) else {
+            return Ok((Vec::new(), row));
+        };
+        let statement = parse_view(&definition.query)?;
+        let Some(ast::Statement::Query(query)) = statement.ast() else { return Err(not_updatable()) };
+        let (select, _, alias) = simple_select(query).map_err(|_| not_updatable())?;
+        let (mut views, conditions, outputs) =
+            self.within_kept(view.id, definition, &statement, self.rights_within(view.id), |inner| {
+                let (views, mut item) = inner.through(&relations[1..], row)?;
+                inner.note_read(base, &mut item);
+                inner.add_item(Item { name: Some(base.name.clone()), ..item }, alias)?;
+                let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(&select.projection))?;
+                let conditions = inner.conditions(select.selection.as_ref(), Clause::Row("WHERE"))?;
+                Ok((views, conditions, inner.resolve_outputs(outputs)?))
+            })?;
+        let (columns, item) = self.columns_of_view(view, outputs)?;
+        views.push(ViewRow { view: view.clone(), conditions, columns });
+        Ok((views, item))
+    }
+
+    /// The base of a view that has this query; or else the views that it is one of.
+    pub(super) fn base_relation(&mut self, query: &ast::Query) -> Result<Result<BaseRelation, &'static str>> {
+        let (select, order, _) = match simple_select(query) {
+            Ok(parts) => parts,
+            Err(such) => return Ok(Err(such)),
+        };
+        self.nested(|binder| {
+            binder.sources(&select.from)?;
+            binder.name_windows(&select.named_window)?;
+            binder.scope().clause = Clause::Output;
+            let mut outputs = binder.outputs(&select.projection)?;
+            binder.ordering(order, None, &mut outputs)?;
+            let (catalog, scope) = (binder.context.catalog, binder.scope());
+            let base = scope.items[0].relation.and_then(|id| catalog.table(id));
+            let base = match base.filter(|base| base.view.is_none() || base.is_plain_view()) {
+                _ if !scope.aggregates.is_empty() => return Ok(Err("that return aggregate functions")),
+                _ if !scope.windows.is_empty() => return Ok(Err("that return window functions")),
+                _ if !scope.set_functions.is_empty() => return Ok(Err("that return set-returning functions")),
+                None => return Ok(Err(OF_SEVERAL)),
+                Some(base) => base,
+            };
+            let column_id = |output: &Output| {
+                let (of, position) = binder.columns[output.expr.as_column()?].origin.as_ref()?;
+                (of.id == base.id).then(|| base.columns[*position].id)
+            };
+            Ok(Ok(BaseRelation { table: base.id, column_ids: outputs.iter().map(column_id).collect() }))
+        })
+    }
+}
+
+const OF_SEVERAL: &str = "that do not select from a single table or view";
+
+type SimpleSelect<'q> = (&'q ast::Select, Option<&'q ast::OrderBy>, Option<&'q ast::TableAlias>);
+
+/// A query's one SELECT from one name, with its ORDER BY and the alias of that name; or else the views that have such a query.
+fn simple_select(mut query: &ast::Query) -> Result<SimpleSelect<'_>, &'static str> {
+    let select = loop {
+        match &*query.body {
+            _ if query.with.is_some() => return Err("containing WITH"),
+            _ if query.limit_clause.is_some() || query.fetch.is_some() => return Err("containing LIMIT or OFFSET"),
+            SetExpr::Query(inner) => query = inner,
+            SetExpr::Select(select) => break select,
+            SetExpr::SetOperation { .. } => return Err("containing UNION, INTERSECT, or EXCEPT"),
+            _ => return Err(OF_SEVERAL),
+        }
+    };
+    match &select.from[..] {
+        _ if select.distinct.as_ref().is_some_and(|distinct| *distinct != ast::Distinct::All) => {
+            Err("containing DISTINCT")
+        }
+        _ if !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) => {
+            Err("containing GROUP BY")
+        }
+        _ if select.having.is_some() => Err("containing HAVING"),
+        [ast::TableWithJoins { relation: TableFactor::Table { alias, sample, .. }, joins }] if joins.is_empty() => {
+            if sample.is_some() {
+                Err("containing TABLESAMPLE")
+            } else {
+                Ok((select, query.order_by.as_ref(), alias.as_ref()))
+            }
+        }
+        _ => Err(OF_SEVERAL),
+    }
+}
+
+fn not_updatable() -> SqlError {
+    SqlError::internal("an updatable view keeps a query that is not simple")
+}
