@@ -29,7 +29,7 @@ const BATCH_BYTES: usize = 1 << 20;
 pub(crate) fn data_type(ty: PgType) -> DataType {
     match ty {
         PgType::Bool => DataType::Boolean,
-        ty if ty.is_integer() || ty.is_oid() || ty.category() == 'D' => DataType::Int64,
+        ty if ty.is_integer() || ty.is_oid() || (ty.category() == 'D' && !ty.is_special()) => DataType::Int64,
         ty if ty.is_string() => DataType::Utf8,
         _ => DataType::Binary,
     }

@@ -93,7 +93,7 @@ impl AggregateFunction {
             (Kind::Sum | Kind::Average | Kind::Bits | Kind::Array, [Unknown]) => return Err(not_unique(name, &given)),
             (Kind::Sum | Kind::Average, [Int2 | Int4 | Int8 | Numeric]) => (None, Numeric.into()),
             (Kind::Sum | Kind::Average, [Interval | Time]) => (Some(Interval), Interval.into()),
-            (Kind::Sum, [Float4]) | (Kind::Bits, [Int2 | Int4 | Int8]) => (None, given[0].into()),
+            (Kind::Sum, [Float4 | PgType::Money]) | (Kind::Bits, [Int2 | Int4 | Int8]) => (None, given[0].into()),
             (Kind::Spread, [Int2 | Int4 | Int8 | Numeric]) => (Some(Numeric), Numeric.into()),
             (Kind::Regression, [_, _]) if name == "regr_count" => (Some(Float8), Int8.into()),
             (Kind::Sum | Kind::Average | Kind::Spread, [_]) | (Kind::Regression, [_, _]) => {
@@ -103,8 +103,9 @@ impl AggregateFunction {
             (Kind::Min | Kind::Max, [PgType::Name]) | (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => {
                 (Some(Text), Text.into())
             }
+            (Kind::Min | Kind::Max, [PgType::Lsn]) => (None, given[0].into()),
             (Kind::Min | Kind::Max, [PgType::Cidr]) => (Some(PgType::Inet), PgType::Inet.into()),
-            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'U' | 'P' | 'R' | 'V') => {
+            (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'G' | 'U' | 'P' | 'R' | 'V') => {
                 (None, Type { domain: None, ..args[0].clone() })
             }
             (Kind::AnyValue, [_]) => (None, args[0].clone()),

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use super::registry::Registry;
 use super::{
-    arrays, bits, digest, enums, extract, format, json, json_build, json_parts, json_path, json_records, like, make,
-    math, moments, networks, ordered_set, ranges, regexp, series, strings, system, template, tsvectors, uuids,
+    arrays, bits, digest, enums, extract, format, geometry, json, json_build, json_parts, json_path, json_records, like, make,
+    math, moments, networks, ordered_set, ranges, regexp, series, specials, strings, system, template, tsvectors, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -33,7 +33,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     ];
     let of_json =
         [json::register, json_build::register, json_parts::register, json_path::register, json_records::register];
-    let others = [math::register, series::register, arrays::register, ordered_set::register, enums::register];
+    let others = [math::register, specials::register, geometry::register, series::register, arrays::register, ordered_set::register, enums::register];
     of_text.iter().chain(&of_json).chain(&others).for_each(|register| register(&mut registry));
     registry.add_catalog_functions();
     registry

@@ -9,7 +9,7 @@ use sql_types::datetime::{
     truncate, utc_to_local,
 };
 use sql_types::interval::{DAY, Unit};
-use sql_types::{Datum, Interval, Numeric, PgType, TimeZone};
+use sql_types::{Datum, Interval, Numeric, PgType, Special, TimeZone};
 
 use super::registry::{Body, Call, Registry, text};
 
@@ -53,7 +53,7 @@ impl Field {
 }
 
 pub(super) fn register(r: &mut Registry) {
-    for ty in [Date, Timestamp, TimestampTz, Time, PgType::Interval] {
+    for ty in [Date, Timestamp, TimestampTz, Time, PgType::TimeTz, PgType::Interval] {
         let extract: Body<Datum> = |call, a| extract(call, text(&a[0]), &a[1]);
         for (name, result, body) in [("extract", PgType::Numeric, extract), ("date_part", Float8, date_part)] {
             let overload = r.strict(name, &[Text, ty], result, body);
@@ -137,14 +137,10 @@ fn extract(call: &Call<'_>, name: &str, value: &Datum) -> Result<Datum, SqlError
         (Datum::Timestamp(at), _) => of_timestamp(field, *at),
         (Datum::TimestampTz(instant), _) => {
             let zone = &call.settings().timezone;
-            let east = i64::from(zone.offset_at_utc(*instant));
-            match field {
-                Field::Zone => Some(east.into()),
-                Field::ZoneHour => Some((east / 3600).into()),
-                Field::ZoneMinute => Some((east / 60 % 60).into()),
-                _ => of_timestamp(field, utc_to_local(*instant, zone)),
-            }
+            of_zone(field, zone.offset_at_utc(*instant)).or_else(|| of_timestamp(field, utc_to_local(*instant, zone)))
         }
+        _ if let Some(Special::TimeTz(time)) = value.as_special() => of_zone(field, time.east_seconds)
+            .or_else(|| of_time(field, if field == Field::Epoch { time.utc_micros() } else { time.micros })),
         _ => None,
     };
     number.map(Datum::Numeric).ok_or_else(|| unit_error(name, value, true))
@@ -157,6 +153,15 @@ fn of_infinity(field: Field, infinity: Numeric) -> Datum {
         Field::Epoch | Field::Julian | Field::IsoYear => Datum::Numeric(infinity),
         _ => Datum::Null,
     }
+}
+
+fn of_zone(field: Field, east_seconds: i32) -> Option<Numeric> {
+    Some(Numeric::from(i64::from(match field {
+        Field::Zone => east_seconds,
+        Field::ZoneHour => east_seconds / 3600,
+        Field::ZoneMinute => east_seconds / 60 % 60,
+        _ => return None,
+    })))
 }
 
 fn of_time(field: Field, micros: i64) -> Option<Numeric> {

@@ -1,30 +1,29 @@
 //! The SQL/JSON path language: `jsonb_path_query` and its kin, `@?` and `@@`.
 //!
 //! ```text
-//!   'lax $.a[*] ? (@ > $min)' ─ syntax ─▶ Path ─ evaluate ─▶ a sequence of items, or a truth of three values
+//!   'lax $.a[*] ? (@ > $min)' ─ parse ─▶ Path ─ evaluate ─▶ a sequence of items, or a truth of three values
 //! ```
 //!
-//! A path is given as text, since there is no type `jsonpath`. The methods `datetime()` and `keyvalue()` are refused.
+//! The methods `datetime()` and `keyvalue()` are refused.
 //!
 //! Source: PostgreSQL 15 manual, 9.16.2.
 
 mod evaluate;
-mod syntax;
 
-use PgType::{Bool, Jsonb, Text};
+use PgType::{Bool, JsonPath, Jsonb};
 use serde_json::Value;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType, json};
+use sql_types::{Datum, PgType, Special, json, json_path};
 
 use super::registry::{Arg, Registry, Ret, elements};
 use evaluate::{Evaluator, is_suppressible};
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("@?", &[Jsonb, Text], Bool, |_, a| exists(&Query::run(a, true)?));
-    r.strict("@@", &[Jsonb, Text], Bool, |_, a| matches(&Query::run(a, true)?));
+    r.strict("@?", &[Jsonb, JsonPath], Bool, |_, a| exists(&Query::run(a, true)?));
+    r.strict("@@", &[Jsonb, JsonPath], Bool, |_, a| matches(&Query::run(a, true)?));
     // The document, the path, the variables, and whether to be silent about errors.
     for count in 2..=4 {
-        let args = &[Jsonb, Text, Jsonb, Bool][..count];
+        let args = &[Jsonb, JsonPath, Jsonb, Bool][..count];
         r.strict("jsonb_path_exists", args, Bool, |_, a| exists(&Query::run(a, false)?));
         r.strict("jsonb_path_match", args, Bool, |_, a| matches(&Query::run(a, false)?));
         r.strict("jsonb_path_query_first", args, Jsonb, |_, a| {
@@ -53,7 +52,8 @@ struct Query {
 impl Query {
     fn run(a: &[Datum], is_operator: bool) -> Result<Query, SqlError> {
         let text = |place: usize| a.get(place).and_then(Datum::as_str);
-        let path = syntax::parse(text(1).unwrap_or_default())?;
+        let Some(Special::JsonPath(path)) = a[1].as_special() else { return Err(SqlError::internal("a path is expected")) };
+        let path = json_path::parse(path)?;
         let Value::Object(variables) = json::parse(text(2).unwrap_or("{}"))? else {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object"));
         };

@@ -4,7 +4,7 @@ use PgType::{Bool, Date, Text, Time, Timestamp, TimestampTz};
 use sql_error::SqlError;
 use sql_types::datetime::{civil, days_in_month, is_infinite, local_to_utc, split, utc_to_local};
 use sql_types::interval::DAY;
-use sql_types::{Datum, Interval, PgType, TimeZone, datetime};
+use sql_types::{CastContext, Datum, Interval, PgType, TimeZone, cast, datetime};
 
 use super::registry::{Call, Registry, text};
 
@@ -56,10 +56,12 @@ fn clocks(r: &mut Registry) {
         Ok(Datum::Date(split(local(call, call.settings().transaction_micros)).0 as i32))
     })
     .stable();
-    // There is no time with a zone yet.
-    for name in ["localtime", "current_time"] {
-        r.strict(name, &[], Time, |call, _| Ok(Datum::Time(split(local(call, call.settings().transaction_micros)).1)))
-            .stable();
+    for (name, ty) in [("localtime", Time), ("current_time", PgType::TimeTz)] {
+        r.strict(name, &[], ty, |call, _| {
+            let now = Datum::TimestampTz(call.settings().transaction_micros);
+            cast(now, TimestampTz, call.result, -1, CastContext::Explicit, call.settings())
+        })
+        .stable();
     }
     for ty in [Timestamp, TimestampTz] {
         r.strict("date_bin", &[PgType::Interval, ty, ty], ty, bin);

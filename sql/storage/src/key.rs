@@ -18,7 +18,7 @@
 use kv::encoding::{self, Decimal};
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
-use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, TsVector, UserKind, bits};
+use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, UserKind, bits};
 
 mod jsonb;
 mod range;
@@ -112,6 +112,7 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Uuid(value) => encoding::put_bytes(out, value),
         Datum::Network(value) => encoding::put_bytes(out, &value.to_key()),
         Datum::TsVector(value) => encoding::put_bytes(out, &value.to_key()),
+        Datum::Special(value) => encoding::put_bytes(out, &value.to_key()),
         Datum::Bits(value) => {
             encoding::put_bytes(out, &bits::to_octets(value));
             encoding::put_i64(out, value.len() as i64);
@@ -194,6 +195,7 @@ fn take_value(input: &mut &[u8], ty: PgType) -> Result<Datum, encoding::DecodeEr
             let (days, micros) = (encoding::take_i64(input)?, encoding::take_i64(input)?);
             Datum::Interval(Interval::new((days / 30) as i32, (days % 30) as i32, micros))
         }
+        ty if ty.is_special() => Special::from_key(&encoding::take_bytes(input)?, ty).ok_or_else(wrong)?.into(),
         ty if ty.is_string() => Datum::Text(encoding::take_str(input)?),
         ty if ty.is_oid() => Datum::Oid(encoding::take_i64(input)?.try_into().map_err(|_| wrong())?),
         ty if let Some(subtype) = ty.subtype() => range::take(input, ty, subtype)?,

@@ -35,6 +35,10 @@ const TYPES: [PgType; 30] = [
     PgType::Varbit,
     PgType::VarbitArray,
     PgType::TsVector,
+    PgType::TimeTz,
+    PgType::Money,
+    PgType::MacAddr,
+    PgType::Lsn,
 ];
 
 fn numeric() -> impl Strategy<Value = Numeric> {
@@ -77,6 +81,10 @@ fn datum(ty: PgType) -> BoxedStrategy<Datum> {
             .boxed(),
         PgType::Varbit => written("1?0{0,9}[01]{0,2}", ty),
         PgType::TsVector => written("([ab]{1,2}(:[12][AB]?(,3)?)? ){0,3}", ty),
+        PgType::TimeTz => written("[012][0-3]:[03]0[+-]0[0-2]", ty),
+        PgType::Money => written(r"-?[0-9]{1,3}\.[05]", ty),
+        PgType::MacAddr => written("[0f]{12}", ty),
+        PgType::Lsn => written("[01F]{1,8}/[01F]{1,8}", ty),
         PgType::Uuid => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         PgType::Json => Just(Datum::Json("{\"a\": 1}".into())).boxed(),
         PgType::Jsonb => Just(Datum::Jsonb("[1, 2]".into())).boxed(),

@@ -6,7 +6,7 @@
 //! | 1 | zigzag varint: integers, dates, times, OIDs |
 //! | 2 | 8 bytes, little-endian: float8 |
 //! | 3 | 4 bytes, little-endian: float4 |
-//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges, enums, composites; inet, cidr, bit strings and tsvector in their binary form |
+//! | 4 | varint length, bytes: text, bytea, numeric, interval, json, arrays, ranges, enums, composites; inet, cidr, bit strings, tsvector and the special types in their binary form |
 //! | 5, 6 | none: false, true |
 //! | 7 | 16 bytes: uuid |
 //!
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{
-    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Network, Numeric, PgType, Span, TsVector,
+    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Network, Numeric, PgType, Span, Special, TsVector,
     Type, UserKind, UserTypes, bits,
 };
 
@@ -324,6 +324,7 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
         Datum::Network(value) => bytes(out, &value.to_bytes()),
         Datum::Bits(value) => bytes(out, &bits::to_bytes(value)),
         Datum::TsVector(value) => bytes(out, &value.to_bytes()),
+        Datum::Special(value) => bytes(out, &value.to_bytes()),
         Datum::Numeric(value) => bytes(out, &numeric_bytes(value)),
         Datum::Interval(value) => {
             let mut inner = Vec::with_capacity(12);
@@ -475,6 +476,7 @@ fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
         PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty).map_err(|_| corrupt())?),
         PgType::Bit | PgType::Varbit => Datum::Bits(bits::from_bytes(bytes).map_err(|_| corrupt())?),
         PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes).map_err(|_| corrupt())?),
+        ty if ty.is_special() => Special::from_bytes(bytes, ty).map_err(|_| corrupt())?.into(),
         PgType::Json => Datum::Json(text()?),
         PgType::Jsonb => Datum::Jsonb(text()?),
         PgType::Interval => {

@@ -12,7 +12,7 @@ use super::input::{fixed, insufficient, invalid, take_word, utf8};
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, padding};
 use super::{
-    ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, TsVector, TypeSettings, UserKind, bits, json,
+    ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings, UserKind, bits, json,
     parse_text,
 };
 
@@ -56,6 +56,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
         PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty)?),
         PgType::Bit | PgType::Varbit => bits::fit(bits::from_bytes(bytes)?, ty, typmod, false)?,
         PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes)?),
+        ty if ty.is_special() => Special::receive(bytes, ty, typmod, settings)?.into(),
         PgType::Json => {
             let text = utf8(bytes)?;
             json::validate(text)?;
@@ -138,6 +139,7 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Network(value) => out.extend(value.to_bytes()),
         Datum::Bits(value) => out.extend(bits::to_bytes(value)),
         Datum::TsVector(value) => out.extend(value.to_bytes()),
+        Datum::Special(value) => out.extend(value.send()),
         Datum::Jsonb(value) => {
             out.push(1);
             out.extend_from_slice(value.as_bytes());

@@ -12,12 +12,14 @@
 //! | cidr → inet | implicit; back by assignment |
 //! | bit ↔ bit varying | implicit |
 //! | bit ↔ int4, int8 | explicit |
+//! | among figures, and to and from money, timetz and macaddr8 | see `special` |
 //!
 //! A literal of no type yet (`unknown`) becomes anything implicitly.
 //!
 //! Sources: `pg_cast` of PostgreSQL 15.
 
 mod record;
+mod special;
 
 use sql_error::SqlError;
 
@@ -28,7 +30,7 @@ use super::datetime::{
 use super::interval::Qualifier;
 use super::text::float::{parse_f32, parse_f64};
 use super::text::{char_byte, char_text, fit_string, truncate_name};
-use super::{Datum, Interval, Numeric, PgType, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text};
+use super::{Datum, Interval, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text};
 
 /// Where a cast is applied without being asked for; each level includes those before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +69,7 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         return cast_context(a, b).filter(|_| !to.is_vector());
     }
     match (from, to) {
+        _ if let Some(context) = special::context(from, to) => Some(context),
         (PgType::Name, PgType::Text) | (PgType::Text | PgType::Varchar | PgType::Bpchar, PgType::Name) => {
             Some(Implicit)
         }
@@ -147,6 +150,9 @@ fn convert(
     if to.is_string() {
         return to_string(datum, from, to, typmod, cut, settings).map(Datum::Text);
     }
+    if (from.is_special() || to.is_special()) && !from.is_string() {
+        return special::convert(&datum, to, typmod, settings);
+    }
     if number_rank(to).is_some() && !from.is_string() {
         return to_number(&datum, from, to, typmod);
     }
@@ -197,6 +203,8 @@ fn to_string(
         Datum::Bool(value) if to != PgType::Name => value.to_string(),
         // A cast writes the length of every prefix; the text format leaves out that of a single host.
         Datum::Network(network) if to != PgType::Name => network.in_full(),
+        // A cast keeps the declaration that the text format may leave out.
+        Datum::Special(value) if let Special::Xml(text) = &*value => text.clone(),
         Datum::Int4(code) if to == PgType::QChar => {
             char_text(i8::try_from(code).map_err(|_| SqlError::new("22003", "\"char\" out of range"))? as u8)
         }

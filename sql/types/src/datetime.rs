@@ -17,7 +17,7 @@ mod format;
 mod parse;
 
 pub use format::{format_date, format_time, format_timestamp};
-pub use parse::{parse_date, parse_time, parse_timestamp, parse_timestamptz};
+pub use parse::{parse_date, parse_time, parse_timestamp, parse_timestamptz, parse_zoned_time};
 
 const SECOND: u64 = 1_000_000;
 /// 4714-11-24 BC, the first day PostgreSQL knows.

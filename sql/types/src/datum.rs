@@ -8,7 +8,7 @@ pub use array::{ArrayValue, Dimension};
 pub use range::{Cut, RangeValue, Span};
 pub use record::RecordValue;
 
-use super::{Field, Network, Numeric, PgType, TsVector, UserKind};
+use super::{Field, Network, Numeric, PgType, Special, TsVector, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -57,7 +57,7 @@ pub enum Datum {
     Array(Box<ArrayValue>),
     /// A range or a multirange.
     Range(Box<RangeValue>),
-    /// oid, regclass, regtype, regproc, regnamespace, regrole, xid.
+    /// oid, regclass, regtype, regproc, regprocedure, regnamespace, regrole, xid.
     Oid(u32),
     /// A row.
     Record(Box<RecordValue>),
@@ -69,6 +69,8 @@ pub enum Datum {
     Bits(Vec<bool>),
     /// tsvector.
     TsVector(TsVector),
+    /// timetz, money, macaddr, macaddr8, pg_lsn, xml, jsonpath, and the geometric types.
+    Special(Box<Special>),
 }
 
 /// A value of an enum.
@@ -117,6 +119,7 @@ impl Datum {
             Datum::Json(text) | Datum::Jsonb(text) => text.len(),
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Bits(bits) => bits.len(),
+            Datum::Special(value) => value.bytes(),
             Datum::TsVector(vector) => vector.size_bytes() + vector.words().len() * 2 * size_of::<String>(),
             Datum::Record(record) => row_bytes(&record.values),
             Datum::Array(array) => row_bytes(&array.values),
@@ -161,6 +164,7 @@ impl Datum {
             Datum::Network(network) => network.ty(),
             Datum::Bits(_) => PgType::Varbit,
             Datum::TsVector(_) => PgType::TsVector,
+            Datum::Special(value) => value.ty(),
             Datum::Enum(value) => PgType::User(UserKind::Enum, value.type_oid),
         })
     }
@@ -182,6 +186,11 @@ impl Datum {
     /// 54000 when rows are nested too deeply.
     pub fn record(fields: std::sync::Arc<[Field]>, values: Vec<Datum>) -> Result<Datum, sql_error::SqlError> {
         RecordValue::check_depth(&values, 1).map(|()| Datum::Record(Box::new(RecordValue { fields, values })))
+    }
+
+    /// The value of one of the types that share [`Datum::Special`].
+    pub fn as_special(&self) -> Option<&Special> {
+        if let Datum::Special(value) = self { Some(value) } else { None }
     }
 
     /// The value of a boolean.

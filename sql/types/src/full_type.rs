@@ -73,7 +73,9 @@ impl Type {
 
     /// Whether its values have an equality and an order.
     pub fn is_comparable(&self) -> bool {
-        !matches!(self.base, PgType::Json | PgType::JsonArray | PgType::Void)
+        let scalar = self.base.element().unwrap_or(self.base);
+        !matches!(scalar, PgType::Json | PgType::Void | PgType::Xml | PgType::JsonPath)
+            && !scalar.is_geometric()
             && self.fields.iter().all(|fields| fields.iter().all(|field| field.ty.is_comparable()))
     }
 

@@ -142,6 +142,21 @@ pg_types! {
     Bit, BitArray: "bit", 1560, 1561, -1, 'V';
     Varbit, VarbitArray: "varbit", 1562, 1563, -1, 'V';
     TsVector, TsVectorArray: "tsvector", 3614, 3643, -1, 'U';
+    Regprocedure, RegprocedureArray: "regprocedure", 2202, 2207, 4, 'N';
+    TimeTz, TimeTzArray: "timetz", 1266, 1270, 12, 'D';
+    Money, MoneyArray: "money", 790, 791, 8, 'N';
+    MacAddr, MacAddrArray: "macaddr", 829, 1040, 6, 'U';
+    MacAddr8, MacAddr8Array: "macaddr8", 774, 775, 8, 'U';
+    Lsn, LsnArray: "pg_lsn", 3220, 3221, 8, 'U';
+    Xml, XmlArray: "xml", 142, 143, -1, 'U';
+    JsonPath, JsonPathArray: "jsonpath", 4072, 4073, -1, 'U';
+    Point, PointArray: "point", 600, 1017, 16, 'G';
+    Lseg, LsegArray: "lseg", 601, 1018, 32, 'G';
+    Path, PathArray: "path", 602, 1019, -1, 'G';
+    Box, BoxArray: "box", 603, 1020, 32, 'G';
+    Polygon, PolygonArray: "polygon", 604, 1027, -1, 'G';
+    Line, LineArray: "line", 628, 629, 24, 'G';
+    Circle, CircleArray: "circle", 718, 719, 24, 'G';
     Record, RecordArray: "record", 2249, 2287, -1, 'P';
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
@@ -169,10 +184,22 @@ impl PgType {
                 | PgType::Regclass
                 | PgType::Regtype
                 | PgType::Regproc
+                | PgType::Regprocedure
                 | PgType::Regnamespace
                 | PgType::Regrole
                 | PgType::Xid
         )
+    }
+
+    /// Whether values are `Datum::Special`.
+    pub const fn is_special(self) -> bool {
+        use PgType::{JsonPath, Lsn, MacAddr, MacAddr8, Money, TimeTz, Xml};
+        self.is_geometric() || matches!(self, TimeTz | Money | MacAddr | MacAddr8 | Lsn | Xml | JsonPath)
+    }
+
+    /// Whether values are figures in the plane.
+    pub const fn is_geometric(self) -> bool {
+        self.category() == 'G'
     }
 
     /// Text for `unknown`, which is what a literal is that has met nothing; any other type itself.

@@ -62,6 +62,14 @@ pub trait Names: Send + Sync {
     fn function_oid(&self, _name: &str) -> Option<u32> {
         None
     }
+    /// The OID of the function of a name that the types of its inputs follow, in parentheses.
+    fn signature_oid(&self, _signature: &str) -> Option<u32> {
+        None
+    }
+    /// The same of a function.
+    fn signature(&self, _oid: u32) -> Option<String> {
+        None
+    }
     /// The name of a function.
     fn function_name(&self, _oid: u32) -> Option<String> {
         None

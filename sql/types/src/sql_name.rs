@@ -36,6 +36,7 @@ pub fn from_sql_name(name: &str) -> Option<PgType> {
         "timestamp without time zone" => PgType::Timestamp,
         "timestamp with time zone" => PgType::TimestampTz,
         "time without time zone" => PgType::Time,
+        "time with time zone" => PgType::TimeTz,
         other => return PgType::from_typname(other),
     })
 }
@@ -72,7 +73,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
         DataType::BitVarying(None) => plain(PgType::Varbit),
         DataType::BitVarying(Some(length)) => Ok((PgType::Varbit, bits_modifier(*length, PgType::Varbit)?)),
         DataType::Date => plain(PgType::Date),
-        DataType::Time(precision, zone) if !has_zone(zone) => Ok((PgType::Time, seconds_modifier(precision)?)),
+        DataType::Time(precision, zone) => Ok((if has_zone(zone) { PgType::TimeTz } else { PgType::Time }, seconds_modifier(precision)?)),
         DataType::Timestamp(precision, zone) => {
             let ty = if has_zone(zone) { PgType::TimestampTz } else { PgType::Timestamp };
             Ok((ty, seconds_modifier(precision)?))
@@ -92,31 +93,8 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 23] = [
-    "aclitem",
-    "box",
-    "cid",
-    "circle",
-    "cstring",
-    "jsonpath",
-    "line",
-    "lseg",
-    "macaddr",
-    "macaddr8",
-    "money",
-    "path",
-    "pg_lsn",
-    "pg_snapshot",
-    "point",
-    "polygon",
-    "refcursor",
-    "regconfig",
-    "time with time zone",
-    "timetz",
-    "tid",
-    "tsquery",
-    "xml",
-];
+const ABSENT: [&str; 9] =
+    ["aclitem", "cid", "cstring", "pg_snapshot", "refcursor", "regconfig", "tid", "tsquery", "xid8"];
 
 fn unknown_type(name: &str) -> SqlError {
     let lower = name.to_lowercase();
@@ -156,7 +134,7 @@ fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlErr
         (PgType::Bit | PgType::Varbit, [length]) => bits_modifier(u64::try_from(*length).unwrap_or(0), ty)?,
         (PgType::Numeric, [precision]) => checked_numeric_modifier(*precision, 0)?,
         (PgType::Numeric, [precision, scale]) => checked_numeric_modifier(*precision, *scale)?,
-        (PgType::Timestamp | PgType::TimestampTz | PgType::Time, [digits]) => seconds_modifier(&Some(*digits as u64))?,
+        (PgType::Timestamp | PgType::TimestampTz | PgType::Time | PgType::TimeTz, [digits]) => seconds_modifier(&Some(*digits as u64))?,
         (PgType::Interval, [digits]) => interval_modifier("", Some(*digits as u64))?,
         _ => -1,
     };
@@ -253,6 +231,7 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Timestamp => format!("timestamp{modifier} without time zone"),
         PgType::TimestampTz => format!("timestamp{modifier} with time zone"),
         PgType::Time => format!("time{modifier} without time zone"),
+        PgType::TimeTz => format!("time{modifier} with time zone"),
         PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
         PgType::User(_, oid) => format!("{}{oid}", PLACEHOLDER),
         other => other.typname().into(),

@@ -1,4 +1,4 @@
-//! The settings that say how values are written as text: DateStyle, IntervalStyle, bytea_output and extra_float_digits.
+//! The settings that say how values are written as text: DateStyle, IntervalStyle, bytea_output, xmloption and extra_float_digits.
 //!
 //! Whatever is stored as text is in the default style, so that it means the same to every session.
 //!
@@ -15,6 +15,8 @@ pub struct TextStyle {
     pub intervals: IntervalStyle,
     /// bytea is written with escapes, not in hexadecimal.
     pub escapes_bytea: bool,
+    /// What is read as xml must be a document, not only content.
+    pub xml_is_document: bool,
     /// Floats are rounded to so many digits less than their type has, from 0 to 15; `None` for the shortest that read back the same.
     pub float_digits_less: Option<u8>,
 }

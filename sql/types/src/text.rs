@@ -11,7 +11,7 @@ use sql_error::SqlError;
 
 use super::input::invalid_syntax;
 use super::{
-    Datum, Network, Numeric, PgType, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval, json,
+    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval, json,
 };
 
 /// Reads a value in text format, applying the modifier (-1 for none).
@@ -41,6 +41,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Inet | PgType::Cidr => Network::parse(text, ty).map(Datum::Network),
         PgType::Bit | PgType::Varbit => bits::fit(bits::parse(text)?, ty, typmod, false),
         PgType::TsVector => text.parse().map(Datum::TsVector),
+        ty if ty.is_special() => Special::parse(text, ty, typmod, settings).map(Datum::from),
         PgType::Json => json::validate(text).map(|()| Datum::Json(text.to_owned())),
         PgType::Jsonb => json::canonical(text).map(Datum::Jsonb),
         PgType::Int2Vector | PgType::OidVector => array::parse_vector(text, ty, settings),
@@ -96,6 +97,7 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Network(value) => write!(out, "{value}"),
         Datum::Bits(bits) => bits.iter().try_for_each(|bit| out.write_char(if *bit { '1' } else { '0' })),
         Datum::TsVector(value) => write!(out, "{value}"),
+        Datum::Special(value) => out.write_str(&value.to_text(style)),
         Datum::Json(value) | Datum::Jsonb(value) => out.write_str(value),
         Datum::Array(value) => {
             array::format(value, user::without_domain(ty, datum), typmod, settings, out);
@@ -248,6 +250,9 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
         PgType::Regproc => names
             .and_then(|names| names.function_oid(unquoted()))
             .ok_or_else(|| SqlError::new("42883", format!("function \"{trimmed}\" does not exist"))),
+        PgType::Regprocedure => names
+            .and_then(|names| names.signature_oid(trimmed))
+            .ok_or_else(|| SqlError::new("42883", format!("function \"{trimmed}\" does not exist"))),
         _ => Err(invalid_syntax(ty.typname(), text)),
     }
 }
@@ -261,6 +266,7 @@ fn format_oid(oid: u32, ty: PgType, settings: &TypeSettings) -> String {
         PgType::Regnamespace => names.and_then(|names| names.schema_name(oid)),
         PgType::Regrole => names.and_then(|names| names.role_name(oid)),
         PgType::Regproc => names.and_then(|names| names.function_name(oid)),
+        PgType::Regprocedure => names.and_then(|names| names.signature(oid)),
         _ => None,
     };
     name.unwrap_or_else(|| oid.to_string())

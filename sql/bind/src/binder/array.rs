@@ -48,9 +48,11 @@ impl Binder<'_> {
                 self.call("#>", vec![value, path])
             });
         }
-        if let (PgType::Name, [AccessExpr::Subscript(Subscript::Index { index })]) = (value.ty.base, chain) {
+        if let [AccessExpr::Subscript(Subscript::Index { index })] = chain
+            && let ty @ (PgType::Name | PgType::Point | PgType::Lseg | PgType::Line | PgType::Box) = value.ty.base
+        {
             let index = self.subscript(index)?;
-            return self.call("name[]", vec![value, index]);
+            return self.call(if ty == PgType::Name { "name[]" } else { "figure[]" }, vec![value, index]);
         }
         let (Subscripts { is_slice, args }, typmod) = (self.subscripts(&value.ty, chain)?, value.ty.typmod);
         let mut part = self.call(if is_slice { "[:]" } else { "[]" }, [value].into_iter().chain(args).collect())?;

@@ -124,7 +124,7 @@ impl Binder<'_> {
                 self.call(name, args)
             }
             (
-                "current_timestamp" | "localtimestamp" | "localtime",
+                "current_timestamp" | "current_time" | "localtimestamp" | "localtime",
                 [Expr { op: Op::Const(Datum::Int4(digits)), .. }],
             ) => {
                 let now = self.call(name, Vec::new())?;
@@ -132,8 +132,8 @@ impl Binder<'_> {
                 self.cast(now, &ty, CastContext::Explicit)
             }
             (_, [only])
-                if !sql_functions::exists(name)
-                    && let Some(ty) = PgType::from_typname(name)
+                if let Some(ty) = PgType::from_typname(name)
+                    && (!sql_functions::exists(name) || (ty.is_special() && only.ty.base.is_string()))
                     && cast_context(only.ty.base, ty).is_some() =>
             {
                 self.coerce(args.remove(0), ty)

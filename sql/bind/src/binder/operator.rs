@@ -86,6 +86,10 @@ impl Binder<'_> {
     }
 
     fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+        // Figures have no order: what they have of these symbols are operators like any other.
+        if left.ty.base.is_geometric() || right.ty.base.is_geometric() {
+            return self.call(by.symbol(), vec![left, right]);
+        }
         let args = self.comparable(by.symbol(), left, right)?;
         self.test(Op::Compare(by), args.into())
     }
@@ -154,7 +158,7 @@ impl Binder<'_> {
         if list.len() > 1
             && !list.iter().any(|entry| self.uses_own_columns(entry))
             && let Ok(ty) = common_type(std::iter::once(&value).chain(&list).map(|entry| entry.ty.base))
-            && let Some(array) = ty.array().filter(|_| ty != PgType::Record)
+            && let Some(array) = ty.array().filter(|_| ty != PgType::Record && !ty.is_geometric())
         {
             let elements = list.into_iter().map(|entry| self.coerce(entry, ty)).collect::<Result<_>>()?;
             return self.in_array(value, self.make(Op::Array, elements, array)?);
@@ -296,7 +300,7 @@ fn arithmetic_types(op: BinaryOperator, left: PgType, right: PgType) -> Result<[
     Ok(match [left, right] {
         [Unknown, Unknown] if op == BinaryOperator::Power => [Float8; 2],
         [Unknown, Unknown] => return Err(not_unique(op.symbol(), &[left, right])),
-        [Date, Unknown] | [Unknown, Date] if op == BinaryOperator::Add => return Err(not_unique("+", &[left, right])),
+        [Date, Unknown] | [Unknown, Date] | [PgType::Time, PgType::Time] if op == BinaryOperator::Add => return Err(not_unique("+", &[left, right])),
         both @ ([Unknown, known] | [known, Unknown]) => {
             let alike = if op == BinaryOperator::Power && known != PgType::Numeric { Float8 } else { known };
             let choices = [alike, Interval, Float8].map(|guess| both.map(|ty| if ty == Unknown { guess } else { ty }));

@@ -10,7 +10,7 @@ use sql_context::SessionView;
 use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
 use sql_types::{Names, PgType};
 
-use super::rows::{function_id, function_name};
+use super::rows::{function_id, function_inputs, function_name, function_taking};
 use super::{SystemTable, layout};
 use crate::{
     Catalog, ColumnDescriptor, EnabledRoles, INFORMATION_SCHEMA_OID, IndexDescriptor, PG_CATALOG_OID, RelationRef,
@@ -242,6 +242,21 @@ impl Names for Context {
             [only] => Some(only.id),
             _ => function_id(name),
         }
+    }
+
+    fn signature_oid(&self, signature: &str) -> Option<u32> {
+        let (name, types) = signature.trim().strip_suffix(')')?.split_once('(')?;
+        let types = types.split(',').filter(|ty| !ty.trim().is_empty()).map(|ty| self.session.types.type_oid(ty.trim()));
+        let built_in = || function_taking(name.trim(), &types.collect::<Option<Vec<_>>>()?);
+        self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in)
+    }
+
+    fn signature(&self, oid: u32) -> Option<String> {
+        if let Some(routine) = self.catalog.routine(oid) {
+            return Some(self.routine_signature(routine));
+        }
+        let types = function_inputs(oid)?.into_iter().map(|oid| PgType::from_oid(oid).map(|ty| ty.to_string()));
+        Some(format!("{}({})", quote_identifier(function_name(oid)?), types.collect::<Option<Vec<_>>>()?.join(",")))
     }
 
     fn function_name(&self, oid: u32) -> Option<String> {

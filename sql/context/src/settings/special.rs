@@ -27,6 +27,7 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
                 _ => IntervalStyle::Postgres,
             }
         }
+        "xmloption" => settings.style.xml_is_document = value == "document",
         "bytea_output" => settings.style.escapes_bytea = value == "escape",
         "extra_float_digits" => {
             settings.style.float_digits_less =

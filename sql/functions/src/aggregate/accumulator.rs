@@ -8,6 +8,7 @@ use super::statistics::Statistics;
 use super::{AggregateFunction, Kind};
 use crate::json_build::{self, written};
 use crate::ranges::union_of;
+use crate::specials::add_money;
 use crate::strings::bounded;
 
 /// An aggregate at work.
@@ -60,6 +61,7 @@ impl Accumulator {
                 *value = Datum::array(function.args[0].base, std::mem::take(args))
             }
             (_, value @ Datum::Null) => *value = args.swap_remove(0),
+            (Kind::Sum, sum @ Datum::Special(_)) => *sum = add_money(sum, &args[0])?,
             (Kind::Sum | Kind::Average, sum) => *sum = arithmetic(BinaryOperator::Add, sum, &args[0])?,
             (Kind::Min, least) if compare(&args[0], least).is_le() => *least = args.swap_remove(0),
             (Kind::Max, most) if compare(&args[0], most).is_ge() => *most = args.swap_remove(0),

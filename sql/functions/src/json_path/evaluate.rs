@@ -9,9 +9,8 @@ use std::cmp::Ordering;
 use serde_json::{Map, Value};
 use sql_context::interrupt;
 use sql_error::{SqlError, code};
+use sql_types::json_path::{Expression, Predicate, Step, regexp_flags};
 use sql_types::{Datum, Numeric, PgType, TypeSettings, arithmetic, json, parse_text};
-
-use super::syntax::{Expression, Predicate, Step};
 
 /// A part of the document, or a scalar that was computed.
 type Item<'a> = Cow<'a, Value>;
@@ -20,7 +19,7 @@ type Truth = Option<bool>;
 
 /// Whether an error comes from the data, so that a predicate or a silent query passes over it.
 pub fn is_suppressible(error: &SqlError) -> bool {
-    error.code.starts_with("22")
+    error.code.starts_with("22") && error.code != code::INVALID_REGULAR_EXPRESSION
 }
 
 pub struct Evaluator<'a> {
@@ -209,6 +208,8 @@ impl<'a> Evaluator<'a> {
             (Step::Filter(condition), _) => {
                 out.extend((self.test(condition, Place { current: &item, ..place })? == Some(true)).then_some(item));
             }
+            (Step::DateTime(_), _) => return Err(SqlError::unsupported("the JSON path method datetime()")),
+            (Step::Method("keyvalue"), _) => return Err(SqlError::unsupported("the JSON path method keyvalue()")),
             (Step::Method(name), _) => out.push(method(name, &item)?),
         }
         Ok(())
@@ -258,7 +259,7 @@ impl<'a> Evaluator<'a> {
                 }))
             }
             Predicate::Like(text, pattern, flags) => {
-                let texts = self.operands(text, place)?;
+                let (texts, flags) = (self.operands(text, place)?, &regexp_flags(flags)?);
                 self.any(
                     texts.iter().map(|text| {
                         text.as_str().map(|text| crate::regexp::is_match(text, pattern, flags)).transpose()

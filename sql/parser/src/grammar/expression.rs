@@ -125,6 +125,11 @@ impl Grammar<'_, '_> {
             "-" => UnaryOperator::Minus,
             "~" => UnaryOperator::BitwiseNot,
             "@" => UnaryOperator::PGAbs,
+            "#" => UnaryOperator::Hash,
+            "@-@" => UnaryOperator::AtDashAt,
+            "@@" => UnaryOperator::DoubleAt,
+            "?-" => UnaryOperator::QuestionDash,
+            "?|" => UnaryOperator::QuestionPipe,
             "|/" => UnaryOperator::PGSquareRoot,
             "||/" => UnaryOperator::PGCubeRoot,
             _ => {

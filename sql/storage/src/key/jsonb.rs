@@ -58,7 +58,6 @@ fn put_part(out: &mut Vec<u8>, value: &Value) {
             out.push(OBJECT);
             encoding::put_i64(out, pairs.len() as i64);
             for (key, value) in pairs {
-                encoding::put_i64(out, key.len() as i64);
                 encoding::put_str(out, key);
                 put_part(out, value);
             }

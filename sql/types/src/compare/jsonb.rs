@@ -41,10 +41,10 @@ pub fn compare_values(left: &Value, right: &Value) -> Ordering {
             a.iter().zip(b).map(|(x, y)| compare_values(x, y)).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
         }),
         (Value::Object(a), Value::Object(b)) => a.len().cmp(&b.len()).then_with(|| {
-            let keys = |key: &String, other: &String| key.len().cmp(&other.len()).then_with(|| key.cmp(other));
+            // The pairs come in their stored order, the shorter keys first; but two keys compare as any strings do.
             a.iter()
                 .zip(b)
-                .map(|((k, x), (l, y))| keys(k, l).then_with(|| compare_values(x, y)))
+                .map(|((k, x), (l, y))| k.cmp(l).then_with(|| compare_values(x, y)))
                 .find(|order| order.is_ne())
                 .unwrap_or(Ordering::Equal)
         }),

@@ -4,6 +4,7 @@ use sql_error::SqlError;
 
 use super::fields::{Fields, Refusal, Special};
 use super::{MAX_DATE, MIN_DATE, local_to_utc, round_micros, round_timestamp, split, timestamp, today, utc_to_local};
+use crate::interval::DAY;
 use crate::{TimeZone, TypeSettings};
 
 fn refuse(refusal: Refusal, type_name: &str, text: &str) -> SqlError {
@@ -52,13 +53,31 @@ pub fn parse_date(text: &str, settings: &TypeSettings) -> Result<i32, SqlError> 
 
 /// Reads a time of day, rounded to the typmod's digits.
 pub fn parse_time(text: &str, typmod: i32, settings: &TypeSettings) -> Result<i64, SqlError> {
-    let fields = Fields::read(text, true, settings.style.order);
-    let time = fields.and_then(|fields| match (fields.days()?, fields.time()?, fields.special) {
-        (_, Some(micros), None) => Ok(micros),
-        (None, None, Some(Special::Now)) => Ok(split(utc_to_local(settings.transaction_micros, &settings.timezone)).1),
-        _ => Err(Refusal::Syntax),
-    });
-    time.map(|micros| round_micros(micros, typmod)).map_err(|refusal| refuse(refusal, "time", text))
+    let time = time_of_day(text, settings).map_err(|refusal| refuse(refusal, "time", text));
+    time.map(|(micros, _)| round_micros(micros, typmod))
+}
+
+/// The same, and the seconds by which its zone, or the session's, is ahead of UTC.
+pub fn parse_zoned_time(text: &str, typmod: i32, settings: &TypeSettings) -> Result<(i64, i32), SqlError> {
+    let time = time_of_day(text, settings).map_err(|refusal| refuse(refusal, "time with time zone", text));
+    time.map(|(micros, east_seconds)| (round_micros(micros, typmod), east_seconds))
+}
+
+fn time_of_day(text: &str, settings: &TypeSettings) -> Result<(i64, i32), Refusal> {
+    const HALF_YEAR: i64 = 182 * DAY;
+    let fields = Fields::read(text, true, settings.style.order)?;
+    let (days, zone, now) = (fields.days()?, fields.zone.unwrap_or(settings.timezone), settings.transaction_micros);
+    let micros = match (days, fields.time()?, fields.special) {
+        (_, Some(micros), None) => micros,
+        (None, None, Some(Special::Now)) => split(utc_to_local(now, &zone)).1,
+        _ => return Err(Refusal::Syntax),
+    };
+    // A zone that has summer time says nothing without a date.
+    if days.is_none() && fields.zone.is_some() && zone.offset_at_utc(now) != zone.offset_at_utc(now + HALF_YEAR) {
+        return Err(Refusal::Syntax);
+    }
+    let local = timestamp(days.unwrap_or_else(|| today(settings)), micros).map_err(|_| Refusal::Range)?;
+    Ok((micros, zone.offset_at_local(local)))
 }
 
 /// Reads a timestamp; a zone in the text is dropped, as PostgreSQL does.

@@ -7,7 +7,7 @@ use crate::{ArrayValue, Datum, Dimension, PgType, TypeSettings};
 
 /// Reads an array literal.
 pub fn parse(text: &str, element: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
-    let mut reader = Reader { text, rest: text, items: Vec::new() };
+    let mut reader = Reader { text, rest: text, delimiter: delimiter(element), items: Vec::new() };
     let declared = reader.dimensions()?;
     if !reader.take('{') {
         return Err(reader.malformed(match declared.is_empty() {
@@ -29,6 +29,11 @@ pub fn parse(text: &str, element: PgType, typmod: i32, settings: &TypeSettings) 
     Datum::shaped_array(element, reader.items.into_iter().map(value).collect::<Result<_, _>>()?, &dimensions)
 }
 
+/// What stands between elements. A box has commas outside its parentheses.
+fn delimiter(element: PgType) -> char {
+    if element == PgType::Box { ';' } else { ',' }
+}
+
 fn is_blank(character: char) -> bool {
     character.is_ascii_whitespace() || character == '\x0b'
 }
@@ -36,6 +41,7 @@ fn is_blank(character: char) -> bool {
 struct Reader<'a> {
     text: &'a str,
     rest: &'a str,
+    delimiter: char,
     /// The texts of the elements so far; none for NULL.
     items: Vec<Option<String>>,
 }
@@ -111,7 +117,7 @@ impl Reader<'_> {
             if self.take('}') {
                 return Ok(lengths);
             }
-            if !self.take(',') {
+            if !self.take(self.delimiter) {
                 return Err(self.unexpected());
             }
         }
@@ -134,8 +140,8 @@ impl Reader<'_> {
                     self.rest = characters.as_str();
                     break;
                 }
-                ',' | '}' if !is_quoted && kept > 0 => break,
-                ',' | '}' | '{' | '"' if !is_quoted => return Err(self.unexpected()),
+                end if !is_quoted && kept > 0 && (end == self.delimiter || end == '}') => break,
+                mark if !is_quoted && [self.delimiter, '}', '{', '"'].contains(&mark) => return Err(self.unexpected()),
                 other => {
                     item.push(other);
                     if is_quoted || !is_blank(other) {
@@ -159,7 +165,7 @@ pub fn format(array: &ArrayValue, ty: PgType, typmod: i32, settings: &TypeSettin
         }
         item.clear();
         format_text(value, element, typmod, settings, &mut item);
-        push_item(&item, out);
+        push_item(&item, delimiter(element), out);
     };
     if ty.is_vector() {
         for (place, value) in array.values.iter().enumerate() {
@@ -172,21 +178,21 @@ pub fn format(array: &ArrayValue, ty: PgType, typmod: i32, settings: &TypeSettin
         out.extend(array.shape().iter().map(Dimension::to_string));
         out.push('=');
     }
-    format_level(&array.values, array.shape(), &mut write, out);
+    format_level(&array.values, array.shape(), delimiter(element), &mut write, out);
 }
 
-fn format_level(values: &[Datum], shape: &[Dimension], write: &mut impl FnMut(&Datum, &mut String), out: &mut String) {
+fn format_level(values: &[Datum], shape: &[Dimension], delimiter: char, write: &mut impl FnMut(&Datum, &mut String), out: &mut String) {
     let stride = shape.first().map_or(1, |outermost| values.len() / outermost.length as usize);
     out.push('{');
     for (place, part) in values.chunks(stride).enumerate() {
-        out.extend((place > 0).then_some(','));
-        if shape.len() > 1 { format_level(part, &shape[1..], write, out) } else { write(&part[0], out) }
+        out.extend((place > 0).then_some(delimiter));
+        if shape.len() > 1 { format_level(part, &shape[1..], delimiter, write, out) } else { write(&part[0], out) }
     }
     out.push('}');
 }
 
-fn push_item(item: &str, out: &mut String) {
-    let special = |c: char| matches!(c, '{' | '}' | ',' | '"' | '\\') || is_blank(c);
+fn push_item(item: &str, delimiter: char, out: &mut String) {
+    let special = |c: char| matches!(c, '{' | '}' | '"' | '\\') || c == delimiter || is_blank(c);
     if !item.is_empty() && !item.eq_ignore_ascii_case("null") && !item.contains(special) {
         out.push_str(item);
         return;

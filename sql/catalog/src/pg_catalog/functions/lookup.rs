@@ -50,6 +50,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("to_regproc", PgType::Regproc, (1, 1), |context, arguments| {
         arguments[0].as_str().and_then(|name| context.function_oid(name)).map_or(Datum::Null, Datum::Oid)
     }),
+    strict("to_regprocedure", PgType::Regprocedure, (1, 1), |context, arguments| {
+        arguments[0].as_str().and_then(|name| context.signature_oid(name)).map_or(Datum::Null, Datum::Oid)
+    }),
+    strict("getdatabaseencoding", PgType::Name, (0, 0), |_, _| Datum::from("UTF8")),
     strict("pg_get_userbyid", PgType::Name, (1, 1), |context, arguments| {
         Datum::Text(context.catalog.role_name(oid_argument(arguments, 0).unwrap_or(0)))
     }),

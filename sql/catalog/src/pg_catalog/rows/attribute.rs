@@ -178,11 +178,13 @@ pub(super) fn declared_typmod(ty: &Type) -> i32 {
 /// How PostgreSQL would store a value: by value or not, aligned to what, and how if it is large.
 pub(super) fn physical(ty: PgType) -> (bool, char, char) {
     match (ty, ty.typlen()) {
+        (PgType::MacAddr | PgType::MacAddr8, _) => (false, 'i', 'p'),
+        (PgType::Path | PgType::Polygon, _) => (false, 'd', 'x'),
         (_, 1) => (true, 'c', 'p'),
         (_, 2) => (true, 's', 'p'),
         (_, 4) => (true, 'i', 'p'),
         (_, 8) => (true, 'd', 'p'),
-        (PgType::Interval, _) => (false, 'd', 'p'),
+        _ if matches!(ty, PgType::Interval | PgType::TimeTz) || ty.is_geometric() => (false, 'd', 'p'),
         (PgType::Name | PgType::Uuid, _) => (false, 'c', 'p'),
         (PgType::Int2Vector | PgType::OidVector, _) => (false, 'i', 'p'),
         (ty, _) if ty.element().unwrap_or(ty).is_row() => (false, 'd', 'x'),

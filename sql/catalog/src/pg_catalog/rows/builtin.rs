@@ -75,6 +75,24 @@ pub(in super::super) fn function_id(name: &str) -> Option<u32> {
     u32::try_from(first[0].as_i64()?).ok()
 }
 
+/// The OIDs of the types that the function with that OID takes.
+pub(in super::super) fn function_inputs(oid: u32) -> Option<Vec<u32>> {
+    ROWS.get("pg_proc")?.iter().find(|row| row[0].as_i64() == Some(i64::from(oid))).map(inputs)
+}
+
+/// The OID of the function of that name, possibly qualified, that takes these types.
+pub(in super::super) fn function_taking(name: &str, types: &[u32]) -> Option<u32> {
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
+    let found = ROWS.get("pg_proc")?.iter().find(|row| row[1].as_str() == Some(name) && inputs(row) == types)?;
+    u32::try_from(found[0].as_i64()?).ok()
+}
+
+fn inputs(function: &Row) -> Vec<u32> {
+    /// The place of `proargtypes`.
+    const ARGUMENT_TYPES: usize = 19;
+    function[ARGUMENT_TYPES].elements().iter().filter_map(|ty| u32::try_from(ty.as_i64()?).ok()).collect()
+}
+
 fn parse(table: &SystemTable, line: &str) -> Row {
     let settings = TypeSettings::default();
     let parse = |(text, ty)| match text {

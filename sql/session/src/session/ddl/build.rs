@@ -433,6 +433,10 @@ fn check_key_type(column: &ColumnDescriptor, context: &Context) -> Result<(), Sq
     if matches!(column.ty, PgType::Json | PgType::Jsonb) || is_pseudo_type(column.ty) {
         return Err(SqlError::unsupported(format!("an index on {}", column.ty.typname())));
     }
+    if !column.full_type().is_comparable() {
+        let message = format!("data type {} has no default operator class for access method \"btree\"", column.ty);
+        return Err(SqlError::new(code::UNDEFINED_OBJECT, message));
+    }
     check_indexable(&context.catalog, column)
 }
 

@@ -1,10 +1,16 @@
-//! A JSON path, read into a tree.
+//! A JSON path, read into a tree and written as PostgreSQL writes it.
+//!
+//! Source: PostgreSQL 15 manual, 8.14.7.
+#![allow(missing_docs, reason = "the parts of the tree are named as the language names them")]
+
+mod format;
 
 use std::cmp::Ordering;
 
 use serde_json::Value;
 use sql_error::{SqlError, code};
-use sql_types::{BinaryOperator, Numeric, json};
+
+use crate::{BinaryOperator, Numeric, json};
 
 /// How deep the tree may be, since it is walked on the stack.
 const DEPTH_MAX: usize = 64;
@@ -39,6 +45,8 @@ pub enum Step {
     Descendants(u32, u32),
     Filter(Predicate),
     Method(&'static str),
+    /// With its template.
+    DateTime(Option<String>),
 }
 
 /// What is true, false or unknown.
@@ -46,7 +54,7 @@ pub enum Predicate {
     /// It holds for these orders.
     Compare(&'static [Ordering], Expression, Expression),
     StartsWith(Expression, Expression),
-    /// With the pattern and the flags of `regexp_like`.
+    /// With the pattern and XQuery's flags.
     Like(Expression, String, String),
     Exists(Expression),
     IsUnknown(Box<Predicate>),
@@ -176,8 +184,8 @@ impl<'a> Parser<'a> {
             }
         } else if self.eat("like_regex") {
             let pattern = self.string()?;
-            let flags = regexp_flags(&if self.eat("flag") { self.string()? } else { String::new() })?;
-            crate::regexp::is_match("", &pattern, &flags)?;
+            let flags = if self.eat("flag") { self.string()? } else { String::new() };
+            regexp_flags(&flags)?;
             Predicate::Like(self.value(left)?, pattern, flags)
         } else {
             return Ok(left);
@@ -361,8 +369,9 @@ impl<'a> Parser<'a> {
         }
         let methods = ["type", "size", "double", "abs", "floor", "ceiling", "datetime", "keyvalue"];
         match methods.into_iter().find(|method| name.eq_ignore_ascii_case(method)).ok_or_else(|| self.unexpected())? {
-            method @ ("datetime" | "keyvalue") => {
-                Err(SqlError::unsupported(format!("the JSON path method {method}()")))
+            "datetime" => {
+                let template = self.rest.trim_ascii_start().starts_with('"').then(|| self.string()).transpose()?;
+                self.expect(")").map(|()| Step::DateTime(template))
             }
             method => self.expect(")").map(|()| Step::Method(method)),
         }
@@ -379,7 +388,10 @@ impl<'a> Parser<'a> {
 }
 
 /// XQuery's flags of a regular expression as PostgreSQL's own.
-fn regexp_flags(flags: &str) -> Result<String, SqlError> {
+///
+/// # Errors
+/// 42601 for one that is unknown.
+pub fn regexp_flags(flags: &str) -> Result<String, SqlError> {
     if flags.contains(|flag| !"ismxq".contains(flag)) {
         return Err(SqlError::new(code::SYNTAX_ERROR, "invalid input syntax for type jsonpath"));
     }

@@ -1,0 +1,90 @@
+//! Whether a text is well-formed XML. xmlparser, which needs no stack for nesting, cuts it into tokens; what holds between these is
+//! checked here.
+//!
+//! Source: XML 1.0, section 2.1 and the well-formedness constraints; PostgreSQL 15 manual, 8.13.
+
+use std::collections::BTreeSet;
+
+use sql_error::SqlError;
+use xmlparser::{ElementEnd, Token, Tokenizer};
+
+const ENTITIES: [&str; 5] = ["amp", "lt", "gt", "apos", "quot"];
+
+/// Accepts a document, which has one root; or else content, which may be a document or any mix of text and elements.
+///
+/// # Errors
+/// 2200M for what is no document, 2200N for what is no content.
+pub fn check(text: &str, is_document: bool) -> Result<(), SqlError> {
+    let as_document = || check_tokens(Tokenizer::from(text), true);
+    let (checked, code, what) = if is_document {
+        (as_document(), "2200M", "document")
+    } else {
+        let start = declaration(text).map_or(0, |(length, ..)| length);
+        let as_content = check_tokens(Tokenizer::from_fragment(text, start..text.len()), false);
+        (as_content.or_else(|reason| as_document().map_err(|_| reason)), "2200N", "content")
+    };
+    checked.map_err(|reason| SqlError::new(code, format!("invalid XML {what}")).detail(reason))
+}
+
+/// The text format: the declaration says only what is not the default.
+pub(super) fn shown(text: &str) -> String {
+    match declaration(text) {
+        None => text.to_owned(),
+        Some((length, "1.0", None)) => text[length..].strip_prefix('\n').unwrap_or(&text[length..]).to_owned(),
+        Some((length, version, standalone)) => {
+            let standalone = standalone.map_or("", |is| if is { " standalone=\"yes\"" } else { " standalone=\"no\"" });
+            format!("<?xml version=\"{version}\"{standalone}?>{}", &text[length..])
+        }
+    }
+}
+
+/// The bytes, the version and the `standalone` of the declaration that a text begins with.
+fn declaration(text: &str) -> Option<(usize, &str, Option<bool>)> {
+    match Tokenizer::from(text).next()?.ok()? {
+        Token::Declaration { version, standalone, span, .. } => Some((span.end(), version.as_str(), standalone)),
+        _ => None,
+    }
+}
+
+fn check_tokens(tokens: Tokenizer<'_>, is_document: bool) -> Result<(), String> {
+    let (mut open, mut attributes, mut has_element, mut has_dtd) = (Vec::new(), BTreeSet::new(), false, false);
+    for token in tokens {
+        match token.map_err(|error| error.to_string())? {
+            Token::DtdStart { .. } | Token::EmptyDtd { .. } => has_dtd = true,
+            Token::ElementStart { prefix, local, .. } => {
+                open.push((prefix.as_str(), local.as_str()));
+                (attributes, has_element) = (BTreeSet::new(), true);
+            }
+            Token::Attribute { prefix, local, value, .. } => {
+                if !attributes.insert((prefix.as_str(), local.as_str())) {
+                    return Err(format!("the attribute {local} is given twice"));
+                }
+                check_references(&value, has_dtd)?;
+            }
+            Token::ElementEnd { end: ElementEnd::Empty, .. } => drop(open.pop()),
+            Token::ElementEnd { end: ElementEnd::Close(prefix, local), .. } if open.pop() != Some((prefix.as_str(), local.as_str())) => {
+                return Err(format!("the element {local} ends where it is not the last that has begun"));
+            }
+            Token::Text { text } => check_references(&text, has_dtd)?,
+            _ => {}
+        }
+    }
+    match open.pop() {
+        Some((_, local)) => Err(format!("the element {local} does not end")),
+        None if is_document && !has_element => Err("there is no element".to_owned()),
+        None => Ok(()),
+    }
+}
+
+/// Each `&` begins a character's number, or the name of an entity that is predefined or that a DTD may have declared.
+fn check_references(text: &str, has_dtd: bool) -> Result<(), String> {
+    let is_known = |name: &str| match name.strip_prefix('#') {
+        Some(number) => {
+            let code = number.strip_prefix('x').map_or(number.parse().ok(), |hex| u32::from_str_radix(hex, 16).ok());
+            code.and_then(char::from_u32).is_some_and(|c| c >= ' ' || matches!(c, '\t' | '\n' | '\r'))
+        }
+        None => ENTITIES.contains(&name) || (has_dtd && !name.is_empty() && !name.contains(char::is_whitespace)),
+    };
+    let are_known = text.split('&').skip(1).all(|rest| rest.split_once(';').is_some_and(|(name, _)| is_known(name)));
+    if are_known { Ok(()) } else { Err("an ampersand begins no known reference".to_owned()) }
+}
