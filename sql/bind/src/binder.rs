@@ -20,11 +20,13 @@ mod operator;
 mod order;
 mod params;
 mod query;
+mod references;
 mod rights;
 mod routine;
 mod scope;
 mod select;
 mod subquery;
+mod traversal;
 mod type_name;
 mod variable;
 mod view;
@@ -35,6 +37,7 @@ mod written;
 pub use call::is_built_in;
 pub use names::{check_collation, find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
+pub use references::{Examined, Reference};
 pub use routine::ProcedureCall;
 pub use scope::{Clause, ColumnInfo};
 pub use type_name::{find_type, find_type_named};
@@ -42,6 +45,7 @@ pub use variable::{VariableName, Variables};
 pub use with::Steps;
 pub use written::{Written, WrittenRow};
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use sql_error::SqlError;
@@ -86,6 +90,8 @@ pub struct Binder<'a> {
     /// How many levels the views that were read may add to the statement's own.
     pub view_levels: usize,
     views: view::Views<'a>,
+    /// What a view's query names, while that is examined.
+    references: Option<RefCell<references::References>>,
     rights: rights::Rights,
     variables: variable::Known<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
@@ -120,6 +126,7 @@ impl<'a> Binder<'a> {
             variables: variable::Known::None,
             view_levels: 0,
             views: Default::default(),
+            references: None,
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,
@@ -141,6 +148,12 @@ impl<'a> Binder<'a> {
             Some(position) if error.position.is_none() => error.position(position),
             _ => error,
         }
+    }
+
+    /// The bytes of the text before a place in it, or before its end.
+    fn offset_of(&self, location: Location) -> Option<usize> {
+        let mut offsets = self.text.char_indices().map(|(at, _)| at).chain([self.text.len()]);
+        offsets.nth(sql_parser::position_of(self.text, location)? as usize - 1)
     }
 
     fn next_subplan(&mut self) -> usize {

@@ -274,6 +274,12 @@ pub struct IndexDescriptor {
     pub name: String,
     /// The columns it is sorted by.
     pub columns: Vec<IndexColumn>,
+    /// INCLUDE: the IDs of further columns. Its entries do not hold them, since each leads to its row before anything is read of that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included: Vec<u32>,
+    /// It was declared USING hash. It is sorted like any other.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_hash: bool,
     /// Whether no two rows may have the same (non-NULL) values.
     pub unique: bool,
     /// Whether NULL is a value like any other there.
@@ -388,6 +394,11 @@ impl IndexDescriptor {
     /// The IDs of its columns, and of its predicate.
     pub fn column_ids(&self) -> impl Iterator<Item = u32> {
         self.columns.iter().map(|part| part.column_id).chain(self.predicate)
+    }
+
+    /// Whether it cannot do without the column of this ID.
+    pub fn needs_column(&self, id: u32) -> bool {
+        self.column_ids().any(|own| own == id) || self.included.contains(&id)
     }
 
     /// What follows its columns where it is defined, with a space before it; nothing unless it is hash-sharded.

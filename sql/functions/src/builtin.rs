@@ -4,8 +4,9 @@ use std::sync::LazyLock;
 
 use super::registry::Registry;
 use super::{
-    arrays, bits, digest, enums, extract, format, geometry, json, json_build, json_parts, json_path, json_records, like, make,
-    math, moments, networks, ordered_set, ranges, regexp, series, specials, strings, system, template, tsvectors, uuids,
+    arrays, bits, digest, enums, extract, format, geometry, json, json_build, json_parts, json_path, json_records,
+    like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series, specials, strings, system,
+    template, tsvectors, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -30,10 +31,19 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         digest::register,
         bits::register,
         tsvectors::register,
+        notations::register,
     ];
     let of_json =
         [json::register, json_build::register, json_parts::register, json_path::register, json_records::register];
-    let others = [math::register, specials::register, geometry::register, series::register, arrays::register, ordered_set::register, enums::register];
+    let others = [
+        math::register,
+        specials::register,
+        geometry::register,
+        series::register,
+        arrays::register,
+        ordered_set::register,
+        enums::register,
+    ];
     of_text.iter().chain(&of_json).chain(&others).for_each(|register| register(&mut registry));
     registry.add_catalog_functions();
     registry

@@ -76,7 +76,9 @@ fn constructors(r: &mut Registry) {
         (one, other) => give(Figure::Line(one.line(one.slope(other)))),
     });
     for (name, ty) in [("box", POINT), ("bound_box", Box)] {
-        r.strict(name, &[ty; 2], Box, |_, a| give(Figure::box_around(&[figure(&a[0])?.points(), figure(&a[1])?.points()].concat())));
+        r.strict(name, &[ty; 2], Box, |_, a| {
+            give(Figure::box_around(&[figure(&a[0])?.points(), figure(&a[1])?.points()].concat()))
+        });
     }
     r.strict("circle", &[POINT, Float8], Circle, |_, a| match float(&a[1]) {
         ..0.0 => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "the radius of a circle cannot be negative")),
@@ -158,7 +160,9 @@ fn transformations(r: &mut Registry) {
         });
     }
     r.strict("+", &[Path; 2], Path, |_, a| match (figure(&a[0])?, figure(&a[1])?) {
-        (Figure::Path(first, false), Figure::Path(second, false)) => give(Figure::Path([&first[..], second].concat(), false)),
+        (Figure::Path(first, false), Figure::Path(second, false)) => {
+            give(Figure::Path([&first[..], second].concat(), false))
+        }
         _ => Ok(Datum::Null),
     });
 }
@@ -223,7 +227,9 @@ fn positions(r: &mut Registry) {
 
 fn meetings(r: &mut Registry) {
     let alike = |types: &[PgType]| types.iter().map(|ty| [*ty; 2]).collect::<Vec<_>>();
-    for [outer, inner] in [Box, Path, Polygon, Circle].map(|ty| [ty, POINT]).into_iter().chain(alike(&[Box, Polygon, Circle])) {
+    for [outer, inner] in
+        [Box, Path, Polygon, Circle].map(|ty| [ty, POINT]).into_iter().chain(alike(&[Box, Polygon, Circle]))
+    {
         r.strict("@>", &[outer, inner], Bool, |_, a| Ok(Datum::Bool(contains(figure(&a[0])?, figure(&a[1])?)?)));
     }
     let within = [[Lseg, Box], [Lseg, Line], [Box, Box], [Polygon, Polygon], [Circle, Circle]];
@@ -238,7 +244,9 @@ fn meetings(r: &mut Registry) {
     }
     let unlike = ALL[1..].iter().map(|ty| [POINT, *ty]).chain([[Lseg, Box], [Lseg, Line], [Polygon, Circle]]);
     for pair in unlike.flat_map(|[one, other]| [[one, other], [other, one]]).chain(alike(&ALL)) {
-        r.strict("<->", &pair, Float8, |_, a| Ok(distance(figure(&a[0])?, figure(&a[1])?)?.map_or(Datum::Null, Datum::Float8)));
+        r.strict("<->", &pair, Float8, |_, a| {
+            Ok(distance(figure(&a[0])?, figure(&a[1])?)?.map_or(Datum::Null, Datum::Float8))
+        });
     }
     for (ty, result) in [(Lseg, POINT), (Line, POINT), (Box, Box)] {
         r.strict("#", &[ty; 2], result, |_, a| crossing(figure(&a[0])?, figure(&a[1])?).map_or(Ok(Datum::Null), give));
@@ -267,8 +275,12 @@ fn directions(r: &mut Registry) {
             r.strict(vertical, args, Bool, |_, a| Ok(Datum::Bool(slope_of(a)? == f64::INFINITY)));
         }
     }
-    for (ty, (parallel, perpendicular)) in [Lseg, Line].into_iter().flat_map(|ty| [(ty, ("?||", "?-|")), (ty, ("isparallel", "isperp"))]) {
+    for (ty, (parallel, perpendicular)) in
+        [Lseg, Line].into_iter().flat_map(|ty| [(ty, ("?||", "?-|")), (ty, ("isparallel", "isperp"))])
+    {
         r.strict(parallel, &[ty; 2], Bool, |_, a| test(a, |one, other| is_near(slope(one), slope(other))));
-        r.strict(perpendicular, &[ty; 2], Bool, |_, a| test(a, |one, other| is_near(slope(one), relations::across(slope(other)))));
+        r.strict(perpendicular, &[ty; 2], Bool, |_, a| {
+            test(a, |one, other| is_near(slope(one), relations::across(slope(other))))
+        });
     }
 }

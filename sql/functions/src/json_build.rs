@@ -6,9 +6,13 @@ use sql_error::SqlError;
 use sql_types::{ArrayValue, Datum, PgType, TypeSettings, json};
 
 use super::json::{give, padded, to_json};
-use super::registry::{Arg, Registry, Ret};
+use super::registry::{Arg, Call, Registry, Ret};
 
 pub(super) fn register(r: &mut Registry) {
+    for (name, ty) in [("json_object", Json), ("jsonb_object", Jsonb)] {
+        r.strict(name, &[PgType::TextArray], ty, of_texts);
+        r.strict(name, &[PgType::TextArray; 2], ty, of_texts);
+    }
     r.polymorphic("to_jsonb", &[Arg::Any], Ret::Is(Jsonb), |call, a| {
         give(&to_json(&a[0], call.types[0], call.settings())?)
     })
@@ -65,6 +69,32 @@ pub(super) fn register(r: &mut Registry) {
     .variadic()
     .called_on_null()
     .stable();
+}
+
+/// An object of one array of keys and values in turn, or of an array of each.
+fn of_texts(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let lengths = |array: &Datum| match array {
+        Datum::Array(array) => array.dimensions().iter().map(|dimension| dimension.length).collect(),
+        _ => Vec::new(),
+    };
+    let shapes: Vec<Vec<i32>> = a.iter().map(lengths).collect();
+    let pairs: Vec<(&Datum, &Datum)> = match &shapes[..] {
+        [keys, values] if keys == values && keys.len() <= 1 => a[0].elements().iter().zip(a[1].elements()).collect(),
+        [only] if matches!(only[..], [] | [_] | [_, 2]) && a[0].elements().len().is_multiple_of(2) => {
+            a[0].elements().chunks(2).map(|pair| (&pair[0], &pair[1])).collect()
+        }
+        _ => return Err(SqlError::new("2202E", "the arrays do not give one value for each key")),
+    };
+    let mut members = Vec::new();
+    for (key, value) in pairs {
+        if key.is_null() {
+            return Err(SqlError::new("22004", "null value not allowed for object key"));
+        }
+        let [key, value] = [key, value].map(|text| written(text, PgType::Text, call.settings()));
+        members.push(format!("{} : {}", key?, value?));
+    }
+    let object = format!("{{{}}}", members.join(", "));
+    if call.result == Json { Ok(Datum::Json(object)) } else { json::canonical(&object).map(Datum::Jsonb) }
 }
 
 /// The places of the keys among the arguments.

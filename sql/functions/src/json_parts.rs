@@ -14,6 +14,7 @@ const JSONB_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Jsonb)];
 const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
 
 pub(super) fn register(r: &mut Registry) {
+    r.strict("json_strip_nulls", &[Json], Json, |_, a| Ok(Datum::Json(without_nulls(document(a)))));
     for (ty, by_path) in [
         (Json, ["json_extract_path", "json_extract_path_text"]),
         (Jsonb, ["jsonb_extract_path", "jsonb_extract_path_text"]),
@@ -104,6 +105,16 @@ pub(super) fn parts(value: &str) -> impl Iterator<Item = &str> {
 fn members(value: &str) -> impl Iterator<Item = (&str, &str)> {
     let mut parts = parts(if value.starts_with('{') { value } else { "" });
     std::iter::from_fn(move || parts.next().zip(parts.next()))
+}
+
+/// A value without blanks, and without the members of its objects that are null.
+fn without_nulls(value: &str) -> String {
+    let member = |(key, value)| (value != "null").then(|| format!("{key}:{}", without_nulls(value)));
+    match kind_of(value) {
+        "object" => format!("{{{}}}", members(value).filter_map(member).collect::<Vec<_>>().join(",")),
+        "array" => format!("[{}]", parts(value).map(without_nulls).collect::<Vec<_>>().join(",")),
+        _ => value.to_owned(),
+    }
 }
 
 /// The members of the first argument, which must be an object.

@@ -52,7 +52,9 @@ struct Query {
 impl Query {
     fn run(a: &[Datum], is_operator: bool) -> Result<Query, SqlError> {
         let text = |place: usize| a.get(place).and_then(Datum::as_str);
-        let Some(Special::JsonPath(path)) = a[1].as_special() else { return Err(SqlError::internal("a path is expected")) };
+        let Some(Special::JsonPath(path)) = a[1].as_special() else {
+            return Err(SqlError::internal("a path is expected"));
+        };
         let path = json_path::parse(path)?;
         let Value::Object(variables) = json::parse(text(2).unwrap_or("{}"))? else {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object"));

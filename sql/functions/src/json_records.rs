@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use PgType::{Json, Jsonb};
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Dimension, Field, PgType, Type, TypeSettings, UserKind, parse_text};
+use sql_types::{Datum, Dimension, Field, PgType, Type, TypeSettings, parse_text};
 
 use super::json_parts::{kind_of, member, parts, rows, unquoted, wrong_kind};
 use super::registry::{Arg, Call, Registry, Ret, elements};
@@ -21,14 +21,14 @@ pub(super) fn register(r: &mut Registry) {
         (Jsonb, "jsonb_populate_record", "jsonb_populate_recordset"),
     ] {
         r.polymorphic(one, &[Arg::Any, Arg::Is(ty)], Ret::Same(0), |call, a| {
-            let fields = result_fields(call, &a[0])?;
+            let fields = result_fields(call, &a[0], call.result != PgType::Record)?;
             let Some(object) = a[1].as_str() else { return Ok(a[0].clone()) };
             record(object.trim_ascii(), &fields, &a[0], call.settings())
         })
         .called_on_null()
         .stable();
         r.set(many, &[Arg::Any, Arg::Is(ty)], Ret::Same(0), |call, a| {
-            let fields = result_fields(call, &a[0])?;
+            let fields = result_fields(call, &a[0], false)?;
             match a[1].as_str().map(str::trim_ascii) {
                 None => Ok(elements(Datum::Null)),
                 Some(array) if kind_of(array) == "array" => {
@@ -42,11 +42,25 @@ pub(super) fn register(r: &mut Registry) {
     }
 }
 
-fn result_fields(call: &Call<'_>, base: &Datum) -> Result<Arc<[Field]>> {
+/// Only the binder can check the constraints of domains. It does for one row of a composite type: then that `is_checked`.
+fn result_fields(call: &Call<'_>, base: &Datum, is_checked: bool) -> Result<Arc<[Field]>> {
     if !call.types[0].is_row() {
         return Err(SqlError::new(code::DATATYPE_MISMATCH, "the first argument must be of a row type"));
     }
-    fields(call.result, base, call.settings())
+    let fields = fields(call.result, base, call.settings())?;
+    if !is_checked && has_domain(&fields, call.settings()) {
+        return Err(SqlError::unsupported(
+            "a domain in a set of rows, or in a row of no named type, that is made of JSON",
+        ));
+    }
+    Ok(fields)
+}
+
+fn has_domain(fields: &[Field], settings: &TypeSettings) -> bool {
+    fields.iter().any(|Field { ty, .. }| {
+        let inner = settings.user_types.fields(ty.base.element().unwrap_or(ty.base)).or(ty.fields.as_ref());
+        ty.domain.is_some() || inner.is_some_and(|inner| has_domain(inner, settings))
+    })
 }
 
 /// Those of a composite type, or else those of the given row.
@@ -64,10 +78,6 @@ fn record(object: &str, fields: &Arc<[Field]>, base: &Datum, settings: &TypeSett
     }
     let given = if let Datum::Record(row) = base { &row.values[..] } else { &[] };
     let values = fields.iter().enumerate().map(|(place, field)| {
-        // Only the binder can check the constraints of a domain.
-        if let PgType::User(UserKind::Domain, _) | PgType::UserArray(UserKind::Domain, _) = field.ty.declared() {
-            return Err(SqlError::unsupported("a domain in a row that is made of JSON"));
-        }
         let base = given.get(place).unwrap_or(&Datum::Null);
         member(object, &field.name)?.map_or_else(|| Ok(base.clone()), |part| value(part, &field.ty, base, settings))
     });

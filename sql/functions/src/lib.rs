@@ -31,6 +31,7 @@ mod make;
 mod math;
 mod moments;
 mod networks;
+mod notations;
 mod ordered_set;
 mod ranges;
 mod regexp;
@@ -47,7 +48,7 @@ mod uuids;
 pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
 pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows, Volatility};
-pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, resolve};
+pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, resolve, resolve_variadic};
 
 #[cfg(test)]
 mod tests;

@@ -241,6 +241,8 @@ pub struct Resolved {
     pub(super) overload: &'static Overload,
     pub(super) types: Vec<PgType>,
     pub(super) typmods: Vec<i32>,
+    /// The last argument is an array, whose elements are the arguments that repeat.
+    pub(super) spreads: bool,
     /// The type of its value.
     pub result: Type,
 }
@@ -278,12 +280,28 @@ impl Resolved {
 
     /// Its value for arguments of [`Resolved::argument_types`].
     pub fn call(&self, context: FunctionContext<'_>, arguments: &[Datum]) -> Result<Datum, SqlError> {
+        if self.spreads {
+            return self.call_spread(context, arguments);
+        }
         match (self.begin(context, arguments)?, self.overload.implementation) {
             (None, _) => Ok(Datum::Null),
             (Some(call), Implementation::Value(body)) => body(&call, arguments),
             (_, Implementation::Catalog(function)) => function.call(&context.to_owned(), arguments),
             (_, Implementation::Rows(_)) => Err(SqlError::internal("a set is taken for a value")),
         }
+    }
+
+    #[cold]
+    fn call_spread(&self, context: FunctionContext<'_>, arguments: &[Datum]) -> Result<Datum, SqlError> {
+        let last = arguments.len() - 1;
+        if arguments[last].is_null() && self.name != "format" {
+            return Ok(Datum::Null);
+        }
+        let all = [&arguments[..last], arguments[last].elements()].concat();
+        let (mut types, mut typmods) = (self.types[..last].to_vec(), self.typmods[..last].to_vec());
+        types.resize(all.len(), self.types[last].element().unwrap_or(PgType::Text));
+        typmods.resize(all.len(), self.typmods[last]);
+        Resolved { types, typmods, spreads: false, result: self.result.clone(), ..*self }.call(context, &all)
     }
 
     /// Calls a function that returns a set.
@@ -306,7 +324,7 @@ impl Resolved {
 
 impl PartialEq for Resolved {
     fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.overload, other.overload)
+        std::ptr::eq(self.overload, other.overload) && self.spreads == other.spreads
     }
 }
 

@@ -63,7 +63,27 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::BoundOf(place) => types[place].subtype().unwrap_or(PgType::Text).into(),
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
-    Ok(Resolved { name, overload, types, typmods, result })
+    Ok(Resolved { name, overload, types, typmods, spreads: false, result })
+}
+
+/// The same where the last argument stands behind VARIADIC.
+///
+/// # Errors
+/// As [`resolve`]; 42804 unless that is an array.
+pub fn resolve_variadic(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
+    let (last, given) = (args.len() - 1, args.iter().map(|ty| ty.base).collect::<Vec<_>>());
+    let element = given[last].element().or((given[last] == PgType::Unknown).then_some(PgType::Text));
+    let element =
+        element.ok_or_else(|| SqlError::new(code::DATATYPE_MISMATCH, "VARIADIC argument must be an array"))?;
+    // Twice, so that only what repeats fits.
+    let element = Type { base: element, ..args[last].clone() };
+    let mut found = resolve(name, &[&args[..last], &[element.clone(), element]].concat())?;
+    if !found.overload.is_variadic || found.returns_set() {
+        return Err(no_function(name, &given));
+    }
+    found.types.pop();
+    found.types[last] = Type::from(found.types[last]).array()?.base;
+    Ok(Resolved { spreads: true, ..found })
 }
 
 /// Chooses among routines that take these types, and the built-in functions of the name if `with_built_in`. Answers the place of the

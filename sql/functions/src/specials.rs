@@ -2,7 +2,9 @@
 //!
 //! Source: PostgreSQL 15 manual, 8.2, 8.20, 9.9, 9.12 and 9.15.3.
 
-use PgType::{Bool, Date, Float4, Float8, Int2, Int4, Int8, Interval, Lsn, MacAddr, MacAddr8, Money, Text, TimestampTz};
+use PgType::{
+    Bool, Date, Float4, Float8, Int2, Int4, Int8, Interval, Lsn, MacAddr, MacAddr8, Money, Text, TimestampTz,
+};
 use sql_error::{SqlError, code};
 use sql_types::datetime::{date_to_timestamp, is_infinite, timestamp};
 use sql_types::interval::DAY;
@@ -43,7 +45,8 @@ fn zoned_times(r: &mut Registry) {
     fn on_day(day: &Datum, at: &Datum) -> Result {
         let Datum::Date(days) = *day else { return unexpected() };
         let midnight = date_to_timestamp(days)?;
-        if is_infinite(midnight) { Ok(midnight) } else { timestamp(days.into(), time(at)?.utc_micros()) }.map(Datum::TimestampTz)
+        if is_infinite(midnight) { Ok(midnight) } else { timestamp(days.into(), time(at)?.utc_micros()) }
+            .map(Datum::TimestampTz)
     }
     fn in_zone(call: &Call<'_>, a: &[Datum]) -> Result {
         let zone = match &a[0] {
@@ -92,7 +95,9 @@ fn sums_of_money(r: &mut Registry) {
             (cents, Datum::Float8(by)) => (cents as f64, *by),
             (_, by) if divides && by.as_i64() == Some(0) => return Err(division_by_zero()),
             (cents, by) => {
-                return of_cents(by.as_i64().and_then(|by| if divides { cents.checked_div(by) } else { cents.checked_mul(by) }));
+                return of_cents(
+                    by.as_i64().and_then(|by| if divides { cents.checked_div(by) } else { cents.checked_mul(by) }),
+                );
             }
         };
         if divides && float == 0.0 {
@@ -117,8 +122,10 @@ fn sums_of_money(r: &mut Registry) {
 fn mac_addresses(r: &mut Registry) {
     /// Each octet is made of its place and of those of the first and the last argument there.
     fn bitwise(call: &Call<'_>, a: &[Datum], make: fn(usize, u8, u8) -> u8) -> Result {
-        let [one, other] = [&a[0], &a[a.len() - 1]].map(|address| address.as_special().map(Special::to_bytes).unwrap_or_default());
-        let octets: Vec<u8> = one.into_iter().zip(other).enumerate().map(|(at, (one, other))| make(at, one, other)).collect();
+        let [one, other] =
+            [&a[0], &a[a.len() - 1]].map(|address| address.as_special().map(Special::to_bytes).unwrap_or_default());
+        let octets: Vec<u8> =
+            one.into_iter().zip(other).enumerate().map(|(at, (one, other))| make(at, one, other)).collect();
         Special::from_bytes(&octets, call.result).map(Datum::from)
     }
     for ty in [MacAddr, MacAddr8] {
@@ -136,14 +143,18 @@ fn log_positions(r: &mut Registry) {
     fn number(datum: &Datum) -> Result<Numeric> {
         match (datum, datum.as_special()) {
             (Datum::Numeric(bytes), _) if bytes.is_finite() => Ok(bytes.clone()),
-            (Datum::Numeric(other), _) => Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot convert {other} to pg_lsn"))),
+            (Datum::Numeric(other), _) => {
+                Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot convert {other} to pg_lsn")))
+            }
             (_, Some(Special::Lsn(place))) => Ok(Numeric::new(*place, 0)),
             _ => unexpected(),
         }
     }
     fn position(number: &Numeric) -> Result {
         let place = number.round(0).unscaled_at(0).and_then(|whole| u64::try_from(whole).ok());
-        place.map(|place| Special::Lsn(place).into()).ok_or_else(|| SqlError::new(code::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
+        place
+            .map(|place| Special::Lsn(place).into())
+            .ok_or_else(|| SqlError::new(code::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
     }
     let bytes = PgType::Numeric;
     for name in ["-", "pg_wal_lsn_diff"] {

@@ -46,6 +46,12 @@ pub struct Annotations {
     pub(crate) exclusions: BTreeMap<Location, FrameExclusion>,
     /// The clauses that say KEY, as FOR KEY SHARE and FOR NO KEY UPDATE do: by the word SELECT, and their place among its locks.
     pub(crate) key_locks: BTreeSet<(Location, usize)>,
+    /// By the first column of the key.
+    pub(crate) included: BTreeMap<Location, Vec<Ident>>,
+    /// By the name of the WITH query.
+    pub(crate) traversals: BTreeMap<Location, Traversal>,
+    /// Of the statement, if it is a COPY.
+    pub copy: CopyClauses,
     /// The names that were too long, whole.
     pub truncated_names: Vec<String>,
 }
@@ -57,6 +63,45 @@ pub struct Inference {
     pub expressions: Vec<Expr>,
     /// What holds for the rows that a partial index has.
     pub predicate: Option<Expr>,
+}
+
+/// What COPY says beside its tree.
+#[derive(Debug, Default)]
+pub struct CopyClauses {
+    /// `HEADER MATCH`.
+    pub matches_header: bool,
+    /// `FORCE_QUOTE *`.
+    pub quotes_all: bool,
+    /// WHERE, as it is written.
+    pub condition: Option<String>,
+}
+
+/// The clauses behind a recursive WITH query, which give it further columns.
+#[derive(Debug)]
+pub struct Traversal {
+    /// SEARCH.
+    pub search: Option<Search>,
+    /// CYCLE.
+    pub cycle: Option<Cycle>,
+}
+
+/// `SEARCH {DEPTH | BREADTH} FIRST BY by SET sequence`.
+#[derive(Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct Search {
+    pub is_depth_first: bool,
+    pub by: Vec<Ident>,
+    pub sequence: Ident,
+}
+
+/// `CYCLE by SET mark [TO value DEFAULT value] USING path`.
+#[derive(Debug)]
+#[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+pub struct Cycle {
+    pub by: Vec<Ident>,
+    pub mark: Ident,
+    pub values: Option<[Expr; 2]>,
+    pub path: Ident,
 }
 
 /// The rows that EXCLUDE takes out of a window's frame.
@@ -81,6 +126,9 @@ impl Annotations {
         bucket_counts: BTreeMap::new(),
         exclusions: BTreeMap::new(),
         key_locks: BTreeSet::new(),
+        included: BTreeMap::new(),
+        traversals: BTreeMap::new(),
+        copy: CopyClauses { matches_header: false, quotes_all: false, condition: None },
         truncated_names: Vec::new(),
     };
 
@@ -97,6 +145,16 @@ impl Annotations {
     /// The value, as it is written, of `USING HASH WITH (bucket_count = …)` behind the columns of a key or an index.
     pub fn bucket_count(&self, columns: &[IndexColumn]) -> Option<&str> {
         self.bucket_counts.get(&place_of_key(columns)?).map(String::as_str)
+    }
+
+    /// The names behind the INCLUDE that follows the columns of a key.
+    pub fn included(&self, columns: &[IndexColumn]) -> &[Ident] {
+        place_of_key(columns).and_then(|place| self.included.get(&place)).map_or(&[], Vec::as_slice)
+    }
+
+    /// SEARCH and CYCLE of the WITH query of this name, if it has either.
+    pub fn traversal(&self, name: &Ident) -> Option<&Traversal> {
+        self.traversals.get(&name.span.start)
     }
 
     /// Whether this one of a query's locking clauses is the weaker of its kind: FOR KEY SHARE, or FOR NO KEY UPDATE.

@@ -48,7 +48,10 @@ mod tests;
 mod type_statement;
 
 pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
-pub use annotations::{Annotations, BETWEEN_SYMMETRIC, FrameExclusion, Inference, ROWS_FROM, subscripted_target};
+pub use annotations::{
+    Annotations, BETWEEN_SYMMETRIC, CopyClauses, Cycle, FrameExclusion, Inference, ROWS_FROM, Search, Traversal,
+    subscripted_target,
+};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction, current_of};
 pub use grammar::select_from;
 pub use levels::check_kept;

@@ -66,6 +66,8 @@ pub enum CommentTarget {
 /// What ALTER SEQUENCE does.
 #[derive(Clone, Debug)]
 pub enum SequenceChange {
+    /// `SET SCHEMA name`.
+    SetSchema(Ident),
     /// Whatever CREATE SEQUENCE can say, and RESTART.
     Clauses(Box<SequenceClauses>),
     /// `RENAME TO name`.

@@ -92,6 +92,8 @@ pub enum TableChange {
     RowSecurity(bool),
     /// `[NO] FORCE ROW LEVEL SECURITY`.
     ForceRowSecurity(bool),
+    /// `SET SCHEMA name`.
+    SetSchema(Ident),
     /// `RESET (option, …)`.
     ResetOptions(Vec<Ident>),
 }

@@ -21,8 +21,8 @@ use std::sync::Arc;
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{
-    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Network, Numeric, PgType, Span, Special, TsVector,
-    Type, UserKind, UserTypes, bits,
+    ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Network, Numeric, PgType, Span, Special,
+    TsVector, Type, UserKind, UserTypes, bits,
 };
 
 const NULL: u64 = 0;

@@ -12,8 +12,8 @@ use super::input::{fixed, insufficient, invalid, take_word, utf8};
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, padding};
 use super::{
-    ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings, UserKind, bits, json,
-    parse_text,
+    ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings, UserKind, bits,
+    json, parse_text,
 };
 
 /// Reads a value in binary format, applying the modifier (-1 for none).

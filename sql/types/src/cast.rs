@@ -30,7 +30,9 @@ use super::datetime::{
 use super::interval::Qualifier;
 use super::text::float::{parse_f32, parse_f64};
 use super::text::{char_byte, char_text, fit_string, truncate_name};
-use super::{Datum, Interval, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text};
+use super::{
+    Datum, Interval, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text,
+};
 
 /// Where a cast is applied without being asked for; each level includes those before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -204,7 +206,7 @@ fn to_string(
         // A cast writes the length of every prefix; the text format leaves out that of a single host.
         Datum::Network(network) if to != PgType::Name => network.in_full(),
         // A cast keeps the declaration that the text format may leave out.
-        Datum::Special(value) if let Special::Xml(text) = &*value => text.clone(),
+        _ if let Some(Special::Xml(text)) = datum.as_special() => text.clone(),
         Datum::Int4(code) if to == PgType::QChar => {
             char_text(i8::try_from(code).map_err(|_| SqlError::new("22003", "\"char\" out of range"))? as u8)
         }

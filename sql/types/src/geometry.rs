@@ -61,7 +61,9 @@ impl Point {
 
     /// Whether another counts as the same. NaN equals only itself.
     pub fn is_near(self, other: Point) -> bool {
-        [(self.x, other.x), (self.y, other.y)].iter().all(|(own, its)| is_near(*own, *its) || (own.is_nan() && its.is_nan()))
+        [(self.x, other.x), (self.y, other.y)]
+            .iter()
+            .all(|(own, its)| is_near(*own, *its) || (own.is_nan() && its.is_nan()))
     }
 
     /// That of the line to another: infinite if that is above or below.
@@ -139,12 +141,15 @@ impl Figure {
     pub fn polygon_on(center: Point, radius: f64, corners: i32) -> Result<Figure, SqlError> {
         const CORNERS_MAX: i32 = 1 << 20;
         let refusal = match corners {
-            _ if is_near(radius, 0.0) => (code::FEATURE_NOT_SUPPORTED, "cannot convert circle with radius zero to polygon"),
+            _ if is_near(radius, 0.0) => {
+                (code::FEATURE_NOT_SUPPORTED, "cannot convert circle with radius zero to polygon")
+            }
             ..2 => (code::INVALID_PARAMETER_VALUE, "must request at least 2 points"),
             CORNERS_MAX.. => (code::PROGRAM_LIMIT_EXCEEDED, "too many points requested"),
             _ => {
                 let angles = (0..corners).map(|at| std::f64::consts::TAU / f64::from(corners) * f64::from(at));
-                let corner = |angle: f64| Point { x: center.x - radius * angle.cos(), y: center.y + radius * angle.sin() };
+                let corner =
+                    |angle: f64| Point { x: center.x - radius * angle.cos(), y: center.y + radius * angle.sin() };
                 return Ok(Figure::Polygon(angles.map(corner).collect()));
             }
         };
@@ -195,7 +200,8 @@ impl Figure {
     pub(crate) fn from_bytes(mut bytes: &[u8], ty: PgType) -> Result<Figure, SqlError> {
         let is_closed = ty == PgType::Path && *bytes.split_off_first().ok_or_else(insufficient)? != 0;
         let count = matches!(ty, PgType::Path | PgType::Polygon).then(|| take_word(&mut bytes)).transpose()?;
-        let numbers = bytes.chunks(8).map(|number| fixed(number).map(f64::from_be_bytes)).collect::<Result<Vec<_>, _>>()?;
+        let numbers =
+            bytes.chunks(8).map(|number| fixed(number).map(f64::from_be_bytes)).collect::<Result<Vec<_>, _>>()?;
         let figure = Figure::of_numbers(&numbers, ty, is_closed);
         let figure = figure.filter(|figure| count.is_none_or(|count| count as usize == figure.points().len()));
         figure.ok_or_else(|| invalid(format!("invalid external \"{ty}\" value")))
@@ -206,7 +212,9 @@ impl Figure {
         let points: Vec<Point> = numbers.chunks_exact(2).map(|pair| Point { x: pair[0], y: pair[1] }).collect();
         Some(match (ty, &points[..], numbers) {
             (PgType::Line, _, &[a, b, c]) if !is_near(a, 0.0) || !is_near(b, 0.0) => Figure::Line([a, b, c]),
-            (PgType::Circle, &[center], &[_, _, radius]) if radius >= 0.0 || radius.is_nan() => Figure::Circle(center, radius),
+            (PgType::Circle, &[center], &[_, _, radius]) if radius >= 0.0 || radius.is_nan() => {
+                Figure::Circle(center, radius)
+            }
             _ if numbers.len() != 2 * points.len() => return None,
             (PgType::Point, &[point], _) => Figure::Point(point),
             (PgType::Lseg, &[one, other], _) => Figure::Segment([one, other]),

@@ -73,7 +73,9 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
         DataType::BitVarying(None) => plain(PgType::Varbit),
         DataType::BitVarying(Some(length)) => Ok((PgType::Varbit, bits_modifier(*length, PgType::Varbit)?)),
         DataType::Date => plain(PgType::Date),
-        DataType::Time(precision, zone) => Ok((if has_zone(zone) { PgType::TimeTz } else { PgType::Time }, seconds_modifier(precision)?)),
+        DataType::Time(precision, zone) => {
+            Ok((if has_zone(zone) { PgType::TimeTz } else { PgType::Time }, seconds_modifier(precision)?))
+        }
         DataType::Timestamp(precision, zone) => {
             let ty = if has_zone(zone) { PgType::TimestampTz } else { PgType::Timestamp };
             Ok((ty, seconds_modifier(precision)?))
@@ -134,7 +136,9 @@ fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlErr
         (PgType::Bit | PgType::Varbit, [length]) => bits_modifier(u64::try_from(*length).unwrap_or(0), ty)?,
         (PgType::Numeric, [precision]) => checked_numeric_modifier(*precision, 0)?,
         (PgType::Numeric, [precision, scale]) => checked_numeric_modifier(*precision, *scale)?,
-        (PgType::Timestamp | PgType::TimestampTz | PgType::Time | PgType::TimeTz, [digits]) => seconds_modifier(&Some(*digits as u64))?,
+        (PgType::Timestamp | PgType::TimestampTz | PgType::Time | PgType::TimeTz, [digits]) => {
+            seconds_modifier(&Some(*digits as u64))?
+        }
         (PgType::Interval, [digits]) => interval_modifier("", Some(*digits as u64))?,
         _ => -1,
     };

@@ -11,7 +11,8 @@ use sql_error::SqlError;
 
 use super::input::invalid_syntax;
 use super::{
-    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval, json,
+    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval,
+    json,
 };
 
 /// Reads a value in text format, applying the modifier (-1 for none).

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_catalog::Extension;
 use sql_error::{SqlError, code};
-use sql_functions::no_function;
+use sql_functions::{Resolved, no_function};
 use sql_types::{CastContext, Datum, PgType, Type, cast_context};
 use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField};
 
@@ -44,6 +44,33 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 15] = [
     ("pg_terminate_backend", &[PgType::Int4], PgType::Bool, Effect::TerminateBackend),
     ("pg_terminate_backend", &[PgType::Int4, PgType::Int8], PgType::Bool, Effect::TerminateBackend),
 ];
+
+/// The name of a parameter, and its default if it has one.
+type Parameter = (&'static str, Option<&'static str>);
+
+/// The built-in functions whose arguments may be given by name, by how their names begin.
+const PARAMETERS: [(&str, &[Parameter]); 6] = {
+    const ZERO: Option<&str> = Some("0");
+    [
+        (
+            "make_interval",
+            &[
+                ("years", ZERO),
+                ("months", ZERO),
+                ("weeks", ZERO),
+                ("days", ZERO),
+                ("hours", ZERO),
+                ("mins", ZERO),
+                ("secs", ZERO),
+            ],
+        ),
+        ("make_date", &[("year", None), ("month", None), ("day", None)]),
+        ("jsonb_path_", &[("target", None), ("path", None), ("vars", Some("{}")), ("silent", None)]),
+        ("jsonb_set", &[("jsonb_in", None), ("path", None), ("replacement", None), ("create_if_missing", None)]),
+        ("jsonb_insert", &[("jsonb_in", None), ("path", None), ("replacement", None), ("insert_after", None)]),
+        ("parse_ident", &[("str", None), ("strict", None)]),
+    ]
+};
 
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Result<Expr> {
@@ -105,8 +132,13 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        let args = self.arguments(name, args)?;
-        self.built_in_call(name, args)
+        let (spreads, args) = (args.last().and_then(spread_array).is_some(), self.arguments(name, args)?);
+        if spreads { self.spread_call(name, args) } else { self.built_in_call(name, args) }
+    }
+
+    /// A call of a built-in function whose last argument stands behind VARIADIC.
+    pub(super) fn spread_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        self.call_of(sql_functions::resolve_variadic(name, &types_of(&args))?, args)
     }
 
     pub(super) fn built_in_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
@@ -115,8 +147,12 @@ impl Binder<'_> {
             ("pg_typeof", [only]) if only.ty.domain.is_some() => {
                 Ok(Expr::constant(Datum::Oid(only.ty.declared().oid()), PgType::Regtype))
             }
-            (_, [row, _]) if row.ty.domain.is_some() && name.contains("_populate_record") => {
+            (_, [row, _]) if row.ty.domain.is_some() && name.ends_with("_populate_recordset") => {
                 Err(SqlError::unsupported(format!("the function {name} of a domain")))
+            }
+            ("json_populate_record" | "jsonb_populate_record", [row, _]) => {
+                let ty = row.ty.clone();
+                self.call(name, args).and_then(|made| self.constrained(made, &ty))
             }
             ("greatest" | "least", [_, ..]) => {
                 let (args, ty) = self.unify(args, &name.to_uppercase())?;
@@ -144,24 +180,26 @@ impl Binder<'_> {
         }
     }
 
-    /// The arguments in their order. Those of `make_interval` may be given by name.
+    /// The arguments in their order. Those of some built-in functions may be given by name.
     pub(super) fn arguments(&mut self, function: &str, args: &[FunctionArg]) -> Result<Vec<Expr>> {
-        const PARTS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
-        let mut bound = Vec::with_capacity(args.len());
+        let known = PARAMETERS.iter().find(|(prefix, _)| function.starts_with(prefix));
+        let (parameters, mut bound) = (known.map_or(&[][..], |(_, parameters)| parameters), Vec::<Option<Expr>>::new());
+        let unfit =
+            || SqlError::new(code::UNDEFINED_FUNCTION, format!("function {function} does not take such arguments"));
         for arg in args {
-            match arg {
-                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => bound.push(self.row_named(name)?),
-                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } if function == "make_interval" => {
-                    let Some(place) = PARTS.iter().position(|part| *part == normalize(name)) else {
-                        return fail(code::UNDEFINED_FUNCTION, format!("make_interval has no part {name}"));
-                    };
-                    bound.resize(bound.len().max(place + 1), integer(0));
-                    bound[place] = self.bind(expr)?;
-                }
-                other => bound.push(self.bind(positional(other)?)?),
-            }
+            let (place, value) = match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => (bound.len(), self.row_named(name)?),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } if known.is_some() => (
+                    parameters.iter().position(|(own, _)| *own == normalize(name)).ok_or_else(unfit)?,
+                    self.bind(expr)?,
+                ),
+                other => (bound.len(), self.bind(spread_array(other).map_or_else(|| positional(other), Ok)?)?),
+            };
+            bound.resize(bound.len().max(place + 1), None);
+            bound[place].replace(value).map_or(Ok(()), |_| Err(unfit()))?;
         }
-        Ok(bound)
+        let or_default = |(place, value): (usize, Option<Expr>)| value.or_else(|| parameters[place].1.map(string));
+        bound.into_iter().enumerate().map(or_default).collect::<Option<_>>().ok_or_else(unfit)
     }
 
     fn row_constructor(&mut self, args: &[FunctionArg]) -> Result<Expr> {
@@ -182,7 +220,10 @@ impl Binder<'_> {
 
     /// A function or an operator of the registry.
     pub fn call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
-        let function = sql_functions::resolve(name, &types_of(&args))?;
+        self.call_of(sql_functions::resolve(name, &types_of(&args))?, args)
+    }
+
+    fn call_of(&mut self, function: Resolved, args: Vec<Expr>) -> Result<Expr> {
         let args = self.coerce_all(args, function.argument_types())?;
         let ty = function.result.clone();
         self.make(Op::Call(Arc::new(function)), args, ty)
@@ -300,6 +341,11 @@ pub(super) fn types_of(args: &[Expr]) -> Vec<Type> {
 pub(super) fn function_name(name: &ast::ObjectName) -> Result<String> {
     let parts = name_parts(name)?;
     Ok(parts[usize::from(parts.len() > 1 && parts[0] == "pg_catalog")..].join("."))
+}
+
+/// What stands behind VARIADIC, if an argument begins with that.
+pub(super) fn spread_array(arg: &FunctionArg) -> Option<&Ast> {
+    if let FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::Prefixed { value, .. })) = arg { Some(value) } else { None }
 }
 
 /// The value of an argument that has no name.

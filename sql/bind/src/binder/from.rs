@@ -195,6 +195,7 @@ impl Binder<'_> {
                 let found = self.relation(&name_parts(name)?, alias.as_ref());
                 let (rel, item) =
                     found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
+                item.relation.into_iter().for_each(|id| self.refer_to_relation(name, id, alias.is_some()));
                 self.note_unqualified(name, item.relation.map(Abbreviation::Relation));
                 ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, sample))?, item), alias)
             }

@@ -169,7 +169,7 @@ impl Binder<'_> {
         })
     }
 
-    fn in_array(&mut self, value: Expr, array: Expr) -> Result<Expr> {
+    pub(super) fn in_array(&mut self, value: Expr, array: Expr) -> Result<Expr> {
         let [of_value, element] =
             comparison_types("=", &self.with_fields(&value.ty), &self.with_fields(&element_of(&array)?))?;
         let (value, mut array) =
@@ -300,7 +300,9 @@ fn arithmetic_types(op: BinaryOperator, left: PgType, right: PgType) -> Result<[
     Ok(match [left, right] {
         [Unknown, Unknown] if op == BinaryOperator::Power => [Float8; 2],
         [Unknown, Unknown] => return Err(not_unique(op.symbol(), &[left, right])),
-        [Date, Unknown] | [Unknown, Date] | [PgType::Time, PgType::Time] if op == BinaryOperator::Add => return Err(not_unique("+", &[left, right])),
+        [Date, Unknown] | [Unknown, Date] | [PgType::Time, PgType::Time] if op == BinaryOperator::Add => {
+            return Err(not_unique("+", &[left, right]));
+        }
         both @ ([Unknown, known] | [known, Unknown]) => {
             let alike = if op == BinaryOperator::Power && known != PgType::Numeric { Float8 } else { known };
             let choices = [alike, Interval, Float8].map(|guess| both.map(|ty| if ty == Unknown { guess } else { ty }));

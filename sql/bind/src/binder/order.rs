@@ -44,6 +44,11 @@ impl Computed {
 }
 
 impl Ordering {
+    /// Whether one of these calls has to be made first.
+    pub fn depends_on(&mut self, calls: &[(ColumnId, Expr)]) -> bool {
+        self.is_distinct || self.exprs().any(|key| key.uses(|id| calls.iter().any(|(own, _)| *own == id)))
+    }
+
     pub fn exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
         self.keys.iter_mut().map(|(expr, _)| expr).chain(&mut self.distinct_on)
     }
@@ -102,11 +107,12 @@ impl Binder<'_> {
         Ok(ordering)
     }
 
-    /// The operators for DISTINCT, ORDER BY and the LIMIT of `around`.
+    /// The operators for DISTINCT, ORDER BY and the LIMIT of `around`, with those that `before_limit` adds.
     pub(super) fn finish(
         &mut self,
         Query { rel, mut outputs }: Query,
         ordering: Ordering,
+        before_limit: impl FnOnce(Rel) -> Rel,
         around: Option<&ast::Query>,
     ) -> Result<Query> {
         let (mut computed, mut keys) = (Computed::default(), Vec::<SortKey>::new());
@@ -153,6 +159,7 @@ impl Binder<'_> {
         if !unique.is_empty() {
             rel = rel.then(Node::Unique(unique));
         }
+        rel = before_limit(rel);
         if let Some(query) = around {
             rel = self.limit(rel, query, written)?;
         }

@@ -131,7 +131,7 @@ impl Binder<'_> {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "invalid UNION/INTERSECT/EXCEPT ORDER BY clause")
                 .detail("Only result column names can be used, not expressions or functions."));
         }
-        self.finish(Query { rel, outputs }, ordering, Some(around))
+        self.finish(Query { rel, outputs }, ordering, |rel| rel, Some(around))
     }
 
     pub(super) fn body(&mut self, body: &SetExpr) -> Result<Query> {

@@ -16,7 +16,7 @@ use sql_parser::{parse, parse_expression};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
-use super::call::is_built_in;
+use super::call::{is_built_in, spread_array};
 use super::expression::fields_of;
 use super::query::only_expression;
 use super::variable::{Known, VariableName, Variables};
@@ -26,6 +26,9 @@ use crate::tree::{Expr, Op, Rel, RoutineCall, Traits};
 /// Within how many others a function is put in the place of its call, and how many operations each argument may have then.
 const INLINED_DEPTH_MAX: usize = 4;
 const INLINED_ARGUMENT_MAX: usize = 16;
+
+/// Stands for the name of the argument behind VARIADIC. No parameter is called so.
+const SPREAD: &str = "";
 
 /// An argument, with its name if it has one.
 type Argument = (Option<String>, Expr);
@@ -107,6 +110,9 @@ impl Binder<'_> {
                 extension.into_iter().for_each(|id| self.note_routine(name, id));
                 self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
+            (None, _) if is_built_in && spreads(&args) && args.iter().rev().skip(1).all(|(name, _)| name.is_none()) => {
+                self.spread_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
+            }
             (None, _) => Err(no_function(&parts.join("."), &given(&args))),
         }
     }
@@ -150,6 +156,7 @@ impl Binder<'_> {
                 _ if bound.last().is_some_and(|(name, _)| name.is_some()) => {
                     return fail(code::SYNTAX_ERROR, "positional argument cannot follow named argument");
                 }
+                _ if let Some(array) = spread_array(arg) => (Some(SPREAD.to_owned()), self.bind(array)?),
                 other => (None, self.arguments("", std::slice::from_ref(other))?.remove(0)),
             });
         }
@@ -161,6 +168,7 @@ impl Binder<'_> {
         if routine.is_trigger() {
             return fail(code::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers");
         }
+        let spreads = spreads(&args);
         let polymorphic = places
             .iter()
             .zip(chosen)
@@ -169,7 +177,7 @@ impl Binder<'_> {
         let mut known = polymorphic.clone().filter(|(_, (_, value))| value.ty.base != PgType::Unknown);
         let element = known.next().map(|((place, ty), (_, value))| {
             let parameter = &routine.parameters[*place];
-            let is_array = parameter.ty.pg_type() == PgType::AnyArray && parameter.mode != ParameterMode::Variadic;
+            let is_array = parameter.ty.pg_type() == PgType::AnyArray && !gathers(parameter, spreads);
             Type { fields: value.ty.fields.clone(), ..ty.element().filter(|_| is_array).unwrap_or(*ty).into() }
         });
         let call = RoutineCall::new(self.context, routine, element)?;
@@ -177,7 +185,7 @@ impl Binder<'_> {
         for (place, (parameter, ty)) in call.routine.parameters.iter().zip(&call.types).enumerate() {
             let own: Vec<Expr> = args.extract_if(.., |(own, _)| *own == place).map(|(_, (_, value))| value).collect();
             if parameter.mode.is_input() {
-                values.push(self.argument_for(parameter, ty, own)?);
+                values.push(self.argument_for(parameter, ty, own, spreads)?);
             } else {
                 // Only there to say what the parameters of the statement are.
                 own.into_iter().try_for_each(|value| self.coerce(value, ty.base).map(drop))?;
@@ -193,10 +201,10 @@ impl Binder<'_> {
     }
 
     /// The value of a parameter for which these arguments are given.
-    fn argument_for(&mut self, parameter: &Parameter, ty: &Type, mut given: Vec<Expr>) -> Result<Expr> {
+    fn argument_for(&mut self, parameter: &Parameter, ty: &Type, mut given: Vec<Expr>, spreads: bool) -> Result<Expr> {
         let value = match (&parameter.default, ty.base.element()) {
             (Some(default), _) if given.is_empty() => self.parameter_default(default, ty)?,
-            (_, Some(element)) if parameter.mode == ParameterMode::Variadic => {
+            (_, Some(element)) if gathers(parameter, spreads) => {
                 let elements = given.into_iter().map(|value| self.coerce(value, element)).collect::<Result<_>>()?;
                 self.make(Op::Array, elements, ty.base)?
             }
@@ -335,6 +343,16 @@ impl RoutineCall {
     }
 }
 
+/// Whether the last argument stands behind VARIADIC.
+fn spreads(args: &[Argument]) -> bool {
+    args.last().is_some_and(|(name, _)| name.as_deref() == Some(SPREAD))
+}
+
+/// Whether a parameter makes an array of its arguments.
+fn gathers(parameter: &Parameter, spreads: bool) -> bool {
+    parameter.mode == ParameterMode::Variadic && !spreads
+}
+
 fn given(args: &[Argument]) -> Vec<PgType> {
     args.iter().map(|(_, value)| value.ty.base).collect()
 }
@@ -355,10 +373,7 @@ fn choose(
         routines.into_iter().filter_map(|routine| places(&routine, args).map(|places| (routine, places))).collect();
     let taken = |parameter: &Parameter| {
         let ty = context.catalog.type_of(parameter.ty)?.base;
-        Ok(match parameter.mode {
-            ParameterMode::Variadic => ty.element().unwrap_or(PgType::AnyElement),
-            _ => ty,
-        })
+        Ok(if gathers(parameter, spreads(args)) { ty.element().unwrap_or(PgType::AnyElement) } else { ty })
     };
     let types =
         candidates.iter().map(|(routine, places)| places.iter().map(|at| taken(&routine.parameters[*at])).collect());
@@ -373,6 +388,7 @@ fn places(routine: &RoutineDescriptor, args: &[Argument]) -> Option<Vec<usize>> 
     let (variadic, mut places) = (taking.last().filter(|at| all[**at].mode == ParameterMode::Variadic), Vec::new());
     for (name, _) in args {
         places.push(*match name {
+            Some(name) if name == SPREAD => taking.get(places.len())?,
             Some(name) => {
                 taking.iter().find(|at| all[**at].name == *name && !places.contains(*at) && Some(*at) != variadic)?
             }

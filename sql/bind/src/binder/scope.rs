@@ -172,6 +172,7 @@ impl Binder<'_> {
             _ => fail(code::SYNTAX_ERROR, "improper qualified name (too many dotted names)"),
         };
         let found = self.or_variable(&names, column).map_err(|error| self.placed(error, parts[0].span.start))?;
+        self.refer_to_column(parts, &found);
         self.use_columns(&found).map(|()| found)
     }
 

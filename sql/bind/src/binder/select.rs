@@ -3,6 +3,8 @@
 //! ```text
 //!   FROM ─▶ WHERE ─▶ GROUP BY ─▶ HAVING ─▶ windows ─▶ set-returning functions ─▶ DISTINCT ─▶ ORDER BY ─▶ LIMIT ─▶ locks ─▶ outputs
 //! ```
+//!
+//! Set-returning functions come behind ORDER BY and DISTINCT ON where these use none of them, as in PostgreSQL.
 
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
@@ -46,8 +48,10 @@ impl Binder<'_> {
             exprs.chain(calls).try_for_each(|expr| self.regroup(expr, &mut grouping, &later))?;
             rel = self.aggregate(rel, grouping)?.filter(having);
         }
-        let rel = expand(self.windows(rel, windows), sets);
-        let Query { rel, outputs } = self.finish(Query { rel, outputs }, ordering, around)?;
+        let (before, behind) = if ordering.depends_on(&sets) { (sets, Vec::new()) } else { (Vec::new(), sets) };
+        let rel = expand(self.windows(rel, windows), before);
+        let Query { rel, outputs } =
+            self.finish(Query { rel, outputs }, ordering, |rel| expand(rel, behind), around)?;
         Ok(Query { rel: self.locking(rel, locked)?, outputs })
     }
 
@@ -64,7 +68,10 @@ impl Binder<'_> {
         let mut outputs = Vec::with_capacity(items.len());
         for item in items {
             match item {
-                SelectItem::UnnamedExpr(expr) => outputs.push(Output { expr: self.bind(expr)?, name: name_of(expr) }),
+                SelectItem::UnnamedExpr(expr) => {
+                    outputs.push(Output { expr: self.bind(expr)?, name: name_of(expr) });
+                    self.refer_in_list(expr);
+                }
                 SelectItem::ExprWithAlias { expr, alias } => {
                     outputs.push(Output { name: normalize(alias), expr: self.bind(expr)? })
                 }

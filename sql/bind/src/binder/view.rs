@@ -11,7 +11,7 @@ use sql_context::{SessionBase, SessionView};
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::{KeptQuery, Statement, parse_view, position_of};
+use sql_parser::{KeptQuery, Statement, parse_view};
 use sql_types::{TimeZone, Type, TypeSettings};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
@@ -51,7 +51,7 @@ struct Uses {
 
 impl Binder<'_> {
     /// Binds the query of the view of this OID, which is being made or replaced. Returns what is to be kept of it, too.
-    pub fn define_view(mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
+    pub fn define_view(&mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
         self.begin_definition(vec![id]);
         let bound = self.resolved_query(&query.tree)?;
         let found = self.base_relation(&query.tree)?;
@@ -85,7 +85,7 @@ impl Binder<'_> {
     }
 
     /// `text` stands behind so many bytes of the statement's.
-    fn end_definition(mut self, text: &str, offset: usize, levels: usize) -> Result<ViewDefinition> {
+    fn end_definition(&mut self, text: &str, offset: usize, levels: usize) -> Result<ViewDefinition> {
         check_levels(levels + self.view_levels)?;
         if !self.params.is_empty() {
             return fail(code::UNDEFINED_PARAMETER, "a definition cannot have parameters");
@@ -322,13 +322,12 @@ impl Binder<'_> {
 
     fn note_abbreviation(&self, location: Location, what: Abbreviation) {
         let Some(uses) = &self.views.uses else { return };
-        let place =
-            position_of(self.text, location).and_then(|position| self.text.char_indices().nth(position as usize - 1));
-        uses.borrow_mut().abbreviations.extend(place.map(|(at, _)| (at, what)));
+        uses.borrow_mut().abbreviations.extend(self.offset_of(location).map(|at| (at, what)));
     }
 
     /// The columns of an expression are named.
     pub(super) fn note_use(&self, expr: &Expr) {
+        self.refer_to_all(expr);
         if let Some(uses) = &self.views.uses {
             uses.borrow_mut().columns.extend(expr.columns());
         }

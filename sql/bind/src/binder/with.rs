@@ -28,8 +28,9 @@ enum Rows {
         place: usize,
         is_returning: bool,
     },
-    /// It is being bound, and may name itself once here. The column counts its rounds.
-    WorkTable(ColumnId),
+    /// It is being bound, and may name itself once here. The column counts its rounds. So many of its columns can be named: those of
+    /// SEARCH and CYCLE cannot yet.
+    WorkTable(ColumnId, usize),
     /// It is being bound, and must not name itself here: in what way, in words.
     Forbidden(&'static str),
 }
@@ -95,6 +96,9 @@ impl Binder<'_> {
             if self.named[before..].iter().any(|known| known.name == name) {
                 return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
             }
+            if !with.recursive || change_of(&cte.query).is_some() {
+                self.refuse_traversal(cte)?;
+            }
             if let (Some(change), Some(steps)) = (change_of(&cte.query), &mut *steps) {
                 let add = |binder: &mut Self| binder.nested(|binder| steps.add_change(&name, change, binder));
                 let (place, returned) = self.with(cte.query.with.as_ref(), add)?;
@@ -125,7 +129,7 @@ impl Binder<'_> {
         let Some(place) = self.named.iter().rposition(|named| named.name == name) else { return Ok(None) };
         let (names, ids): (_, Vec<_>) =
             self.named[place].columns.clone().into_iter().map(|(name, ty)| (name, self.new_column(ty))).unzip();
-        let columns = self.named_columns(names, &ids);
+        let mut columns = self.named_columns(names, &ids);
         let node = match &self.named[place].rows {
             Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
             Rows::Step(place) => Node::Step(*place, name.to_owned(), ids),
@@ -138,7 +142,8 @@ impl Binder<'_> {
                 return fail(code::FEATURE_NOT_SUPPORTED, message);
             }
             Rows::Forbidden(how) => return Err(misplaced(name, how)),
-            &Rows::WorkTable(round) => {
+            &Rows::WorkTable(round, named) => {
+                columns.truncate(named);
                 self.named[place].rows = Rows::Forbidden("more than once");
                 Node::WorkTable(round, ids)
             }
@@ -161,10 +166,17 @@ impl Binder<'_> {
                 let terms = |binder: &mut Self| binder.recursive_union(cte, own, [left, right], *set_quantifier);
                 self.with(query.with.as_ref(), |binder| binder.nested(terms))
             }
-            _ => self.resolved_query(query),
+            _ => self.refuse_traversal(cte).and_then(|()| self.resolved_query(query)),
         };
         self.named.truncate(own);
         bound
+    }
+
+    /// Refuses SEARCH and CYCLE behind a query that is not recursive.
+    fn refuse_traversal(&self, cte: &ast::Cte) -> Result<()> {
+        self.annotations
+            .traversal(&cte.alias.name)
+            .map_or(Ok(()), |_| fail(code::SYNTAX_ERROR, "WITH query is not recursive"))
     }
 
     fn recursive_union(
@@ -175,13 +187,28 @@ impl Binder<'_> {
         quantifier: ast::SetQuantifier,
     ) -> Result<Query> {
         let Query { rel, outputs } = self.body(terms[0])?;
-        let first = Query { rel, outputs: self.resolve_outputs(outputs)? };
-        let round = self.new_column(PgType::Int8);
-        (self.named[own].columns, self.named[own].rows) = (columns_of(&first, cte)?, Rows::WorkTable(round));
-        let step = self.body(terms[1])?;
-        if matches!(self.named[own].rows, Rows::WorkTable(_)) {
+        let mut first = Query { rel, outputs: self.resolve_outputs(outputs)? };
+        let (round, traversal) = (self.new_column(PgType::Int8), self.annotations.traversal(&cte.alias.name));
+        let names: Vec<String> = columns_of(&first, cte)?.into_iter().map(|(name, _)| name).collect();
+        if let Some(traversal) = traversal {
+            first = self.traversing(first, &names, traversal, &[])?;
+        }
+        (self.named[own].columns, self.named[own].rows) =
+            (columns_of(&first, cte)?, Rows::WorkTable(round, names.len()));
+        let mut step = self.body(terms[1])?;
+        if matches!(self.named[own].rows, Rows::WorkTable(..)) {
             // The name was another's.
-            return self.set_operation(SetKind::Union, quantifier, [first, step]);
+            return self
+                .refuse_traversal(cte)
+                .and_then(|()| self.set_operation(SetKind::Union, quantifier, [first, step]));
+        }
+        if let Some(traversal) = traversal.filter(|_| step.outputs.len() == names.len()) {
+            // The further columns are made of values of the types that the first term has.
+            for (output, model) in step.outputs.iter_mut().zip(&first.outputs) {
+                output.expr = self.unify(vec![model.expr.clone(), output.expr.clone()], "UNION")?.0.remove(1);
+            }
+            let before = self.last_round(&step.rel, round)?;
+            step = self.traversing(step, &names, traversal, &before[names.len()..])?;
         }
         let query = self.set_operation(SetKind::Recursive(round), quantifier, [first, step])?;
         let Named { name, columns, .. } = &self.named[own];

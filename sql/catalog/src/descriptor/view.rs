@@ -2,7 +2,7 @@
 //!
 //! It is kept as text and bound anew where it is read, yet means for ever what it meant when it was made: its names are looked for
 //! along the search path of that time, among the relations that they led to then, and it does not see columns that were added since.
-//! What it depends on cannot be dropped without it, nor be renamed or get another type.
+//! What it depends on cannot be dropped without it, nor get another type; the text of a view is changed when that is renamed.
 
 use serde::{Deserialize, Serialize};
 

@@ -246,7 +246,8 @@ impl Names for Context {
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
         let (name, types) = signature.trim().strip_suffix(')')?.split_once('(')?;
-        let types = types.split(',').filter(|ty| !ty.trim().is_empty()).map(|ty| self.session.types.type_oid(ty.trim()));
+        let types =
+            types.split(',').filter(|ty| !ty.trim().is_empty()).map(|ty| self.session.types.type_oid(ty.trim()));
         let built_in = || function_taking(name.trim(), &types.collect::<Option<Vec<_>>>()?);
         self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in)
     }
@@ -280,9 +281,10 @@ pub(super) fn shown_columns(table: &Table) -> impl Iterator<Item = &ColumnDescri
     table.columns.iter().filter(|column| !column.hidden)
 }
 
-/// The columns of an index, virtual ones included.
+/// The columns of an index, virtual ones too; and behind them those that it includes.
 pub(super) fn index_columns<'a>(table: &'a Table, index: &'a IndexDescriptor) -> Vec<&'a ColumnDescriptor> {
-    index.columns.iter().filter_map(|part| table.column_by_id(part.column_id)).collect()
+    let ids = index.columns.iter().map(|part| part.column_id).chain(index.included.iter().copied());
+    ids.filter_map(|id| table.column_by_id(id)).collect()
 }
 
 /// A column's number in `pg_attribute`; 0 for an expression.

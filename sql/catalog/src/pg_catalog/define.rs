@@ -30,7 +30,8 @@ impl Context {
             out += &format!(" WITH ({})", options.join(", "));
         }
         for index in table.indexes.iter().filter(|index| !index.constraint) {
-            out += &format!(";\n{} {name} {}", index_head(index), self.index_body(table, index));
+            let method = if index.is_hash { "USING hash " } else { "" };
+            out += &format!(";\n{} {name} {method}{}", index_head(index), self.index_body(table, index));
         }
         out
     }
@@ -64,7 +65,13 @@ impl Context {
     fn index_body(&self, table: &Table, index: &IndexDescriptor) -> String {
         let parts: Vec<String> = index.columns.iter().map(|part| self.index_part(table, part)).collect();
         let predicate = self.predicate(table, index).map(|predicate| format!(" WHERE {predicate}")).unwrap_or_default();
-        format!("({}){}{}{predicate}", parts.join(", "), index.sharding_clause(), nulls_clause(index))
+        format!(
+            "({}){}{}{}{predicate}",
+            parts.join(", "),
+            include_clause(table, index),
+            index.sharding_clause(),
+            nulls_clause(index)
+        )
     }
 
     /// The condition of a partial index, in parentheses.
@@ -74,11 +81,8 @@ impl Context {
     }
 
     /// A column of an index, or its expression.
-    pub(super) fn index_column(&self, table: &Table, part: &IndexColumn) -> String {
-        match table.column_by_id(part.column_id) {
-            Some(column) if column.is_virtual() => self.shown_expression(column.label()),
-            column => column.map(|column| quote_identifier(&column.name)).unwrap_or_default(),
-        }
+    pub(super) fn index_column(&self, column: &ColumnDescriptor) -> String {
+        if column.is_virtual() { self.shown_expression(column.label()) } else { quote_identifier(&column.name) }
     }
 
     /// The same with its order, as far as that is not the usual one.
@@ -89,7 +93,7 @@ impl Context {
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        self.index_column(table, part) + order
+        table.column_by_id(part.column_id).map(|column| self.index_column(column)).unwrap_or_default() + order
     }
 
     /// A constraint as it stands in a table's definition; the constraint of an index has the index's OID.
@@ -120,7 +124,7 @@ impl Context {
         let Some(exclusion) = &index.exclusion else {
             let kind = if index.id == table.primary.id { "PRIMARY KEY" } else { "UNIQUE" };
             let (nulls, parts) = (nulls_clause(index), parts.collect::<Vec<_>>().join(", "));
-            return format!("{kind}{nulls} ({parts}){}{when}", index.sharding_clause());
+            return format!("{kind}{nulls} ({parts}){}{}{when}", index.sharding_clause(), include_clause(table, index));
         };
         let parts: Vec<_> = parts.zip(&exclusion.operators).map(|(part, with)| format!("{part} WITH {with}")).collect();
         let predicate = self.predicate(table, index).map(|predicate| format!(" WHERE {predicate}")).unwrap_or_default();
@@ -149,7 +153,7 @@ impl Context {
 
 /// The kind of index that one was declared as.
 fn index_method(index: &IndexDescriptor) -> &str {
-    index.exclusion.as_ref().map_or("btree", |exclusion| &exclusion.method)
+    index.exclusion.as_ref().map_or(if index.is_hash { "hash" } else { "btree" }, |exclusion| &exclusion.method)
 }
 
 fn index_head(index: &IndexDescriptor) -> String {
@@ -159,6 +163,14 @@ fn index_head(index: &IndexDescriptor) -> String {
 fn names(table: &Table, column_ids: impl Iterator<Item = u32>) -> String {
     let names = column_ids.filter_map(|id| table.column_by_id(id)).map(|column| quote_identifier(&column.name));
     names.collect::<Vec<_>>().join(", ")
+}
+
+fn include_clause(table: &Table, index: &IndexDescriptor) -> String {
+    if index.included.is_empty() {
+        String::new()
+    } else {
+        format!(" INCLUDE ({})", names(table, index.included.iter().copied()))
+    }
 }
 
 fn nulls_clause(index: &IndexDescriptor) -> &'static str {

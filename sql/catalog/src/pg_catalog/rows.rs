@@ -19,7 +19,7 @@ mod sequence;
 mod user_types;
 
 pub(super) use attribute::{has_default, shown_default};
-pub(super) use builtin::{Signature, function_id, function_inputs, function_name, function_taking, function_signature};
+pub(super) use builtin::{Signature, function_id, function_inputs, function_name, function_signature, function_taking};
 pub use cluster::pg_stat_activity;
 pub(super) use comment::comment_on;
 pub use locks::pg_locks;

@@ -20,14 +20,16 @@ pub(super) struct Cutter {
     seen: usize,
     quoted: bool,
     header_due: bool,
+    /// What a header must say that has to match.
+    names: Vec<String>,
     /// The end-of-data marker was met: whatever follows is ignored.
     ended: bool,
 }
 
 impl Cutter {
-    pub fn new(options: CopyOptions) -> Self {
+    pub fn new(options: CopyOptions, names: Vec<String>) -> Self {
         let header_due = options.header;
-        Cutter { options, kept: Vec::new(), start: 0, seen: 0, quoted: false, header_due, ended: false }
+        Cutter { options, kept: Vec::new(), start: 0, seen: 0, quoted: false, header_due, names, ended: false }
     }
 
     /// Takes a chunk.
@@ -96,10 +98,26 @@ impl Cutter {
             self.ended = true;
             return Ok(None);
         }
-        if std::mem::take(&mut self.header_due) {
+        let is_header = std::mem::take(&mut self.header_due);
+        if is_header && !self.options.matches_header {
             return Ok(None);
         }
-        if self.options.format == CopyFormat::Csv { self.csv(line) } else { self.text(line) }.map(Some)
+        let fields = if self.options.format == CopyFormat::Csv { self.csv(line) } else { self.text(line) }?;
+        if is_header { self.check_header(&fields).map(|()| None) } else { Ok(Some(fields)) }
+    }
+
+    fn check_header(&self, fields: &[Field]) -> Result<(), SqlError> {
+        let (got, expected) = (fields.len(), self.names.len());
+        if got != expected {
+            return Err(malformed(&format!("wrong number of fields in header line: got {got}, expected {expected}")));
+        }
+        let mut pairs = (1..).zip(fields.iter().zip(&self.names));
+        pairs.find(|(_, (field, name))| field.as_ref() != Some(name)).map_or(Ok(()), |(number, (field, name))| {
+            let got = field.as_ref().map_or("null value".to_owned(), |field| format!("\"{field}\""));
+            Err(malformed(&format!(
+                "column name mismatch in header line field {number}: got {got}, expected \"{name}\""
+            )))
+        })
     }
 
     fn text(&self, line: &[u8]) -> Result<Vec<Field>, SqlError> {
@@ -150,7 +168,9 @@ impl Cutter {
                     if quoted {
                         return Err(malformed("unterminated CSV quoted field"));
                     }
-                    let is_null = !was_quoted && value == self.options.null.as_bytes();
+                    let forced = self.options.forced_on(fields.len());
+                    let may_be_null = if was_quoted { forced.null } else { !forced.not_null };
+                    let is_null = may_be_null && value == self.options.null.as_bytes();
                     let bytes = std::mem::take(&mut value);
                     was_quoted = false;
                     fields.push(if is_null { None } else { Some(utf8(bytes)?) });

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
-use sql_bind::Binder;
 use sql_bind::tree::Constraints;
+use sql_bind::{Binder, Clause};
 use sql_catalog::Table;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row};
+use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code, shortened};
-use sql_types::{decode_binary, parse_text};
+use sql_parser::parse_expression;
+use sql_types::{Datum, decode_binary, parse_text};
 
 use super::binary::{BinaryCutter, Tuple};
 use super::fields::{Cutter, Field};
@@ -20,6 +22,7 @@ use crate::dml::constraints::end_statement;
 use crate::dml::insert::NewRows;
 use crate::dml::pending::Pending;
 use crate::dml::writer::Writer;
+use crate::executor::Projection;
 use crate::routines::Routines;
 
 /// Rows written at a time.
@@ -40,6 +43,8 @@ pub struct CopyIn {
     /// What the domains of each target demand.
     constraints: Vec<Option<Arc<Constraints>>>,
     new_rows: NewRows,
+    /// WHERE, over a whole row.
+    condition: Option<Projection>,
     unchecked: Pending,
     cutter: AnyCutter,
     /// The first line names columns.
@@ -132,9 +137,13 @@ impl CopyIn {
             columns: targets.len(),
             format: options.format,
             header: options.header,
+            condition: None,
             cutter: match options.format {
                 CopyFormat::Binary => AnyCutter::Binary(BinaryCutter::new(targets.len())),
-                _ => AnyCutter::Text(Cutter::new(options)),
+                _ => AnyCutter::Text(Cutter::new(
+                    options,
+                    targets.iter().map(|at| table.columns[*at].name.clone()).collect(),
+                )),
             },
             held: running.memory.nothing(),
             unchecked: Pending::new(&running.memory),
@@ -149,6 +158,27 @@ impl CopyIn {
             written: 0,
             deadline: Deadline::after(None),
         })
+    }
+
+    /// Takes only the rows for which a condition holds.
+    ///
+    /// # Errors
+    /// What binding it meets; 0A000 if it needs more than the row as it comes.
+    pub fn only_where(self, condition: Option<&str>) -> Result<Self, SqlError> {
+        let Some(text) = condition else { return Ok(self) };
+        let (expr, mut binder) = (parse_expression(text)?, Binder::new(self.running.functions(), "", &[]));
+        binder.add_table(&self.table, &self.table.name)?;
+        let conditions =
+            with_room(KEPT_LEVELS_MAX, || binder.conditions(Some(&expr), Clause::Plain("COPY FROM WHERE conditions")))?;
+        let columns = &self.table.columns;
+        if binder.calls_routines
+            || !binder.params.is_empty()
+            || conditions[0].uses(|id| columns[id].generated.is_some())
+        {
+            return Err(SqlError::unsupported("a routine, a parameter or a generated column in COPY … WHERE"));
+        }
+        let condition = Projection::new((0..columns.len()).collect(), conditions, &binder.columns);
+        Ok(CopyIn { condition: Some(condition), ..self })
     }
 
     /// Who executes the routines that it calls, if it calls any, and by when they have to be done.
@@ -231,6 +261,11 @@ impl CopyIn {
             self.lines -= lines.len() as u64;
             for (mut row, fields) in completed.into_iter().zip(lines) {
                 self.lines += 1;
+                if let Some(condition) = &self.condition
+                    && Box::pin(condition.apply(&self.running, vec![row.clone()])).await?[0] != [Datum::Bool(true)]
+                {
+                    continue;
+                }
                 let admitted = self.new_rows.rules.admit(&self.running, None, &mut row).await;
                 rows.extend(admitted.map_err(|error| self.in_line(error, fields))?.then_some(row));
             }

@@ -1,6 +1,8 @@
 //! What COPY's WITH clause says.
 
+use sql_bind::normalize;
 use sql_error::{SqlError, code};
+use sql_parser::CopyClauses;
 use sqlparser::ast::CopyOption;
 
 /// How COPY data is laid out.
@@ -29,11 +31,26 @@ pub struct CopyOptions {
     pub quote: u8,
     /// What stands before a quote within a field of CSV.
     pub escape: u8,
+    /// That line must have the names of the columns that are copied.
+    pub matches_header: bool,
+    /// What holds for single fields of CSV, by their places. See [`CopyOptions::for_columns`].
+    pub forced: Vec<Forced>,
+}
+
+/// What is forced on a field of CSV.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Forced {
+    /// It is written in quotes unless it is NULL.
+    pub quote: bool,
+    /// What stands for NULL is read as that text.
+    pub not_null: bool,
+    /// What stands for NULL is NULL within quotes too.
+    pub null: bool,
 }
 
 impl CopyOptions {
-    /// Reads the options.
-    pub fn read(options: &[CopyOption]) -> Result<CopyOptions, SqlError> {
+    /// Reads the options of a COPY that is TO the client, or from it.
+    pub fn read(options: &[CopyOption], clauses: &CopyClauses, is_output: bool) -> Result<CopyOptions, SqlError> {
         let mut format = CopyFormat::Text;
         let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, false);
         for option in options {
@@ -52,7 +69,10 @@ impl CopyOptions {
                 CopyOption::Header(value) => header = *value,
                 CopyOption::Quote(value) => quote = Some(*value),
                 CopyOption::Escape(value) => escape = Some(*value),
-                CopyOption::Freeze(_) => {}
+                CopyOption::Freeze(_)
+                | CopyOption::ForceQuote(_)
+                | CopyOption::ForceNotNull(_)
+                | CopyOption::ForceNull(_) => {}
                 CopyOption::Encoding(name) if matches!(&*name.to_uppercase(), "UTF8" | "UTF-8" | "UNICODE") => {}
                 other => return Err(SqlError::unsupported(format!("COPY … {other}"))),
             }
@@ -63,6 +83,24 @@ impl CopyOptions {
             return Err(SqlError::new(code, format!("cannot specify {name} in BINARY mode")));
         }
         let csv = format == CopyFormat::Csv;
+        for option in options {
+            let (name, needs_output) = match option {
+                CopyOption::ForceQuote(_) => ("force quote", true),
+                CopyOption::ForceNotNull(_) => ("force not null", false),
+                CopyOption::ForceNull(_) => ("force null", false),
+                _ => continue,
+            };
+            if !csv || needs_output != is_output {
+                let message = format!(
+                    "COPY {name} is available only in CSV mode, using COPY {}",
+                    if needs_output { "TO" } else { "FROM" }
+                );
+                return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+        if clauses.matches_header && is_output {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO"));
+        }
         let quote = one_byte(quote, '"', "quote")?;
         Ok(CopyOptions {
             format,
@@ -71,7 +109,36 @@ impl CopyOptions {
             header,
             quote,
             escape: one_byte(escape, char::from(quote), "escape")?,
+            matches_header: clauses.matches_header,
+            forced: Vec::new(),
         })
+    }
+
+    /// The same with what these options force on the columns of these names.
+    ///
+    /// # Errors
+    /// 42P10 where they name another.
+    pub fn for_columns(self, names: &[&str], options: &[CopyOption], clauses: &CopyClauses) -> Result<Self, SqlError> {
+        let mut forced = vec![Forced { quote: clauses.quotes_all, ..Forced::default() }; names.len()];
+        for option in options {
+            let (word, columns, set): (_, _, fn(&mut Forced)) = match option {
+                CopyOption::ForceQuote(columns) => ("FORCE_QUOTE", columns, |field| field.quote = true),
+                CopyOption::ForceNotNull(columns) => ("FORCE_NOT_NULL", columns, |field| field.not_null = true),
+                CopyOption::ForceNull(columns) => ("FORCE_NULL", columns, |field| field.null = true),
+                _ => continue,
+            };
+            for column in columns.iter().map(normalize) {
+                let message = format!("{word} column \"{column}\" not referenced by COPY");
+                let place = names.iter().position(|name| *name == column);
+                set(&mut forced[place.ok_or_else(|| SqlError::new(code::INVALID_COLUMN_REFERENCE, message))?]);
+            }
+        }
+        Ok(CopyOptions { forced, ..self })
+    }
+
+    /// What is forced on the field at this place.
+    pub(super) fn forced_on(&self, place: usize) -> Forced {
+        self.forced.get(place).copied().unwrap_or_default()
     }
 }
 

@@ -61,7 +61,7 @@ impl CopyStream {
         let header = options.header.then(|| {
             let mut line = String::new();
             let names = columns.iter().map(|column| Some(column.name.clone()));
-            put_line(names, &options, &mut line);
+            put_line(names, &CopyOptions { forced: Vec::new(), ..options.clone() }, &mut line);
             Bytes::from(line)
         });
         let (format, before) =
@@ -160,7 +160,7 @@ fn put_line(fields: impl Iterator<Item = Option<String>>, options: &CopyOptions,
         match field {
             None => out.push_str(&options.null),
             Some(text) if options.format == CopyFormat::Text => put_text(&text, delimiter, out),
-            Some(text) => put_csv(&text, options, out),
+            Some(text) => put_csv(&text, options, options.forced_on(at).quote, out),
         }
     }
     out.push('\n');
@@ -185,10 +185,10 @@ fn put_text(text: &str, delimiter: char, out: &mut String) {
     }
 }
 
-fn put_csv(text: &str, options: &CopyOptions, out: &mut String) {
+fn put_csv(text: &str, options: &CopyOptions, is_forced: bool, out: &mut String) {
     let (quote, escape) = (char::from(options.quote), char::from(options.escape));
     let special = |at: char| at == char::from(options.delimiter) || at == quote || at == '\n' || at == '\r';
-    if !text.contains(special) && text != options.null && text != "\\." {
+    if !is_forced && !text.contains(special) && text != options.null && text != "\\." {
         out.push_str(text);
         return;
     }

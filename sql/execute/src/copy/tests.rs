@@ -13,11 +13,13 @@ fn options(format: CopyFormat) -> CopyOptions {
         header: false,
         quote: b'"',
         escape: b'"',
+        matches_header: false,
+        forced: Vec::new(),
     }
 }
 
 fn cut(format: CopyFormat, data: &str, step: usize) -> Vec<Vec<Field>> {
-    let mut cutter = Cutter::new(options(format));
+    let mut cutter = Cutter::new(options(format), Vec::new());
     let mut rows = Vec::new();
     for chunk in data.as_bytes().chunks(step) {
         cutter.push(chunk);

@@ -21,7 +21,8 @@ pub fn radius(of: &Figure) -> f64 {
 /// The upper right and the lower left corner of the box around a figure that is no line.
 pub fn bounds(of: &Figure) -> [Point; 2] {
     let (around, by) = (Figure::box_around(of.points()), radius(of));
-    [(around.points()[0], by), (around.points()[1], -by)].map(|(corner, by)| Point { x: corner.x + by, y: corner.y + by })
+    [(around.points()[0], by), (around.points()[1], -by)]
+        .map(|(corner, by)| Point { x: corner.x + by, y: corner.y + by })
 }
 
 /// Of a closed figure, the one from its last corner to its first comes first.
@@ -72,7 +73,9 @@ pub fn is_same(one: &Figure, other: &Figure) -> bool {
         }
         _ if ours.len() != theirs.len() => false,
         (Figure::Polygon(_), _) => (0..ours.len()).any(|start| begins_at(start, 1) || begins_at(start, ours.len() - 1)),
-        _ => begins_at(0, 1) && (is_near(radius(one), radius(other)) || (radius(one).is_nan() && radius(other).is_nan())),
+        _ => {
+            begins_at(0, 1) && (is_near(radius(one), radius(other)) || (radius(one).is_nan() && radius(other).is_nan()))
+        }
     }
 }
 
@@ -139,7 +142,8 @@ fn covers(figure: &Figure, point: Point) -> bool {
                 (false, true) if side(edge) < 0.0 => -1,
                 _ => 0,
             };
-            edges.iter().any(|edge| is_near(side(edge), 0.0) && is_on(*edge, point)) || edges.iter().map(turn).sum::<i64>() != 0
+            edges.iter().any(|edge| is_near(side(edge), 0.0) && is_on(*edge, point))
+                || edges.iter().map(turn).sum::<i64>() != 0
         }
         _ => edges(figure).into_iter().any(|edge| is_on(edge, point)),
     }
@@ -150,14 +154,15 @@ pub fn contains(outer: &Figure, inner: &Figure) -> Result<bool> {
         (Figure::Circle(center, radius), Figure::Circle(its_center, its_radius)) => {
             is_at_most(center.distance(*its_center), radius - its_radius)
         }
-        (Figure::Box([high, low]), Figure::Box([its_high, its_low])) => {
-            [(its_high, high), (low, its_low)].iter().all(|(less, more)| is_at_most(less.x, more.x) && is_at_most(less.y, more.y))
-        }
+        (Figure::Box([high, low]), Figure::Box([its_high, its_low])) => [(its_high, high), (low, its_low)]
+            .iter()
+            .all(|(less, more)| is_at_most(less.x, more.x) && is_at_most(less.y, more.y)),
         // Where the outline crosses it, an edge falls into pieces, each of which is within or without.
         (Figure::Polygon(_), Figure::Polygon(_)) => {
             let outline = edges(outer);
             for edge @ [from, _] in edges(inner) {
-                let mut cuts: Vec<Point> = outline.iter().filter_map(|other| crossing_of_edges(edge, *other)).chain(edge).collect();
+                let mut cuts: Vec<Point> =
+                    outline.iter().filter_map(|other| crossing_of_edges(edge, *other)).chain(edge).collect();
                 cuts.sort_by(|one, other| one.distance(from).total_cmp(&other.distance(from)));
                 for point in cuts.windows(2).map(|ends| Figure::Segment([ends[0], ends[1]]).center()).chain([from]) {
                     if interrupt::check().map(|()| !covers(outer, point))? {
@@ -219,7 +224,8 @@ pub fn distance(one: &Figure, other: &Figure) -> Result<Option<f64>> {
     Ok(Some(match (one, other) {
         (Figure::Path(points, false), _) | (_, Figure::Path(points, false)) if points.len() == 1 => return Ok(None),
         (Figure::Box(_), Figure::Box(_)) => one.center().distance(other.center()),
-        (Figure::Point(point) | Figure::Circle(point, _), figure) | (figure, Figure::Point(point) | Figure::Circle(point, _)) => {
+        (Figure::Point(point) | Figure::Circle(point, _), figure)
+        | (figure, Figure::Point(point) | Figure::Circle(point, _)) => {
             let between = from(*point, figure) - (radius(one) + radius(other));
             if between < 0.0 { 0.0 } else { between }
         }

@@ -53,9 +53,13 @@ impl Grammar<'_, '_> {
         Ok(list)
     }
 
-    /// `[name {=> | :=}] expression`.
+    /// `[name {=> | :=}] expression`, or `VARIADIC array` as the last one.
     pub(super) fn argument(&mut self) -> Result<FunctionArg> {
-        self.refuse("variadic", "VARIADIC")?;
+        if self.take("variadic") {
+            self.deepen(1)?;
+            let spread = Expr::Prefixed { prefix: Ident::new("VARIADIC"), value: self.boxed()? };
+            return if self.at(",") { self.unexpected() } else { Ok(positional(spread)) };
+        }
         if self.category().is_none() || !matches!(self.peek_nth(1), "=>" | ":=") {
             return self.expression().map(positional);
         }

@@ -9,6 +9,7 @@ use sqlparser::ast::{
 use sqlparser::parser::Parser;
 
 use super::{Grammar, Result};
+use crate::annotations::place_of_key;
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableElement};
 
@@ -97,7 +98,7 @@ impl Grammar<'_, '_> {
     }
 
     fn refuse_index_parameters(&self) -> Result<()> {
-        self.refuse("include", "INCLUDE in an index")?;
+        self.refuse("include", "INCLUDE in an exclusion constraint")?;
         self.refuse("with (", "WITH (…) for the index of a constraint")
     }
 
@@ -165,6 +166,13 @@ impl Grammar<'_, '_> {
     ) -> Result<PrimaryKeyConstraint> {
         let columns = columns(self)?;
         let index_options = self.sharding(&columns)?;
+        if let Some(included) = self.behind("include", |grammar| grammar.tuple(Self::name))? {
+            self.dialect
+                .annotations
+                .borrow_mut()
+                .included
+                .extend(place_of_key(&columns).map(|place| (place, included)));
+        }
         self.refuse_index_parameters()?;
         let characteristics = self.characteristics()?;
         Ok(PrimaryKeyConstraint { name, index_name: None, index_type: None, columns, index_options, characteristics })

@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!   COPY {t [(column, …)] | (query)} {FROM | TO} {STDIN | STDOUT | [PROGRAM] '…'} [WITH] {(option [value], …) | old option …}
+//!        [WHERE condition]
 //! ```
 
 use sql_error::{SqlError, code};
 use sqlparser::ast::{CopyOption, CopySource, CopyTarget, Ident, Statement};
 
 use super::{Grammar, Result};
+use crate::levels::check_kept;
 
 impl Grammar<'_, '_> {
     /// The whole statement.
@@ -38,7 +40,11 @@ impl Grammar<'_, '_> {
                 options.push(option);
             }
         }
-        self.refuse("where", "COPY … WHERE")?;
+        if !to && self.take("where") {
+            let first = self.parser.index();
+            check_kept(&self.expression()?)?;
+            self.dialect.annotations.borrow_mut().copy.condition = Some(self.text_since(first).to_owned());
+        }
         Ok(Statement::Copy { source, to, target, options, legacy_options: Vec::new(), values: Vec::new() })
     }
 
@@ -48,9 +54,11 @@ impl Grammar<'_, '_> {
         Ok(match &*name {
             "format" => format(&self.option_text()?),
             "freeze" => CopyOption::Freeze(self.switch(&name)?),
-            "header" => {
-                self.refuse("match", "COPY … HEADER MATCH").and_then(|()| self.switch(&name)).map(CopyOption::Header)?
+            "header" if self.take("match") => {
+                self.dialect.annotations.borrow_mut().copy.matches_header = true;
+                CopyOption::Header(true)
             }
+            "header" => CopyOption::Header(self.switch(&name)?),
             "force_quote" => CopyOption::ForceQuote(self.forced_columns(Self::tuple)?),
             "force_not_null" => CopyOption::ForceNotNull(self.tuple(Self::name)?),
             "force_null" => CopyOption::ForceNull(self.tuple(Self::name)?),
@@ -80,8 +88,9 @@ impl Grammar<'_, '_> {
         &mut self,
         list: impl FnOnce(&mut Self, fn(&mut Self) -> Result<Ident>) -> Result<Vec<Ident>>,
     ) -> Result<Vec<Ident>> {
-        self.refuse("*", "COPY … FORCE_QUOTE *")?;
-        list(self, Self::name)
+        let quotes_all = self.take("*");
+        self.dialect.annotations.borrow_mut().copy.quotes_all = quotes_all;
+        if quotes_all { Ok(Vec::new()) } else { list(self, Self::name) }
     }
 
     /// The value of an option that is on unless it says otherwise.

@@ -17,6 +17,7 @@ use sqlparser::ast::{
 
 use super::from::{alias, table};
 use super::{Grammar, Result};
+use crate::annotations::{Cycle, Search, Traversal};
 use crate::lexer::END;
 
 impl Grammar<'_, '_> {
@@ -127,8 +128,30 @@ impl Grammar<'_, '_> {
         self.expect("as")?;
         let materialized = self.choose([("materialized", Materialized), ("not materialized", NotMaterialized)]);
         let query = self.parenthesized(Self::query_or_change)?;
-        self.refuse_any("", &["search", "cycle"])?;
+        let (search, cycle) = (self.behind("search", Self::search)?, self.behind("cycle", Self::cycle)?);
+        if search.is_some() || cycle.is_some() {
+            self.dialect.annotations.borrow_mut().traversals.insert(alias.name.span.start, Traversal { search, cycle });
+        }
         Ok(Cte { alias, query, from: None, materialized, closing_paren_token: AttachedToken::empty() })
+    }
+
+    fn search(&mut self) -> Result<Search> {
+        let is_depth_first = self.one_of([("depth", true), ("breadth", false)])?;
+        let by = self.expect("first by").and_then(|()| self.list(Self::name))?;
+        Ok(Search { is_depth_first, by, sequence: self.expect("set").and_then(|()| self.name())? })
+    }
+
+    fn cycle(&mut self) -> Result<Cycle> {
+        // Constants only, which have no levels to count.
+        let constant = |grammar: &mut Self| match grammar.operand()? {
+            value @ (Expr::Value(_) | Expr::TypedString(_)) => Ok(value),
+            _ => grammar.unexpected(),
+        };
+        let (by, mark) = (self.list(Self::name)?, self.expect("set").and_then(|()| self.name())?);
+        let values = self.behind("to", |grammar| {
+            Ok([constant(grammar)?, grammar.expect("default").and_then(|()| constant(grammar))?])
+        })?;
+        Ok(Cycle { by, mark, values, path: self.expect("using").and_then(|()| self.name())? })
     }
 
     fn select(&mut self) -> Result<Box<Select>> {

@@ -21,14 +21,15 @@ impl Grammar<'_, '_> {
         Ok(Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by })
     }
 
-    /// `SEQUENCE [IF EXISTS] name {clause … | RENAME TO name | OWNER TO role}`.
+    /// `SEQUENCE [IF EXISTS] name {clause … | RENAME TO name | SET SCHEMA name | OWNER TO role}`.
     pub(super) fn alter_sequence(&mut self) -> Result<StatementKind> {
         self.advance();
         let (if_exists, name) = (self.if_exists(), self.qualified_name()?);
-        self.refuse_any("ALTER SEQUENCE … ", &["set schema", "set logged", "set unlogged"])?;
+        self.refuse_any("ALTER SEQUENCE … ", &["set logged", "set unlogged"])?;
         let change = match self.peek() {
             _ if self.at_end() => return self.unexpected(),
             "rename" => SequenceChange::Rename(self.expect("rename to").and_then(|()| self.name())?),
+            "set" => SequenceChange::SetSchema(self.expect("set schema").and_then(|()| self.name())?),
             "owner" => SequenceChange::SetOwner(self.owner()?),
             _ => SequenceChange::Clauses(Box::new(self.sequence_clauses(&["as", "owned", "restart"])?)),
         };

@@ -174,7 +174,10 @@ impl Grammar<'_, '_> {
 
     /// What follows the name of a table or a view behind ALTER.
     pub(super) fn changes(&mut self, kind: ObjectType, if_exists: bool, name: ObjectName) -> Result<StatementKind> {
-        self.refuse("set schema", "SET SCHEMA")?;
+        if let Some(schema) = self.behind("set schema", Self::name)? {
+            let changes = vec![TableChange::SetSchema(schema)];
+            return Ok(StatementKind::Table(Box::new(TableStatement::Alter { kind, if_exists, name, changes })));
+        }
         let changes = self.list(|grammar| {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {

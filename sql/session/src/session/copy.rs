@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use sql_bind::{Binder, find_table, name_parts, normalize};
 use sql_catalog::{Privileges, RelationRef, Table};
+use sql_context::Column;
 use sql_error::{SqlError, code};
-use sql_execute::Running;
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
 use sql_execute::dml::clauses::{find_column, written_table};
+use sql_execute::{RowStream, Running};
 use sql_parser::{Statement, select_from};
 use sqlparser::ast::{self, CopySource, CopyTarget};
 
@@ -16,18 +17,25 @@ use super::{Outcome, Session};
 impl Session {
     /// Begins a COPY.
     pub(super) async fn copy(&mut self, statement: &Statement, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::Copy { source, to, target, options, .. } = sql else {
+        let ast::Statement::Copy { source, to, target, options: written, .. } = sql else {
             return Err(SqlError::internal("not COPY"));
         };
         if !matches!(target, CopyTarget::Stdin | CopyTarget::Stdout) {
             return Err(SqlError::unsupported("COPY from and to files of the server"));
         }
-        let options = CopyOptions::read(options)?;
+        let clauses = &statement.annotations.copy;
+        let options = CopyOptions::read(written, clauses, *to)?;
         if let CopySource::Table { table_name, .. } = source {
             self.check_copied(table_name, *to)?;
         }
         if *to {
-            return self.copy_out(statement, source, options).await;
+            let (columns, rows) = self.copied_rows(statement, source).await?;
+            let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
+            let options = options.for_columns(&names, written, clauses)?;
+            return Ok(Outcome::CopyOut {
+                columns: columns.len(),
+                data: CopyStream::new(rows, columns, self.view(), options),
+            });
         }
         let CopySource::Table { table_name, columns } = source else {
             return Err(SqlError::syntax("COPY FROM needs a table"));
@@ -40,25 +48,9 @@ impl Session {
             (written_table(table_name, false, &mut binder, refusal)?.table().clone(), Vec::from_iter(binder.tables))
         };
         self.use_tables(&used).await?;
-        let mut targets = Vec::new();
-        for column in columns {
-            let position = find_column(&table, &normalize(column))?;
-            if targets.contains(&position) {
-                return Err(SqlError::new(
-                    code::DUPLICATE_COLUMN,
-                    format!("column \"{}\" specified more than once", normalize(column)),
-                ));
-            }
-            if table.columns[position].generated.is_some() {
-                let message = format!("column \"{}\" is a generated column", normalize(column));
-                return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message)
-                    .detail("Generated columns cannot be used in COPY."));
-            }
-            targets.push(position);
-        }
-        if targets.is_empty() {
-            targets.extend(table.visible_positions.iter().filter(|at| table.columns[**at].generated.is_none()));
-        }
+        let targets = targets(&table, columns)?;
+        let names: Vec<&str> = targets.iter().map(|at| &*table.columns[*at].name).collect();
+        let options = options.for_columns(&names, written, clauses)?;
         check_may_copy(&running, &table, &targets)?;
         let calls_routines =
             used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
@@ -68,7 +60,8 @@ impl Session {
             table.has_primary_key || table.indexes.iter().any(|index| index.unique || index.exclusion.is_some());
         self.note_copy(table.id);
         let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };
-        CopyIn::new(running, table, targets, options, fresh && !unique && !calls_routines)
+        CopyIn::new(running, table, targets, options, fresh && !unique && !calls_routines)?
+            .only_where(clauses.condition.as_deref())
             .map(|copy| Outcome::CopyIn(Box::new(copy)))
     }
 
@@ -100,12 +93,11 @@ impl Session {
         Ok(stored.map(|column| ast::Ident::with_quote('"', &column.name)).collect())
     }
 
-    async fn copy_out(
+    async fn copied_rows(
         &mut self,
         statement: &Statement,
         source: &CopySource,
-        options: CopyOptions,
-    ) -> Result<Outcome, SqlError> {
+    ) -> Result<(Arc<[Column]>, RowStream), SqlError> {
         let query = match source {
             CopySource::Query(query) => query.clone(),
             CopySource::Table { table_name, columns } if columns.is_empty() => {
@@ -113,9 +105,32 @@ impl Session {
             }
             CopySource::Table { table_name, columns } => select_from(table_name.clone(), columns),
         };
-        let (columns, rows) = Box::pin(self.query_rows(&statement.inner(ast::Statement::Query(query)))).await?;
-        Ok(Outcome::CopyOut { columns: columns.len(), data: CopyStream::new(rows, columns, self.view(), options) })
+        Box::pin(self.query_rows(&statement.inner(ast::Statement::Query(query)))).await
     }
+}
+
+/// The positions of the columns that COPY FROM names; of all that it can fill, if it names none.
+fn targets(table: &Table, columns: &[ast::Ident]) -> Result<Vec<usize>, SqlError> {
+    let mut targets = Vec::new();
+    for column in columns {
+        let position = find_column(table, &normalize(column))?;
+        if targets.contains(&position) {
+            return Err(SqlError::new(
+                code::DUPLICATE_COLUMN,
+                format!("column \"{}\" specified more than once", normalize(column)),
+            ));
+        }
+        if table.columns[position].generated.is_some() {
+            let message = format!("column \"{}\" is a generated column", normalize(column));
+            return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message)
+                .detail("Generated columns cannot be used in COPY."));
+        }
+        targets.push(position);
+    }
+    if targets.is_empty() {
+        targets.extend(table.visible_positions.iter().filter(|at| table.columns[**at].generated.is_none()));
+    }
+    Ok(targets)
 }
 
 /// Refuses COPY FROM to whoever may not insert into the columns in these positions, or only such rows as policies allow.

@@ -30,7 +30,9 @@ pub(super) fn convert(datum: &Datum, to: PgType, typmod: i32, settings: &TypeSet
         (Datum::TimestampTz(at), _) => zoned(split(utc_to_local(*at, zone)).1, zone.offset_at_utc(*at)),
         (Datum::Numeric(amount), _) => Special::Money(money::of_amount(amount)?),
         (whole, None) => Special::Money(money::of_amount(&whole.as_i64().unwrap_or(0).into())?),
-        (_, Some(Special::TimeTz(time))) if to == PgType::Time => return Ok(Datum::Time(round_micros(time.micros, typmod))),
+        (_, Some(Special::TimeTz(time))) if to == PgType::Time => {
+            return Ok(Datum::Time(round_micros(time.micros, typmod)));
+        }
         (_, Some(Special::TimeTz(time))) => zoned(time.micros, time.east_seconds),
         (_, Some(Special::Money(cents))) => return Numeric::new(*cents, 2).with_typmod(typmod).map(Datum::Numeric),
         (_, Some(&Special::MacAddr([a, b, c, d, e, f]))) => Special::MacAddr8([a, b, c, 0xff, 0xfe, d, e, f]),

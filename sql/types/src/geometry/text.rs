@@ -22,12 +22,16 @@ impl Figure {
         };
         let enclosed = |[open, close]: &[char; 2]| whole.strip_prefix(*open)?.strip_suffix(*close);
         // A first parenthesis is that of the first pair, unless a second follows it or none does at all.
-        let is_outer = |inner: &&str| (ty != PgType::Point && inner.trim_ascii().starts_with('(')) || !inner.contains(['(', ')']);
+        let is_outer =
+            |inner: &&str| (ty != PgType::Point && inner.trim_ascii().starts_with('(')) || !inner.contains(['(', ')']);
         let inner = brackets.iter().find_map(enclosed).or_else(|| enclosed(&['(', ')']).filter(is_outer));
         let mut numbers = Vec::new();
         for digits in unpaired(inner.unwrap_or(whole)).ok_or_else(wrong)? {
             let number = parse_f64(digits);
-            numbers.push(number.map_err(|error| if error.code == code::INVALID_TEXT_REPRESENTATION { wrong() } else { error })?);
+            numbers.push(
+                number
+                    .map_err(|error| if error.code == code::INVALID_TEXT_REPRESENTATION { wrong() } else { error })?,
+            );
         }
         if ty != PgType::Line || whole.starts_with('{') {
             return Figure::of_numbers(&numbers, ty, !whole.starts_with('[')).ok_or_else(wrong);

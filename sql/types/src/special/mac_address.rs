@@ -9,7 +9,9 @@ pub(super) fn parse_six(text: &str) -> Option<[u8; 6]> {
         (6, ':' | '-') if groups.iter().all(|group| (1..=2).contains(&group.len())) => {
             groups.iter().map(|group| format!("{group:0>2}")).collect()
         }
-        (count @ 1, _) | (count @ 2, ':' | '-') | (count @ 3, '.' | '-') if groups.iter().all(|group| group.len() == 12 / count) => {
+        (count @ 1, _) | (count @ 2, ':' | '-') | (count @ 3, '.' | '-')
+            if groups.iter().all(|group| group.len() == 12 / count) =>
+        {
             groups.concat()
         }
         _ => return None,

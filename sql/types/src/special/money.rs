@@ -26,7 +26,8 @@ pub(super) fn parse(text: &str) -> Result<i64, SqlError> {
     }
     let signed = without_symbol(text);
     let number = without_symbol(signed.strip_prefix(['-', '(', '+']).unwrap_or(signed));
-    let (number, behind) = number.split_at(number.find(|c| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(number.len()));
+    let (number, behind) =
+        number.split_at(number.find(|c| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(number.len()));
     let digits = number.replace(',', "");
     let (whole, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
     if fraction.contains('.') || behind.contains(|c: char| !c.is_ascii_whitespace() && !"$)-+".contains(c)) {

@@ -62,7 +62,9 @@ fn check_tokens(tokens: Tokenizer<'_>, is_document: bool) -> Result<(), String> 
                 check_references(&value, has_dtd)?;
             }
             Token::ElementEnd { end: ElementEnd::Empty, .. } => drop(open.pop()),
-            Token::ElementEnd { end: ElementEnd::Close(prefix, local), .. } if open.pop() != Some((prefix.as_str(), local.as_str())) => {
+            Token::ElementEnd { end: ElementEnd::Close(prefix, local), .. }
+                if open.pop() != Some((prefix.as_str(), local.as_str())) =>
+            {
                 return Err(format!("the element {local} ends where it is not the last that has begun"));
             }
             Token::Text { text } => check_references(&text, has_dtd)?,

@@ -181,7 +181,13 @@ pub fn format(array: &ArrayValue, ty: PgType, typmod: i32, settings: &TypeSettin
     format_level(&array.values, array.shape(), delimiter(element), &mut write, out);
 }
 
-fn format_level(values: &[Datum], shape: &[Dimension], delimiter: char, write: &mut impl FnMut(&Datum, &mut String), out: &mut String) {
+fn format_level(
+    values: &[Datum],
+    shape: &[Dimension],
+    delimiter: char,
+    write: &mut impl FnMut(&Datum, &mut String),
+    out: &mut String,
+) {
     let stride = shape.first().map_or(1, |outermost| values.len() / outermost.length as usize);
     out.push('{');
     for (place, part) in values.chunks(stride).enumerate() {

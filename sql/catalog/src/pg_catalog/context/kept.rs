@@ -27,12 +27,14 @@ impl Context {
         })
     }
 
-    /// An expression as it is kept, the relations that it names with their schemas. One of them may be about to get another name.
-    pub fn qualify_relations(&self, expression: &str, renamed: Option<(u32, &str)>) -> String {
+    /// An expression as it is kept, the relations that it names with their schemas. One of them may be about to get another schema or
+    /// name: its OID, and those.
+    pub fn qualify_relations(&self, expression: &str, renamed: Option<(u32, (u32, &str))>) -> String {
         self.respell_relations(expression, |oid| {
             let relation = self.relation(oid)?;
-            let name = renamed.filter(|(id, _)| *id == oid).map_or(relation.name(), |(_, name)| name);
-            Some(self.name_in_schema(relation.schema_id(), name))
+            let new = renamed.filter(|(id, _)| *id == oid).map(|(_, new)| new);
+            let (schema_id, name) = new.unwrap_or((relation.schema_id(), relation.name()));
+            Some(self.name_in_schema(schema_id, name))
         })
     }
 
@@ -80,7 +82,7 @@ impl Context {
     }
 
     /// The query of a view, or a condition, with what it takes to mean the same here and now.
-    pub(in crate::pg_catalog) fn shown_text(&self, view: &ViewDefinition) -> String {
+    pub fn shown_text(&self, view: &ViewDefinition) -> String {
         let mut text = view.query.clone();
         for (at, abbreviation) in view.abbreviations.iter().rev() {
             let schema = match abbreviation {

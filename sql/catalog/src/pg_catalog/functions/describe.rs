@@ -4,7 +4,7 @@ use sql_types::{Datum, PgType};
 
 use super::{Compute, Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
-use crate::pg_catalog::context::Relation;
+use crate::pg_catalog::context::{Relation, index_columns};
 use crate::pg_catalog::rows::{Signature, comment_on, function_signature};
 use crate::{RoutineDescriptor, TablePart};
 
@@ -119,7 +119,10 @@ fn get_index_definition(context: &Context, arguments: &[Datum]) -> Datum {
     match arguments.get(1).and_then(Datum::as_i64).and_then(|number| usize::try_from(number).ok()) {
         None | Some(0) => Datum::Text(context.index_definition(&table, &index)),
         Some(number) => Datum::Text(
-            index.columns.get(number - 1).map(|part| context.index_column(&table, part)).unwrap_or_default(),
+            index_columns(&table, &index)
+                .get(number - 1)
+                .map(|column| context.index_column(column))
+                .unwrap_or_default(),
         ),
     }
 }

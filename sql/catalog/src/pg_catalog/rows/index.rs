@@ -41,7 +41,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
             let columns = index_columns(user, index);
             let expressions: Vec<&str> =
                 columns.iter().filter(|column| column.is_virtual()).map(|column| column.label()).collect();
-            let count = int2(columns.len());
+            let keys = &columns[..index.columns.len().min(columns.len())];
             let options = index.columns.iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
             });
@@ -52,8 +52,8 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
             rows.push([
                 oid(index.id),
                 oid(user.id),
-                count.clone(),
-                count,
+                int2(columns.len()),
+                int2(keys.len()),
                 Datum::Bool(index.unique),
                 Datum::Bool(user.has_primary_key && index.id == user.primary.id),
                 Datum::Bool(index.deferrability.is_immediate()),
@@ -61,8 +61,8 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 TRUE,
                 TRUE,
                 Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
-                Datum::vector(PgType::Oid, columns.iter().map(|column| oid(collation_id(column.ty))).collect()),
-                Datum::vector(PgType::Oid, columns.iter().map(|column| oid(class(column.ty))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(collation_id(column.ty))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column.ty))).collect()),
                 Datum::vector(PgType::Int2, options.collect()),
                 Datum::Bool(index.nulls_not_distinct),
                 Datum::Bool(index.exclusion.is_some()),

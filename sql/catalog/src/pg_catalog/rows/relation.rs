@@ -15,6 +15,7 @@ use crate::{FIRST_INDEX_ID, SUPERUSER_OID, Table};
 const HEAP: u32 = 2;
 /// The access method of indexes.
 const BTREE: u32 = 403;
+const HASH: u32 = 405;
 
 /// One relation, as far as `pg_class` tells relations apart.
 struct Class<'a> {
@@ -113,9 +114,9 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
             name: &index.name,
             schema_id: table.schema_id,
             owner: table.owner,
-            access_method: BTREE,
+            access_method: if index.is_hash { HASH } else { BTREE },
             kind: 'i',
-            columns: index.columns.len(),
+            columns: index.columns.len() + index.included.len(),
             checks: 0,
             has_indexes: false,
             options: Datum::Null,

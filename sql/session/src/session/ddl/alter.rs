@@ -6,11 +6,12 @@
 mod column;
 mod constraint;
 mod identity;
+mod rename;
 
 use std::sync::Arc;
 
 use sql_bind::{find_relation, name_parts, normalize};
-use sql_catalog::{Descriptor, Privileges, RelationRef, SequenceDescriptor, Table, TableDescriptor};
+use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
 use sql_parser::{IdentityChange, SequenceChange, Statement, TableChange};
@@ -23,8 +24,7 @@ pub(super) use constraint::named as constraint_named;
 
 use super::create::relation_options;
 use super::index_definition::IndexDefinition;
-use super::kept::{renamed, verify_conditions};
-use super::{exists_already, resolve};
+use super::resolve;
 use crate::session::{Outcome, Session, done};
 
 /// When a change is made.
@@ -84,6 +84,7 @@ impl Session {
                     })
                     .await?
                 }
+                TableChange::SetSchema(schema) => self.set_schema(&table, schema).await?,
                 TableChange::Sql(operation) => self.alter_once(statement, table, operation).await?,
             };
         }
@@ -149,21 +150,6 @@ impl Session {
         }
     }
 
-    async fn rename_table(&mut self, table: &Table, name: String) -> Result<Arc<Table>, SqlError> {
-        let context = self.context();
-        if context.catalog.relation(table.schema_id, &name).is_some() {
-            return Err(exists_already(&name));
-        }
-        super::user_type::check_no_type(&context.catalog, table.schema_id, &name)?;
-        if let Some(schema) =
-            context.catalog.schema_by_id(table.schema_id).filter(|schema| !context.catalog.is_temporary(schema.id))
-        {
-            self.roles().require(schema.securable(), Privileges::CREATE)?;
-        }
-        self.refuse_if_read(table, None, "renaming a relation")?;
-        self.put_renamed(table, |table| table.name = name).await
-    }
-
     async fn set_owner(&mut self, table: &Arc<Table>, owner: &ast::Owner) -> Result<Arc<Table>, SqlError> {
         let owner = self.new_owner(owner, table.schema_id)?;
         for sequence in self.catalog().owned_sequences(table.id, None) {
@@ -183,17 +169,6 @@ impl Session {
         change(&mut descriptor);
         self.put_table(descriptor).await
     }
-
-    /// Writes a table that has a new name, or a column of which has.
-    async fn put_renamed(
-        &mut self,
-        table: &Table,
-        rename: impl FnOnce(&mut TableDescriptor),
-    ) -> Result<Arc<Table>, SqlError> {
-        let descriptor = renamed(table, &self.context(), rename)?;
-        let new = self.put_table(descriptor).await?;
-        verify_conditions(&new, &self.context()).map(|()| new)
-    }
 }
 
 /// The change of a sequence that ALTER TABLE can make, if that is what these are.
@@ -203,6 +178,7 @@ fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
         [TableChange::Sql(Operation::RenameTable { table_name: RenameTableNameKind::To(name) })] => {
             name.0.last()?.as_ident().cloned().map(SequenceChange::Rename)
         }
+        [TableChange::SetSchema(schema)] => Some(SequenceChange::SetSchema(schema.clone())),
         _ => None,
     }
 }
@@ -238,10 +214,14 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
             change,
             TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
                 | TableChange::ResetOptions(_)
+                | TableChange::SetSchema(_)
         )
     };
     if table.view.is_none() || changes.iter().all(fits_views) {
         return Ok(());
+    }
+    if let [TableChange::Sql(Operation::AlterColumn { op: AlterColumnOperation::SetDefault { .. }, .. })] = changes {
+        return Err(SqlError::unsupported("a default for a column of a view"));
     }
     Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("this ALTER action cannot be performed on relation \"{name}\""))
         .detail(format!("This operation is not supported for {}s.", table.kind())))

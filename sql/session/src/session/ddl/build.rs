@@ -233,7 +233,7 @@ impl TableBuilder<'_> {
     /// Adds a secondary index, and answers it.
     pub async fn add_index(&mut self, definition: IndexDefinition) -> Result<IndexDescriptor, SqlError> {
         let mut names: Vec<String> = Vec::new();
-        for label in definition.elements.iter().map(Element::label) {
+        for label in definition.elements.iter().map(Element::label).chain(definition.included.iter().cloned()) {
             let numbered = (1..).map(|number| format!("{label}{number}"));
             names.extend(std::iter::once(label.clone()).chain(numbered).find(|name| !names.contains(name)));
         }
@@ -264,6 +264,8 @@ impl TableBuilder<'_> {
             }
             parts.push(IndexColumn { column_id, descending: *descending, nulls_first: *nulls_first });
         }
+        let included =
+            definition.included.iter().map(|name| self.named_column(name, *constraint)).collect::<Result<_, _>>()?;
         let predicate = predicate.as_ref().map(|predicate| self.predicate_column(predicate)).transpose()?;
         let name = self.relation_name(name.clone(), columns, label)?;
         if *constraint {
@@ -275,6 +277,8 @@ impl TableBuilder<'_> {
             index_id: id,
             name,
             columns: parts,
+            included,
+            is_hash: definition.is_hash,
             predicate,
             unique: *unique,
             constraint: *constraint,
@@ -289,8 +293,7 @@ impl TableBuilder<'_> {
     /// The ID of the column that an element of an index names, or of a new virtual one for its expression.
     fn indexed_column(&mut self, expr: &Expr, is_of_constraint: bool) -> Result<u32, SqlError> {
         let id = if let Expr::Identifier(name) = expr {
-            let (name, column) = (normalize(name), self.table.column(&normalize(name)));
-            column.filter(|column| !column.hidden).ok_or_else(|| missing_column(&name, is_of_constraint))?.id
+            self.named_column(&normalize(name), is_of_constraint)?
         } else {
             let table = bare_draft(&self.table);
             let bound = Binder::immutable(functions(&self.context), &table, expr, "index expression")?;
@@ -300,6 +303,11 @@ impl TableBuilder<'_> {
             }
         };
         self.table.column_by_id(id).map_or(Ok(()), |column| check_key_type(column, &self.context)).map(|()| id)
+    }
+
+    fn named_column(&self, name: &str, is_of_constraint: bool) -> Result<u32, SqlError> {
+        let column = self.table.column(name).filter(|column| !column.hidden);
+        column.map(|column| column.id).ok_or_else(|| missing_column(name, is_of_constraint))
     }
 
     fn predicate_column(&mut self, predicate: &Expr) -> Result<u32, SqlError> {

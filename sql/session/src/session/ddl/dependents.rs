@@ -321,12 +321,17 @@ impl Session {
         self.put_table(descriptor).await.map(drop)
     }
 
-    /// Refuses to do something to a relation, or to its column of this ID, that a view, a trigger or a policy reads. Without a column,
-    /// the table's own triggers and policies do not count.
-    pub(super) fn refuse_if_read(&mut self, table: &Table, column_id: Option<u32>, what: &str) -> Result<(), SqlError> {
-        let all = readers(&self.catalog(), table, column_id, "");
+    /// Refuses to do something to the column of this ID that a view, a trigger or a policy reads.
+    pub(super) fn refuse_if_read(&mut self, table: &Table, column_id: u32, what: &str) -> Result<(), SqlError> {
+        readers(&self.catalog(), table, Some(column_id), "").first().map_or(Ok(()), |one| Err(cannot_follow(what, one)))
+    }
+
+    /// Refuses to rename a relation that a policy of another table reads, or any of its columns: even one which that does not use could
+    /// take the name of one that it finds elsewhere.
+    pub(super) fn refuse_if_in_condition(&mut self, table: &Table) -> Result<(), SqlError> {
+        let all = readers(&self.catalog(), table, None, "");
         all.iter()
-            .find(|one| column_id.is_some() || one.object != table.id)
-            .map_or(Ok(()), |one| Err(cannot_follow(what, one)))
+            .find(|one| one.part != Part::Whole && one.object != table.id)
+            .map_or(Ok(()), |one| Err(cannot_follow("renaming a relation, or a column of one,", one)))
     }
 }

@@ -18,13 +18,6 @@ impl Session {
         statement: &Statement,
         create: &ast::CreateIndex,
     ) -> Result<Outcome, SqlError> {
-        let refused = [
-            (!create.include.is_empty(), "INCLUDE in an index"),
-            (!matches!(create.using, None | Some(ast::IndexType::BTree)), "an index other than btree"),
-        ];
-        if let Some((_, what)) = refused.iter().find(|(asked, _)| *asked) {
-            return Err(SqlError::unsupported(what));
-        }
         let table = self.table_to_change(&name_parts(&create.table_name)?).await?;
         let (_, catalog, _) = self.ddl();
         if let Some(schema) = catalog.schema_by_id(table.schema_id).filter(|schema| !catalog.is_temporary(schema.id)) {

@@ -17,6 +17,9 @@ const DEFAULT_BUCKET_COUNT: u32 = 16;
 pub(super) struct IndexDefinition {
     pub name: Option<String>,
     pub elements: Vec<Element>,
+    /// The names behind INCLUDE.
+    pub included: Vec<String>,
+    pub is_hash: bool,
     pub predicate: Option<Expr>,
     pub unique: bool,
     pub nulls_not_distinct: bool,
@@ -48,6 +51,8 @@ impl IndexDefinition {
         Ok(IndexDefinition {
             name,
             elements: elements(&create.columns),
+            included: create.include.iter().map(normalize).collect(),
+            is_hash: is_hash(create)?,
             predicate: create.predicate.clone(),
             unique: create.unique,
             nulls_not_distinct: create.nulls_distinct == Some(false),
@@ -114,6 +119,7 @@ impl IndexDefinition {
         Ok(IndexDefinition {
             name: name.map(normalize),
             elements: elements(columns),
+            included: annotations.included(columns).iter().map(normalize).collect(),
             unique: true,
             constraint: true,
             bucket_count: bucket_count(options, annotations.bucket_count(columns))?,
@@ -137,6 +143,23 @@ impl Element {
             };
         }
     }
+}
+
+/// Whether an index is USING hash, with no more than PostgreSQL's can do, rather than USING btree.
+fn is_hash(create: &ast::CreateIndex) -> Result<bool, SqlError> {
+    let order = &create.columns[0].column.options;
+    let lacking = match &create.using {
+        None | Some(IndexType::BTree) => return Ok(false),
+        Some(IndexType::Hash) if create.unique => "unique indexes",
+        Some(IndexType::Hash) if !create.include.is_empty() => "included columns",
+        Some(IndexType::Hash) if create.columns.len() > 1 => "multicolumn indexes",
+        Some(IndexType::Hash) if order.asc.is_some() || order.nulls_first.is_some() => "ASC/DESC or NULLS options",
+        Some(IndexType::Hash) => return Ok(true),
+        Some(other) => {
+            return Err(SqlError::unsupported(format!("an index USING {}", other.to_string().to_lowercase())));
+        }
+    };
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("access method \"hash\" does not support {lacking}")))
 }
 
 /// Of what stands behind an index's columns, with the `bucket_count` that is written there.

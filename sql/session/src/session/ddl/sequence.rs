@@ -75,6 +75,18 @@ impl Session {
                 }
                 sequence.acl.change_owner(std::mem::replace(&mut sequence.owner, new), new);
             }
+            SequenceChange::SetSchema(_) if sequence.owned_by.is_some() => {
+                return Err(SqlError::new(
+                    code::FEATURE_NOT_SUPPORTED,
+                    "cannot move an owned sequence into another schema",
+                ));
+            }
+            SequenceChange::SetSchema(schema) => {
+                let new = self.new_schema(schema, sequence.schema_id)?;
+                if std::mem::replace(&mut sequence.schema_id, new) != new {
+                    self.follow_new_name(&sequence).await?;
+                }
+            }
             SequenceChange::Rename(name) => {
                 sequence.name = normalize(name);
                 self.follow_new_name(&sequence).await?;
@@ -85,7 +97,7 @@ impl Session {
     }
 
     /// Has the defaults that name a sequence call it what it is about to be called.
-    async fn follow_new_name(&mut self, sequence: &SequenceDescriptor) -> Result<(), SqlError> {
+    pub(super) async fn follow_new_name(&mut self, sequence: &SequenceDescriptor) -> Result<(), SqlError> {
         let context = self.context();
         if context.catalog.relation(sequence.schema_id, &sequence.name).is_some() {
             return Err(exists_already(&sequence.name));
@@ -101,7 +113,8 @@ impl Session {
                 return refusal("a view");
             }
             for default in table.columns.iter_mut().filter_map(|column| column.default.as_mut()) {
-                *default = context.qualify_relations(default, Some((sequence.id, &sequence.name)));
+                *default =
+                    context.qualify_relations(default, Some((sequence.id, (sequence.schema_id, &sequence.name))));
             }
             self.put_table(table).await?;
         }

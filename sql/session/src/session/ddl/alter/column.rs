@@ -117,11 +117,11 @@ impl Session {
         all.append(&mut dependents::of_counter(&self.context(), &table, &column));
         self.drop_dependents(&what, all, cascade).await?;
         table = self.locked_table(table.id).await?;
-        if table.primary.column_ids().any(|own| own == id) {
+        if table.primary.needs_column(id) {
             table = self.drop_constraint(&table, table.primary.id, true).await?;
         }
         let mut descriptor = table.descriptor().clone();
-        for index in table.indexes.iter().filter(|index| index.column_ids().any(|own| own == id)) {
+        for index in table.indexes.iter().filter(|index| index.needs_column(id)) {
             self.remove_index(&mut descriptor, index.id);
         }
         descriptor.checks.retain(|check| !needs_column(&table, &check.expression, id, &context));
@@ -143,12 +143,10 @@ impl Session {
         let missing = |_| SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
         let position = find_column(table, &old).map_err(missing)?;
         check_column_name(table, &new)?;
-        // Even one that it does not use could take the name of one that it finds elsewhere.
-        self.refuse_if_read(table, None, "renaming a column of a relation")?;
         if table.definitions().any(|(_, own)| {
             own.dependency_on(table.id).is_some_and(|read| read.columns.contains(&table.columns[position].id))
         }) {
-            self.refuse_if_read(table, Some(table.columns[position].id), "renaming a column")?;
+            self.refuse_if_read(table, table.columns[position].id, "renaming a column")?;
         }
         self.put_renamed(table, |table| table.columns[position].name = new).await
     }
@@ -214,7 +212,7 @@ impl Session {
             let AlterColumnOperation::SetDataType { data_type, using, .. } = op else { continue };
             let position = find_column(table, &normalize(column_name))?;
             let (old, column) = (&table.columns[position], &mut builder.table.columns[position]);
-            self.refuse_if_read(table, Some(old.id), "changing the type of a column")?;
+            self.refuse_if_read(table, old.id, "changing the type of a column")?;
             let Type { base, typmod, domain, .. } = find_type(&context.catalog, &context.session, data_type)?;
             (column.ty, column.typmod, column.domain) = (base, typmod, domain);
             if values.insert(old.id, new_value(statement, table, column, using.as_ref(), &context)?).is_some() {

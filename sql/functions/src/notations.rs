@@ -1,0 +1,63 @@
+//! Functions that read what people write: qualified names, and sizes with their units.
+//!
+//! Source: PostgreSQL 15 manual, 9.4 (`parse_ident`) and 9.27.7 (`pg_size_bytes`).
+
+use PgType::{Bool, Int8, Text, TextArray};
+use sql_error::{SqlError, code};
+use sql_types::{Datum, Numeric, PgType};
+
+use super::registry::{Registry, text};
+
+const UNITS: [&str; 6] = ["bytes", "kb", "mb", "gb", "tb", "pb"];
+
+pub(super) fn register(r: &mut Registry) {
+    for args in [&[Text][..], &[Text, Bool]] {
+        r.strict("parse_ident", args, TextArray, |_, a| {
+            let parts =
+                name_parts(text(&a[0])).filter(|(_, rest)| rest.is_empty() || a.get(1) == Some(&Datum::Bool(false)));
+            let (parts, _) = parts.ok_or_else(|| invalid("string is not a valid identifier", &a[0]))?;
+            Ok(Datum::array(Text, parts))
+        });
+    }
+    r.strict("pg_size_bytes", &[Text], Int8, |_, a| {
+        let size = text(&a[0]).trim_ascii().to_ascii_lowercase();
+        let unit = UNITS.iter().enumerate().find_map(|(power, unit)| Some((power, size.strip_suffix(unit)?)));
+        let (power, number) = unit.unwrap_or((0, &size));
+        let number = match number.parse::<Numeric>() {
+            Ok(number) if number.is_finite() => number,
+            Err(error) if error.code == code::NUMERIC_VALUE_OUT_OF_RANGE => return Err(error),
+            _ => return Err(invalid("invalid size", &a[0])),
+        };
+        let bytes = number.multiply(&(1_i64 << (10 * power)).into())?.to_i64();
+        bytes.map(Datum::Int8).ok_or_else(|| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range"))
+    });
+}
+
+fn invalid(what: &str, given: &Datum) -> SqlError {
+    SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{what}: \"{}\"", text(given)))
+}
+
+/// The parts of the name that a text begins with, and what follows it.
+fn name_parts(mut rest: &str) -> Option<(Vec<Datum>, &str)> {
+    let (mut parts, is_letter) = (Vec::new(), |c: char| c.is_ascii_alphabetic() || c == '_' || !c.is_ascii());
+    loop {
+        rest = rest.trim_ascii_start();
+        let mut part = String::new();
+        if rest.starts_with(is_letter) {
+            let end = rest.find(|c: char| !is_letter(c) && !c.is_ascii_digit() && c != '$').unwrap_or(rest.len());
+            (part, rest) = (rest[..end].to_ascii_lowercase(), &rest[end..]);
+        } else {
+            // A quote within stands twice, and so between two pieces.
+            while let Some(quoted) = rest.strip_prefix('"') {
+                let (piece, behind) = quoted.split_once('"')?;
+                part.extend([piece, if behind.starts_with('"') { "\"" } else { "" }]);
+                rest = behind;
+            }
+        }
+        parts.push(Datum::Text(Some(part).filter(|part| !part.is_empty())?));
+        match rest.trim_ascii_start().strip_prefix('.') {
+            Some(more) => rest = more,
+            None => return Some((parts, rest.trim_ascii_start())),
+        }
+    }
+}
