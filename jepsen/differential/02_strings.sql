@@ -38,7 +38,6 @@ SELECT regexp_matches('foobar', '(o)(b)');
 SELECT unistr('\0041');
 SELECT 'abc'::name, 'abc'::"char";
 SELECT 'foo' AS a UNION ALL SELECT 'bar' ORDER BY 1;
--- refused: not written yet
 SELECT parse_ident('a.b');
 -- refused: values are kept otherwise than PostgreSQL keeps them
 SELECT pg_column_size(1) > 0, octet_length('abc'::text);

@@ -59,11 +59,9 @@ CREATE TABLE deft (x int, y int DEFAULT 1 + 1, z timestamptz DEFAULT CURRENT_TIM
 CREATE TABLE defer (x int UNIQUE DEFERRABLE INITIALLY DEFERRED);
 CREATE TABLE nn (x int UNIQUE NULLS NOT DISTINCT);
 CREATE INDEX CONCURRENTLY ic ON rt (n);
--- refused: rows are kept otherwise than PostgreSQL keeps them
 CREATE INDEX ih ON rt USING hash (n);
 CREATE INDEX ip ON rt (n) WHERE n > 0;
 CREATE INDEX ie ON rt ((n + 1));
--- refused: not written yet
 CREATE INDEX ii ON rt (n) INCLUDE (id);
 CREATE INDEX iw ON rt (n) WITH (fillfactor = 70);
 DROP INDEX CONCURRENTLY ic;
@@ -159,7 +157,6 @@ SELECT 1 OPERATOR(pg_catalog.+) 2;
 SELECT @ -5, |/ 4, ||/ 27, 5 !;
 SELECT 'a' LIKE ANY (ARRAY['a']), 'a' ~ ANY (ARRAY['a']);
 SELECT 1 = SOME (ARRAY[1]);
--- refused: not written yet
 SELECT timestamp(0) '2024-01-01 00:00:00.6', time with time zone '12:00+00';
 SELECT date '2024-01-01' AT TIME ZONE 'UTC';
 SELECT 1 ISNULL, 1 NOTNULL;
@@ -171,7 +168,6 @@ SELECT ALL n FROM rt;
 SELECT count(DISTINCT n), count(ALL n) FROM rt;
 SELECT string_agg(DISTINCT n::text, ',' ORDER BY n::text) FROM rt;
 WITH RECURSIVE t(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM t WHERE n < 3) SELECT * FROM t;
--- refused: not written yet
 WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 3) SEARCH DEPTH FIRST BY n SET o SELECT * FROM t;
 WITH x AS MATERIALIZED (SELECT 1 AS a) SELECT * FROM x;
 WITH x AS NOT MATERIALIZED (SELECT 1 AS a) SELECT * FROM x;

@@ -262,17 +262,18 @@ fn meetings(r: &mut Registry) {
 }
 
 fn directions(r: &mut Registry) {
-    fn slope_of(a: &[Datum]) -> Result<f64> {
-        if let [one, other] = a { Ok(point(one)?.slope(point(other)?)) } else { figure(&a[0]).map(slope) }
+    /// Whether a line has this slope, or the two points of anything else are alike in this coordinate.
+    fn runs(a: &[Datum], wanted: f64, of: fn(Point) -> f64) -> Result {
+        Ok(Datum::Bool(match (figure(&a[0])?, a.get(1)) {
+            (line @ Figure::Line(_), _) => slope(line) == wanted,
+            (Figure::Point(one), Some(other)) => is_near(of(*one), of(point(other)?)),
+            (segment, _) => is_near(of(segment.points()[0]), of(segment.points()[1])),
+        }))
     }
-    let is_horizontal: Body = |_, a| match a {
-        [one, other] => Ok(Datum::Bool(is_near(point(one)?.y, point(other)?.y))),
-        _ => Ok(Datum::Bool(is_near(slope_of(a)?, 0.0))),
-    };
     for args in [&[POINT; 2][..], &[Lseg], &[Line]] {
         for (horizontal, vertical) in [("?-", "?|"), ("ishorizontal", "isvertical")] {
-            r.strict(horizontal, args, Bool, is_horizontal);
-            r.strict(vertical, args, Bool, |_, a| Ok(Datum::Bool(slope_of(a)? == f64::INFINITY)));
+            r.strict(horizontal, args, Bool, |_, a| runs(a, 0.0, |point| point.y));
+            r.strict(vertical, args, Bool, |_, a| runs(a, f64::INFINITY, |point| point.x));
         }
     }
     for (ty, (parallel, perpendicular)) in

@@ -1,16 +1,26 @@
-//! Functions that read what people write: qualified names, and sizes with their units.
+//! Functions of what people write: keywords, qualified names, and sizes with their units.
 //!
-//! Source: PostgreSQL 15 manual, 9.4 (`parse_ident`) and 9.27.7 (`pg_size_bytes`).
+//! Source: PostgreSQL 15 manual, 9.4 (`parse_ident`), 9.26 (`pg_get_keywords`) and 9.27.7 (`pg_size_bytes`).
 
 use PgType::{Bool, Int8, Text, TextArray};
+use sql_context::names::{Category, category, is_bare_label};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Numeric, PgType};
 
-use super::registry::{Registry, text};
+use super::registry::{Registry, Ret, fields_of, text};
+
+/// PostgreSQL's: a word a line.
+const KEYWORDS: &str = include_str!("keywords.txt");
+const KEYWORD: &[(&str, PgType)] =
+    &[("word", Text), ("catcode", PgType::QChar), ("barelabel", Bool), ("catdesc", Text), ("baredesc", Text)];
 
 const UNITS: [&str; 6] = ["bytes", "kb", "mb", "gb", "tb", "pb"];
 
 pub(super) fn register(r: &mut Registry) {
+    r.set("pg_get_keywords", &[], Ret::Columns(KEYWORD), |_, _| {
+        let fields = fields_of(KEYWORD);
+        Ok(Box::new(KEYWORDS.lines().map(move |word| Datum::record(fields.clone(), keyword(word)))))
+    });
     for args in [&[Text][..], &[Text, Bool]] {
         r.strict("parse_ident", args, TextArray, |_, a| {
             let parts =
@@ -31,6 +41,17 @@ pub(super) fn register(r: &mut Registry) {
         let bytes = number.multiply(&(1_i64 << (10 * power)).into())?.to_i64();
         bytes.map(Datum::Int8).ok_or_else(|| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range"))
     });
+}
+
+fn keyword(word: &str) -> Vec<Datum> {
+    let (letter, meaning) = match category(word) {
+        Category::Unreserved => ("U", "unreserved"),
+        Category::ColumnName => ("C", "unreserved (cannot be function or type name)"),
+        Category::TypeOrFunctionName => ("T", "reserved (can be function or type name)"),
+        Category::Reserved => ("R", "reserved"),
+    };
+    let as_label = if is_bare_label(word) { "can be bare label" } else { "requires AS" };
+    vec![word.into(), letter.into(), Datum::Bool(is_bare_label(word)), meaning.into(), as_label.into()]
 }
 
 fn invalid(what: &str, given: &Datum) -> SqlError {

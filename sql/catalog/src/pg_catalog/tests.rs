@@ -187,7 +187,10 @@ fn types_are_those_there_are() {
         shown(&context, "pg_type", &["oid", "typname", "typelem", "typarray", "typcategory", "typlen"], |_| true);
     for row in &rows {
         let fields: Vec<&str> = row.split('|').collect();
-        let ty = PgType::from_oid(fields[0].parse().expect("an OID")).expect("a known type");
+        let Some(ty) = PgType::from_oid(fields[0].parse().expect("an OID")) else {
+            assert!(fields[4] == "P" || fields[1] == "_cstring", "only pseudo-types have no values: {row}");
+            continue;
+        };
         assert_eq!(fields[1], ty.typname());
         // record[] is a pseudo-type too.
         let category = if ty == PgType::RecordArray { 'P' } else { ty.category() };
@@ -196,6 +199,10 @@ fn types_are_those_there_are() {
         if ty.is_array() {
             assert_eq!(fields[2], ty.element().map_or(0, PgType::oid).to_string(), "{ty:?}");
         }
+    }
+    let types: BTreeSet<&str> = rows.iter().filter_map(|row| row.split('|').next()).collect();
+    for row in shown(&context, "pg_proc", &["prorettype", "proargtypes"], |_| true) {
+        assert!(row.split(['|', ' ']).all(|oid| oid.is_empty() || types.contains(oid)), "pg_type lacks one of {row}");
     }
     let functions: BTreeSet<String> = shown(&context, "pg_proc", &["oid"], |_| true).into_iter().collect();
     let receive = super::table("pg_catalog", "pg_type").expect("it is there");

@@ -1,5 +1,7 @@
 //! What COPY's WITH clause says.
 
+use std::mem::discriminant;
+
 use sql_bind::normalize;
 use sql_error::{SqlError, code};
 use sql_parser::CopyClauses;
@@ -53,7 +55,10 @@ impl CopyOptions {
     pub fn read(options: &[CopyOption], clauses: &CopyClauses, is_output: bool) -> Result<CopyOptions, SqlError> {
         let mut format = CopyFormat::Text;
         let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, false);
-        for option in options {
+        for (at, option) in options.iter().enumerate() {
+            if options[..at].iter().any(|earlier| discriminant(earlier) == discriminant(option)) {
+                return Err(SqlError::syntax("conflicting or redundant options"));
+            }
             match option {
                 CopyOption::Format(name) => match name.value.to_lowercase().as_str() {
                     "text" => format = CopyFormat::Text,
@@ -83,24 +88,7 @@ impl CopyOptions {
             return Err(SqlError::new(code, format!("cannot specify {name} in BINARY mode")));
         }
         let csv = format == CopyFormat::Csv;
-        for option in options {
-            let (name, needs_output) = match option {
-                CopyOption::ForceQuote(_) => ("force quote", true),
-                CopyOption::ForceNotNull(_) => ("force not null", false),
-                CopyOption::ForceNull(_) => ("force null", false),
-                _ => continue,
-            };
-            if !csv || needs_output != is_output {
-                let message = format!(
-                    "COPY {name} is available only in CSV mode, using COPY {}",
-                    if needs_output { "TO" } else { "FROM" }
-                );
-                return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-            }
-        }
-        if clauses.matches_header && is_output {
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO"));
-        }
+        check_use(options, clauses, csv, is_output)?;
         let quote = one_byte(quote, '"', "quote")?;
         Ok(CopyOptions {
             format,
@@ -140,6 +128,29 @@ impl CopyOptions {
     pub(super) fn forced_on(&self, place: usize) -> Forced {
         self.forced.get(place).copied().unwrap_or_default()
     }
+}
+
+/// Refuses the options that are for another format or the other direction.
+fn check_use(options: &[CopyOption], clauses: &CopyClauses, csv: bool, is_output: bool) -> Result<(), SqlError> {
+    for option in options {
+        let (name, needs_output) = match option {
+            CopyOption::ForceQuote(_) => ("force quote", true),
+            CopyOption::ForceNotNull(_) => ("force not null", false),
+            CopyOption::ForceNull(_) => ("force null", false),
+            _ => continue,
+        };
+        if !csv || needs_output != is_output {
+            let message = format!(
+                "COPY {name} is available only in CSV mode, using COPY {}",
+                if needs_output { "TO" } else { "FROM" }
+            );
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    if clauses.matches_header && is_output {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO"));
+    }
+    Ok(())
 }
 
 fn one_byte(given: Option<char>, default: char, what: &str) -> Result<u8, SqlError> {

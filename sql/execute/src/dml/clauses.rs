@@ -113,7 +113,7 @@ impl Assignments {
                     (Some(given), _) if given.len() == targets.len() => {
                         for ((position, part), value) in targets.into_iter().zip(given) {
                             if part.is_whole() {
-                                values.push(new_value(value, table, position, binder)?);
+                                values.push(new_value(value, written, position, binder)?);
                                 assigned.push(Assigned::Column(position));
                                 continue;
                             }
@@ -191,8 +191,12 @@ impl Assignments {
     }
 }
 
-fn new_value(value: &ast::Expr, table: &Table, position: usize, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
-    let column = &table.columns[position];
+/// DEFAULT is that of the named relation; a view has only those of its columns' domains.
+fn new_value(value: &ast::Expr, written: &Written, position: usize, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
+    let column = &written.table().columns[position];
+    if is_default(value) && written.named().is_plain_view() {
+        return refuse_generated_update(column).and_then(|()| binder.default_of_type(column));
+    }
     if is_default(value) {
         return default_of(column, binder.context.catalog, binder.context.session);
     }

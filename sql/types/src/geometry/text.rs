@@ -1,4 +1,4 @@
-//! Figures as text: numbers between commas. A pair of them may stand in parentheses, and so may the whole.
+//! Figures as text: numbers between commas. A pair of them may stand in parentheses, which need no comma between them; so may the whole.
 //!
 //! ```text
 //!   point (x,y)    lseg [(x,y),(x,y)]    box (x,y),(x,y)    line {A,B,C}    circle <(x,y),r>    path [(x,y),…] or ((x,y),…)
@@ -58,7 +58,12 @@ impl Figure {
 
 /// What stands between the commas, without the parentheses around pairs; none if one of these lacks its other half.
 fn unpaired(list: &str) -> Option<Vec<&str>> {
-    let mut parts: Vec<&str> = list.split(',').map(str::trim_ascii).collect();
+    let mut parts = Vec::new();
+    for part in list.split(',') {
+        let is_between = |at: &usize| part[..*at].contains(')');
+        let (one, next) = part.split_at(part.find('(').filter(is_between).unwrap_or(part.len()));
+        parts.extend([one.trim_ascii()].into_iter().chain((!next.is_empty()).then_some(next.trim_ascii())));
+    }
     for pair in parts.chunks_exact_mut(2) {
         if let Some(first) = pair[0].strip_prefix('(') {
             (pair[0], pair[1]) = (first, pair[1].strip_suffix(')')?);

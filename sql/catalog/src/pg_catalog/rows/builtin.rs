@@ -1,6 +1,7 @@
 //! What is built in and the same everywhere: types, functions, casts, operator classes, as PostgreSQL 15 has them.
 //!
-//! `<table>.tsv` holds a table's rows in COPY's text format, restricted to the types and functions there are.
+//! `<table>.tsv` holds a table's rows in COPY's text format, restricted to the types and functions there are, and the pseudo-types
+//! that these name.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -42,7 +42,13 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
             let (kind, key, not_valid) = match (index, check, foreign) {
                 (Some(index), ..) => {
                     let kind = if index.exclusion.is_some() { 'x' } else { 'u' };
-                    let key = numbers(index_columns(user, index).into_iter().map(attribute_number).collect());
+                    let key = numbers(
+                        index_columns(user, index)
+                            .into_iter()
+                            .take(index.columns.len())
+                            .map(attribute_number)
+                            .collect(),
+                    );
                     (if id == user.primary.id { 'p' } else { kind }, key, false)
                 }
                 (_, Some(check), _) => {

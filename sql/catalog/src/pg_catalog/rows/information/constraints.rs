@@ -185,10 +185,16 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
             ]);
         };
         for index in keys(user) {
-            index_columns(user, index).into_iter().for_each(|column| push(user, &column.name, &index.name));
+            index_columns(user, index)
+                .into_iter()
+                .take(index.columns.len())
+                .for_each(|column| push(user, &column.name, &index.name));
         }
         for (key, referenced, index) in foreign_keys(context, user) {
-            index_columns(referenced, index).into_iter().for_each(|column| push(referenced, &column.name, &key.name));
+            index_columns(referenced, index)
+                .into_iter()
+                .take(index.columns.len())
+                .for_each(|column| push(referenced, &column.name, &key.name));
         }
         for check in &user.checks {
             let columns = shown_columns(user).filter(|column| mentions(&check.expression, &column.name));
