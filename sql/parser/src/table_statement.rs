@@ -92,6 +92,11 @@ pub enum TableChange {
     RowSecurity(bool),
     /// `[NO] FORCE ROW LEVEL SECURITY`.
     ForceRowSecurity(bool),
+    /// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index`.
+    #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+    AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident },
+    /// `ALTER CONSTRAINT name`, and when it is to be checked.
+    Deferrability(Ident, Option<ConstraintCharacteristics>),
     /// `SET SCHEMA name`.
     SetSchema(Ident),
     /// `RESET (option, …)`.

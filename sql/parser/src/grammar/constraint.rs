@@ -103,7 +103,7 @@ impl Grammar<'_, '_> {
     }
 
     /// `[[NOT] DEFERRABLE] [INITIALLY {DEFERRED | IMMEDIATE}]`.
-    fn characteristics(&mut self) -> Result<Option<ConstraintCharacteristics>> {
+    pub(super) fn characteristics(&mut self) -> Result<Option<ConstraintCharacteristics>> {
         let when = self.by_sqlparser(Parser::parse_constraint_characteristics)?;
         if when
             .is_some_and(|when| when.deferrable == Some(false) && when.initially == Some(DeferrableInitial::Deferred))

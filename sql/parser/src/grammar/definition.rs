@@ -5,8 +5,7 @@ use sql_context::names::Category;
 use sql_error::SqlError;
 use sqlparser::ast::{
     AlterIndexOperation, BinaryOperator, CascadeOption, CreateIndex, DropBehavior, Expr, Ident, IndexColumn,
-    IndexOption, IndexType, ObjectType, SchemaName, SqlOption, Statement, Truncate, TruncateIdentityOption,
-    TruncateTableTarget,
+    IndexOption, IndexType, ObjectType, SqlOption, Statement, Truncate, TruncateIdentityOption, TruncateTableTarget,
 };
 
 use super::{Grammar, Result};
@@ -140,30 +139,23 @@ impl Grammar<'_, '_> {
         })))
     }
 
-    /// `SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]`.
-    pub(super) fn create_schema(&mut self) -> Result<Statement> {
+    /// `SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role] [statement …]`.
+    pub(super) fn create_schema(&mut self) -> Result<StatementKind> {
         self.advance();
         let if_not_exists = self.if_not_exists()?;
-        let owner = |grammar: &mut Self| {
-            grammar.refuse_any("AUTHORIZATION ", &["current_role", "current_user", "session_user"])?;
-            grammar.unreserved_word()
-        };
-        let schema_name = match self.behind("authorization", owner)? {
-            Some(owner) => SchemaName::UnnamedAuthorization(owner),
-            None => match (vec![self.name()?].into(), self.behind("authorization", owner)?) {
-                (name, Some(owner)) => SchemaName::NamedAuthorization(name, owner),
-                (name, None) => SchemaName::Simple(name),
-            },
-        };
-        self.refuse_any("CREATE SCHEMA … ", &["create", "grant"])?;
-        Ok(Statement::CreateSchema {
-            schema_name,
-            if_not_exists,
-            with: None,
-            options: None,
-            default_collate_spec: None,
-            clone: None,
-        })
+        let name = (!self.at("authorization")).then(|| self.name()).transpose()?;
+        let (owner, mut elements) = (self.behind("authorization", Self::role_name)?, Vec::new());
+        while matches!(self.peek(), "create" | "grant") {
+            if self.at("create schema") {
+                self.advance();
+                return self.unexpected();
+            }
+            elements.push(self.statement()?);
+        }
+        if if_not_exists && !elements.is_empty() {
+            return Err(SqlError::unsupported("CREATE SCHEMA IF NOT EXISTS with statements in it"));
+        }
+        Ok(StatementKind::Object(Box::new(ObjectStatement::CreateSchema { if_not_exists, name, owner, elements })))
     }
 
     /// `DATABASE [IF NOT EXISTS] name [WITH] [option [=] value …]`.

@@ -116,7 +116,7 @@ impl Grammar<'_, '_> {
             _ if is_unlogged => return self.absent_object("CREATE UNLOGGED "),
             "materialized" => return self.create_materialized_view(),
             "index" | "unique" => self.create_index(),
-            "schema" => self.create_schema(),
+            "schema" => return self.create_schema(),
             "database" => return self.create_database(),
             "type" | "domain" => return self.create_type(),
             "role" | "user" | "group" if !self.at("user mapping") => return self.create_role().map(access),

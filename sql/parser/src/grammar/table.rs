@@ -2,9 +2,9 @@
 
 use sql_error::SqlError;
 use sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation as Operation, ColumnDef, ColumnOption, ColumnOptionDef, GeneratedAs,
-    GeneratedExpressionMode, Ident, IndexColumn, ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind,
-    ReplicaIdentity, SqlOption, TablespaceOption,
+    AlterColumnOperation, AlterTableOperation as Operation, ColumnDef, ColumnOption, ColumnOptionDef,
+    DeferrableInitial, GeneratedAs, GeneratedExpressionMode, Ident, IndexColumn, ObjectName, ObjectType, OnCommit,
+    Owner, RenameTableNameKind, ReplicaIdentity, SqlOption, TablespaceOption,
 };
 
 use super::{Grammar, Result};
@@ -16,8 +16,7 @@ const LIKE_OPTIONS: [&str; 9] =
     ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
-const ABSENT_CHANGES: [&str; 18] = [
-    "alter constraint",
+const ABSENT_CHANGES: [&str; 17] = [
     "attach partition",
     "cluster on",
     "detach partition",
@@ -182,6 +181,9 @@ impl Grammar<'_, '_> {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {
                 _ if grammar.take("add") => grammar.addition(),
+                _ if grammar.take("alter constraint") => {
+                    Ok(TableChange::Deferrability(grammar.name()?, grammar.characteristics()?))
+                }
                 _ if grammar.take("alter") => grammar.change_of_column(),
                 _ if grammar.take("reset") => grammar.tuple(Self::label).map(TableChange::ResetOptions),
                 "enable" | "disable" | "force" | "no" => grammar.enable_or_disable(),
@@ -238,6 +240,19 @@ impl Grammar<'_, '_> {
     }
 
     fn addition(&mut self) -> Result<TableChange> {
+        let kind = if self.at("constraint") { 2 } else { 0 };
+        let behind_kind = kind + if self.peek_nth(kind) == "primary" { 2 } else { 1 };
+        if matches!(self.peek_nth(kind), "primary" | "unique") && self.peek_nth(behind_kind) == "using" {
+            let name = self.behind("constraint", Self::name)?;
+            let is_primary = self.one_of([("primary key", true), ("unique", false)])?;
+            let index = self.expect("using index").and_then(|()| self.name())?;
+            if self.characteristics()?.is_some_and(|when| {
+                when.deferrable == Some(true) || when.initially == Some(DeferrableInitial::Deferred)
+            }) {
+                return Err(SqlError::unsupported("a DEFERRABLE constraint USING INDEX"));
+            }
+            return Ok(TableChange::AddUsingIndex { name, is_primary, index });
+        }
         if self.at_constraint() {
             return Ok(match self.table_constraint()? {
                 TableElement::Exclusion(exclusion) => TableChange::AddExclusion(exclusion),

@@ -65,7 +65,6 @@ impl Session {
                 self.create_index(statement, create).await
             }
             ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
-            ast::Statement::CreateSchema { .. } => self.create_schema(sql).await,
             ast::Statement::Drop { .. } => self.drop_objects(sql).await,
             ast::Statement::Truncate(truncate) => self.truncate(truncate).await,
             ast::Statement::AlterIndex { .. } => self.alter_index(sql).await,
@@ -109,6 +108,12 @@ impl Session {
             ObjectStatement::Comment { target, text } => self.comment(target, text.clone()).await,
             ObjectStatement::AlterSequence { if_exists, name, change } => {
                 self.alter_sequence(name, *if_exists, change).await
+            }
+            ObjectStatement::CreateSchema { if_not_exists, name, owner, elements } => {
+                if let Some(schema) = self.create_schema(name.as_ref(), owner.as_ref(), *if_not_exists).await? {
+                    Box::pin(self.fill_schema(statement, &schema, elements)).await?;
+                }
+                done("CREATE SCHEMA")
             }
             ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
                 self.create_database(normalize(name), *if_not_exists, options).await

@@ -84,6 +84,13 @@ impl Session {
                     })
                     .await?
                 }
+                TableChange::AddUsingIndex { name, is_primary, index } => {
+                    let name = normalize(name.as_ref().unwrap_or(index));
+                    self.add_using_index(statement, &table, &normalize(index), name, *is_primary).await?
+                }
+                TableChange::Deferrability(name, when) => {
+                    self.set_deferrability(&table, &normalize(name), *when).await?
+                }
                 TableChange::SetSchema(schema) => self.set_schema(&table, schema).await?,
                 TableChange::Sql(operation) => self.alter_once(statement, table, operation).await?,
             };
@@ -188,7 +195,7 @@ fn pass_of(change: &TableChange) -> Pass {
     use ast::TableConstraint::{PrimaryKey, Unique};
     let operation = match change {
         TableChange::Sql(operation) => operation,
-        TableChange::AddExclusion(_) => return Pass::Key,
+        TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
         TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
         _ => return Pass::Rest,
     };

@@ -195,7 +195,7 @@ impl TableBuilder<'_> {
     }
 
     /// Makes the columns the primary key, in the place of a hidden row ID.
-    async fn set_primary(&mut self, definition: IndexDefinition) -> Result<(), SqlError> {
+    pub async fn set_primary(&mut self, definition: IndexDefinition) -> Result<(), SqlError> {
         if self.table.has_primary_key {
             let message = format!("multiple primary keys for table \"{}\" are not allowed", self.table.name);
             return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));

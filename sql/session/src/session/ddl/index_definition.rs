@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 
 use sql_bind::normalize;
-use sql_catalog::{Deferrability, Exclusion};
+use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
-use sql_parser::{Annotations, ExclusionConstraint};
+use sql_parser::{Annotations, ExclusionConstraint, parse_expression};
 use sqlparser::ast::{self, Expr, IndexOption, IndexType};
 
 /// How many buckets a hash-sharded index may have, and has unless it says. Each is a range at least, and a request of every scan.
@@ -99,6 +99,30 @@ impl IndexDefinition {
             deferrability: deferrability(exclusion.characteristics)?,
             exclusion: Some(Exclusion { method, operators: exclusion.operators.clone() }),
             ..IndexDefinition::default()
+        })
+    }
+
+    /// What would make an index like this one, under a name of its own.
+    pub fn like(table: &Table, index: &IndexDescriptor) -> Result<Self, SqlError> {
+        let expr = |id: u32| match table.column_by_id(id) {
+            Some(column) if !column.is_virtual() => Ok(Expr::Identifier(ast::Ident::with_quote('"', &column.name))),
+            column => parse_expression(column.map_or("", |column| column.label())),
+        };
+        let elements = index.columns.iter().map(|part| {
+            Ok(Element { expr: expr(part.column_id)?, descending: part.descending, nulls_first: part.nulls_first })
+        });
+        Ok(IndexDefinition {
+            name: None,
+            elements: elements.collect::<Result<_, SqlError>>()?,
+            predicate: index.predicate.map(expr).transpose()?,
+            included: index.included.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect(),
+            is_hash: index.is_hash,
+            unique: index.unique,
+            nulls_not_distinct: index.nulls_not_distinct,
+            constraint: index.constraint,
+            deferrability: index.deferrability,
+            exclusion: index.exclusion.clone(),
+            bucket_count: index.bucket_count,
         })
     }
 

@@ -1,41 +1,74 @@
 //! CREATE and ALTER of schemas and databases.
 
+use std::sync::Arc;
+
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, Privileges, SchemaDescriptor};
+use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
-use sqlparser::ast::{self, SchemaName};
+use sql_parser::{AccessStatement, ObjectStatement, RoutineStatement, Statement, StatementKind, TableStatement};
+use sqlparser::ast;
 
 use crate::session::utility::setting_text;
 use crate::session::{Outcome, Session, done};
 
 impl Session {
-    pub(super) async fn create_schema(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::CreateSchema { schema_name, if_not_exists, .. } = sql else {
-            return Err(SqlError::internal("not CREATE SCHEMA"));
-        };
-        let (name, owner) = match schema_name {
-            SchemaName::Simple(name) => (name_parts(name)?.pop().unwrap_or_default(), None),
-            SchemaName::NamedAuthorization(name, owner) => (name_parts(name)?.pop().unwrap_or_default(), Some(owner)),
-            SchemaName::UnnamedAuthorization(owner) => (normalize(owner), Some(owner)),
-        };
+    /// Answers the schema, unless it was there before. Without a name it has that of its owner.
+    pub(super) async fn create_schema(
+        &mut self,
+        name: Option<&ast::Ident>,
+        owner: Option<&ast::Owner>,
+        if_not_exists: bool,
+    ) -> Result<Option<SchemaDescriptor>, SqlError> {
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
-        let owner = owner.map_or(Ok(view.user().id), |owner| self.own_role(&ast::Owner::Ident(owner.clone())))?;
+        let owner = owner.map_or(Ok(view.user().id), |owner| self.own_role(owner))?;
+        let name = name.map_or_else(|| catalog.role_name(owner), normalize);
         self.require_on_database(Privileges::CREATE)?;
         if name.starts_with("pg_") || name == "information_schema" {
             return Err(SqlError::new(code::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
                 .detail("The prefix \"pg_\" is reserved for system schemas."));
         }
         if catalog.schema(view.database_id, &name).is_some() {
-            if *if_not_exists {
+            if if_not_exists {
                 self.notice(format!("schema \"{name}\" already exists, skipping"));
-                return done("CREATE SCHEMA");
+                return Ok(None);
             }
             return Err(SqlError::new(code::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists")));
         }
         let id = self.shared.manager.allocate_id().await?;
-        self.put_descriptor(Descriptor::Schema(SchemaDescriptor::new(id, view.database_id, &name, owner))).await?;
-        done("CREATE SCHEMA")
+        let schema = SchemaDescriptor::new(id, view.database_id, &name, owner);
+        self.put_descriptor(Descriptor::Schema(schema.clone())).await.map(|_| Some(schema))
+    }
+
+    /// Executes the statements within CREATE SCHEMA, as the schema's owner and with the schema first on the search path.
+    pub(super) async fn fill_schema(
+        &mut self,
+        statement: &Statement,
+        schema: &SchemaDescriptor,
+        elements: &[StatementKind],
+    ) -> Result<(), SqlError> {
+        if elements.is_empty() {
+            return Ok(());
+        }
+        self.check_kept_literals(statement)?;
+        let turns = elements.iter().map(|element| Ok((turn_of(element, &schema.name)?, element)));
+        let mut elements = turns.collect::<Result<Vec<_>, SqlError>>()?;
+        elements.sort_by_key(|(turn, _)| *turn);
+        let path: Vec<String> =
+            [&schema.name].into_iter().chain(&self.view().search_path).map(|name| quote_identifier(name)).collect();
+        let values = [("search_path".to_owned(), path.join(", "))];
+        let entered = self.settings.enter_routine(Some(self.user_of(schema.owner)?), &values, None)?;
+        for (_, element) in elements {
+            match element {
+                StatementKind::Sql(sql) => self.run_ddl(statement, sql).await?,
+                StatementKind::Table(about) => self.run_table_statement(statement, about, &Arc::from([])).await?,
+                StatementKind::Object(about) => Box::pin(self.run_object_statement(statement, about)).await?,
+                _ => return Err(SqlError::internal("a schema has a statement that has no turn")),
+            };
+        }
+        self.settings.leave_routine(entered, &values);
+        Ok(())
     }
 
     /// A copy of the schema of a name.
@@ -135,6 +168,42 @@ impl Session {
         self.put_descriptor(Descriptor::Database(database)).await?;
         self.put_descriptor(Descriptor::Schema(schema)).await?;
         done("CREATE DATABASE")
+    }
+}
+
+/// When a statement within CREATE SCHEMA is executed: after those that make what it may need.
+///
+/// # Errors
+/// 42601 for one that cannot stand there, 42P15 if it names another schema, 42P16 for what is temporary.
+fn turn_of(element: &StatementKind, schema: &str) -> Result<u8, SqlError> {
+    let misplaced =
+        || SqlError::syntax("CREATE SCHEMA takes only sequences, tables, views, indexes, triggers and GRANT");
+    let (turn, name, is_temporary) = match element {
+        StatementKind::Sql(ast::Statement::CreateSequence { name, temporary, .. }) => (0, name, *temporary),
+        StatementKind::Sql(ast::Statement::CreateIndex(index)) => (3, &index.table_name, false),
+        StatementKind::Table(about) => match &**about {
+            TableStatement::Create { new, .. } => (1, &new.name, new.is_temporary),
+            TableStatement::CreateView { new, .. } => (2, &new.name, new.is_temporary),
+            _ => return Err(misplaced()),
+        },
+        StatementKind::Object(about) => match &**about {
+            ObjectStatement::Routine(RoutineStatement::CreateTrigger(new)) => (4, &new.table, false),
+            ObjectStatement::Access(AccessStatement::Privileges { .. }) => return Ok(5),
+            _ => return Err(misplaced()),
+        },
+        _ => return Err(misplaced()),
+    };
+    match &name_parts(name)?[..] {
+        [.., other, _] if other != schema => {
+            let message =
+                format!("CREATE specifies a schema ({other}) different from the one being created ({schema})");
+            Err(SqlError::new("42P15", message))
+        }
+        _ if is_temporary => Err(SqlError::new(
+            code::INVALID_TABLE_DEFINITION,
+            "cannot create temporary relation in non-temporary schema",
+        )),
+        _ => Ok(turn),
     }
 }
 

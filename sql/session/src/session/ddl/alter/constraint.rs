@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_bind::Binder;
-use sql_catalog::Table;
+use sql_catalog::{IndexColumn, Table};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
-use sqlparser::ast::TableConstraint;
+use sqlparser::ast::{ConstraintCharacteristics, TableConstraint};
 
 use crate::session::Session;
 use crate::session::ddl::build::check_constraint_name;
-use crate::session::ddl::index_definition::IndexDefinition;
+use crate::session::ddl::index_definition::{IndexDefinition, deferrability};
 use crate::session::ddl::kept::functions;
 use crate::session::ddl::{dependents, exists_already};
 
@@ -43,6 +43,76 @@ impl Session {
                 self.rewrite(table, builder.table, BTreeMap::new()).await
             }
         }
+    }
+
+    /// Makes a unique index that of a constraint, under the constraint's name. For a primary key the table is written anew, in that order.
+    pub(super) async fn add_using_index(
+        &mut self,
+        statement: &Statement,
+        table: &Arc<Table>,
+        index: &str,
+        name: String,
+        is_primary: bool,
+    ) -> Result<Arc<Table>, SqlError> {
+        let refuse = |code, why: &str| Err(SqlError::new(code, format!("index \"{index}\" {why}")));
+        let is_plain = |part: &IndexColumn| {
+            !part.descending
+                && !part.nulls_first
+                && table.column_by_id(part.column_id).is_some_and(|column| !column.is_virtual())
+        };
+        let found = match table.all_indexes().find(|own| is_named(&own.name, index)) {
+            None => return refuse(code::UNDEFINED_OBJECT, "does not exist for this table"),
+            Some(own) if own.constraint => {
+                return refuse(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "is already associated with a constraint");
+            }
+            Some(own) if own.unique && own.predicate.is_none() && own.columns.iter().all(is_plain) => own,
+            Some(_) => {
+                return refuse(
+                    code::WRONG_OBJECT_TYPE,
+                    "is not a unique index of all rows, by plain columns in their default order",
+                );
+            }
+        };
+        if name != found.name && self.catalog().relation(table.schema_id, &name).is_some() {
+            return Err(exists_already(&name));
+        }
+        check_constraint_name(table, &name)?;
+        if !is_primary {
+            self.change_index(table, found.id, |index| (index.name, index.constraint) = (name, true)).await?;
+            return self.locked_table(table.id).await;
+        }
+        if self.catalog().references_to(table.id).any(|(_, key)| key.referenced_index == found.id) {
+            return Err(SqlError::unsupported("PRIMARY KEY USING an index that a foreign key refers to"));
+        }
+        let definition = IndexDefinition {
+            name: Some(name),
+            constraint: true,
+            nulls_not_distinct: false,
+            ..IndexDefinition::like(table, found)?
+        };
+        let mut descriptor = table.descriptor().clone();
+        self.remove_index(&mut descriptor, found.id);
+        let table = self.put_table(descriptor).await?;
+        let mut builder = self.builder(&table, statement);
+        builder.set_primary(definition).await?;
+        self.rewrite(&table, builder.table, BTreeMap::new()).await
+    }
+
+    /// ALTER CONSTRAINT, which only a foreign key takes.
+    pub(super) async fn set_deferrability(
+        &mut self,
+        table: &Table,
+        name: &str,
+        when: Option<ConstraintCharacteristics>,
+    ) -> Result<Arc<Table>, SqlError> {
+        let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+        let Some(key) = descriptor.foreign_keys.iter_mut().find(|key| key.id == id) else {
+            let message =
+                format!("constraint \"{name}\" of relation \"{}\" is not a foreign key constraint", table.name);
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+        };
+        key.deferrability = deferrability(when)?;
+        self.put_table(descriptor).await
     }
 
     pub(super) async fn validate_constraint(&mut self, table: &Arc<Table>, name: &str) -> Result<Arc<Table>, SqlError> {

@@ -1,13 +1,13 @@
 //! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no statistics or kinds of storage to include.
 
 use sql_bind::{find_relation, name_parts};
-use sql_catalog::{IndexDescriptor, Privileges, SequenceDescriptor, Table, TablePart};
+use sql_catalog::{Privileges, SequenceDescriptor, TablePart};
 use sql_error::SqlError;
 use sql_parser::parse_expression;
-use sqlparser::ast::{Expr, Ident, ObjectName};
+use sqlparser::ast::ObjectName;
 
 use super::TableBuilder;
-use crate::session::ddl::index_definition::{Element, IndexDefinition};
+use crate::session::ddl::index_definition::IndexDefinition;
 
 impl TableBuilder<'_> {
     /// Adds the columns of another table, and what else is included of it.
@@ -45,11 +45,13 @@ impl TableBuilder<'_> {
         }
         if included.contains(&"indexes") {
             if let Some(primary) = model.primary_key() {
-                self.set_primary(definition(&model, primary)?).await?;
+                self.set_primary(IndexDefinition::like(&model, primary)?).await?;
                 copies.push([primary.id, self.table.primary.id].map(TablePart::Index));
             }
             for index in &model.indexes {
-                copies.push([index.id, self.add_index(definition(&model, index)?).await?.id].map(TablePart::Index));
+                copies.push(
+                    [index.id, self.add_index(IndexDefinition::like(&model, index)?).await?.id].map(TablePart::Index),
+                );
             }
         }
         for [of_model, own] in copies.into_iter().filter(|_| included.contains(&"comments")) {
@@ -57,28 +59,4 @@ impl TableBuilder<'_> {
         }
         Ok(())
     }
-}
-
-/// What would make an index like this one, under a name of its own.
-fn definition(table: &Table, index: &IndexDescriptor) -> Result<IndexDefinition, SqlError> {
-    let expr = |id: u32| match table.column_by_id(id) {
-        Some(column) if !column.is_virtual() => Ok(Expr::Identifier(Ident::with_quote('"', &column.name))),
-        column => parse_expression(column.map_or("", |column| column.label())),
-    };
-    let elements = index.columns.iter().map(|part| {
-        Ok(Element { expr: expr(part.column_id)?, descending: part.descending, nulls_first: part.nulls_first })
-    });
-    Ok(IndexDefinition {
-        name: None,
-        elements: elements.collect::<Result<_, SqlError>>()?,
-        predicate: index.predicate.map(expr).transpose()?,
-        included: index.included.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect(),
-        is_hash: index.is_hash,
-        unique: index.unique,
-        nulls_not_distinct: index.nulls_not_distinct,
-        constraint: index.constraint,
-        deferrability: index.deferrability,
-        exclusion: index.exclusion.clone(),
-        bucket_count: index.bucket_count,
-    })
 }
