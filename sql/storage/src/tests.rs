@@ -4,7 +4,7 @@ use sql_types::{Cut, Datum, Dimension, Interval, Numeric, PgType, compare, range
 
 use super::*;
 
-const TYPES: [PgType; 30] = [
+const TYPES: [PgType; 34] = [
     PgType::Bool,
     PgType::Int2,
     PgType::Int4,
