@@ -8,8 +8,8 @@ use PgType::{
 use sql_error::{SqlError, code};
 use sql_types::datetime::{date_to_timestamp, is_infinite, timestamp};
 use sql_types::interval::DAY;
-use sql_types::special::{TimeTz, money, xml};
-use sql_types::{Datum, Numeric, PgType, Special, TimeZone};
+use sql_types::special::{money, xml};
+use sql_types::{Datum, Numeric, PgType, Special, TimeTz, TimeZone};
 
 use super::registry::{Call, Registry, text};
 

@@ -12,7 +12,6 @@ use sql_error::stack::{KEPT_LEVELS_MAX, LEVELS_MAX, too_deep};
 use sqlparser::ast::{BinaryOperator, DataType, Expr, Query, SetExpr, TableFactor, Visit, Visitor};
 
 use crate::cursor_statement::CursorStatement;
-use crate::object_statement::ObjectStatement;
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableChange, TableElement, TableStatement};
 
@@ -32,7 +31,7 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
             statement.expressions().into_iter().try_fold(0, |most, expr| Ok(most.max(measured(expr)?)))
         }
         StatementKind::Table(statement) => of_table_statement(statement),
-        StatementKind::Object(about) if let ObjectStatement::CreateSchema { elements, .. } = &**about => {
+        StatementKind::CreateSchema { elements, .. } => {
             elements.iter().try_fold(0, |most, element| Ok(most.max(of_statement(element)?)))
         }
         StatementKind::Cursor(CursorStatement::Declare { query, .. }) => measured(query),

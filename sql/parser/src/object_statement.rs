@@ -4,7 +4,6 @@ use sqlparser::ast::{DataType, Expr, GeneratedAs, Ident, ObjectName, ObjectType,
 
 use crate::access_statement::AccessStatement;
 use crate::routine_statement::{RoutineName, RoutineStatement};
-use crate::statement::StatementKind;
 
 /// One of them.
 #[derive(Clone, Debug)]
@@ -16,8 +15,6 @@ pub enum ObjectStatement {
     AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
     /// `CREATE DATABASE [IF NOT EXISTS] name option = value …`, without the options that are DEFAULT.
     CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)> },
-    /// `CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION owner] elements`, with a name or an owner at least.
-    CreateSchema { if_not_exists: bool, name: Option<Ident>, owner: Option<Owner>, elements: Vec<StatementKind> },
     /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.
     SetOwner { kind: ObjectType, name: Ident, owner: Owner },
     /// About roles, privileges and policies.

@@ -38,6 +38,13 @@ pub enum StatementKind {
     Empty,
     /// What sqlparser has a tree for.
     Sql(ast::Statement),
+    /// `CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION owner] elements`, with a name or an owner at least.
+    CreateSchema {
+        if_not_exists: bool,
+        name: Option<ast::Ident>,
+        owner: Option<ast::Owner>,
+        elements: Vec<StatementKind>,
+    },
     /// `ALTER {TABLE | INDEX} t [UN]SPLIT AT VALUES (…), …`; without rows `UNSPLIT ALL`.
     SplitAt { relation: ast::ObjectName, rows: Vec<Vec<ast::Expr>>, is_undone: bool },
     /// `ALTER {TABLE | INDEX} t PARTITION BY …`.

@@ -27,8 +27,8 @@ use super::arithmetic::narrow;
 use super::datetime::{
     date_to_timestamp, is_infinite, local_to_utc, round_micros, round_timestamp, split, timestamp_to_date, utc_to_local,
 };
+use super::float::{parse_f32, parse_f64};
 use super::interval::Qualifier;
-use super::text::float::{parse_f32, parse_f64};
 use super::text::{char_byte, char_text, fit_string, truncate_name};
 use super::{
     Datum, Interval, Numeric, PgType, Special, TypeSettings, UserKind, bits, format_type, json, parse_text, to_text,

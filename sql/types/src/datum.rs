@@ -3,12 +3,14 @@
 mod array;
 mod range;
 mod record;
+mod special;
 
 pub use array::{ArrayValue, Dimension};
 pub use range::{Cut, RangeValue, Span};
 pub use record::RecordValue;
+pub use special::{Special, TimeTz};
 
-use super::{Field, Network, Numeric, PgType, Special, TsVector, UserKind};
+use super::{Field, Network, Numeric, PgType, TsVector, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///

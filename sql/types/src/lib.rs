@@ -26,6 +26,7 @@ mod cast;
 mod compare;
 pub mod datetime;
 mod datum;
+mod float;
 mod full_type;
 pub mod geometry;
 #[cfg(test)]
@@ -54,17 +55,18 @@ pub use binary::{decode, decode_binary, encode_binary};
 pub use cast::{CastContext, cast, cast_context, common_type};
 pub use compare::{compare, compare_cuts, compare_sql};
 pub use datum::row_bytes;
-pub use datum::{ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span};
+pub use datum::{
+    ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span, Special, TimeTz,
+};
+pub use float::format_general;
 pub use full_type::{Domain, Field, Type};
 pub use input::utf8;
 pub use network::Network;
 pub use numeric::Numeric;
 pub use pg_type::{PgType, UserKind};
 pub use settings::{Names, TypeSettings};
-pub use special::Special;
 pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
 pub use style::{DateOrder, DateStyle, IntervalStyle, TextStyle};
-pub use text::float::format_general;
 pub use text::{char_text, format_text, parse_text, to_text};
 pub use time_zone::{TimeZone, parse_offset};
 pub use tsvector::TsVector;

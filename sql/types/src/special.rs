@@ -1,6 +1,6 @@
 //! The types that few tables have: timetz, money, macaddr, macaddr8, pg_lsn, xml, jsonpath, and the geometric ones.
 //!
-//! They share one variant of [`Datum`], so that what stores, sorts and sends values knows them only by these forms:
+//! They share one variant of [`crate::Datum`], so that what stores, sorts and sends values knows them only by these forms:
 //!
 //! | form | to | from |
 //! |---|---|---|
@@ -22,43 +22,13 @@ use crate::geometry::Figure;
 use crate::input::{fixed, insufficient, invalid, invalid_syntax, utf8};
 use crate::interval::DAY;
 use crate::time_zone::format_offset;
-use crate::{Datum, PgType, TextStyle, TimeZone, TypeSettings, json_path};
+use crate::{PgType, Special, TextStyle, TimeTz, TimeZone, TypeSettings, json_path};
 
 /// The version of jsonpath's binary form, which is its first byte.
 const JSON_PATH_VERSION: u8 = 1;
 
 /// No zone is so far from UTC.
 const OFFSET_LIMIT_SECONDS: u32 = 16 * 3600;
-
-/// A value of one of those types.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Special {
-    /// time with time zone.
-    TimeTz(TimeTz),
-    /// money, in cents.
-    Money(i64),
-    /// macaddr.
-    MacAddr([u8; 6]),
-    /// macaddr8.
-    MacAddr8([u8; 8]),
-    /// pg_lsn.
-    Lsn(u64),
-    /// xml: well-formed content, as it was given.
-    Xml(String),
-    /// jsonpath: a text that parses, as it was given.
-    JsonPath(String),
-    /// point, lseg, line, box, path, polygon, circle.
-    Figure(Figure),
-}
-
-/// A time of day in a zone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimeTz {
-    /// Since midnight there, up to and including 24:00.
-    pub micros: i64,
-    /// How far its clocks are ahead of UTC.
-    pub east_seconds: i32,
-}
 
 impl TimeTz {
     /// The same instant since the midnight of UTC; it may lie a day before or after.
@@ -72,37 +42,7 @@ impl TimeTz {
     }
 }
 
-impl From<Special> for Datum {
-    fn from(value: Special) -> Datum {
-        Datum::Special(Box::new(value))
-    }
-}
-
 impl Special {
-    /// Its type.
-    pub fn ty(&self) -> PgType {
-        match self {
-            Special::TimeTz(_) => PgType::TimeTz,
-            Special::Money(_) => PgType::Money,
-            Special::MacAddr(_) => PgType::MacAddr,
-            Special::MacAddr8(_) => PgType::MacAddr8,
-            Special::Lsn(_) => PgType::Lsn,
-            Special::Xml(_) => PgType::Xml,
-            Special::JsonPath(_) => PgType::JsonPath,
-            Special::Figure(figure) => figure.ty(),
-        }
-    }
-
-    /// Bytes that it takes in memory, about.
-    pub(crate) fn bytes(&self) -> usize {
-        size_of::<Special>()
-            + match self {
-                Special::Xml(text) | Special::JsonPath(text) => text.len(),
-                Special::Figure(figure) => size_of_val(figure.points()),
-                _ => 0,
-            }
-    }
-
     /// Reads the text format. REQUIRES: [`PgType::is_special`].
     ///
     /// # Errors

@@ -1,7 +1,6 @@
 //! Values in PostgreSQL's text format, and the dispatch to the types' own pages.
 
 mod array;
-pub(super) mod float;
 mod range;
 mod user;
 
@@ -11,8 +10,8 @@ use sql_error::SqlError;
 
 use super::input::invalid_syntax;
 use super::{
-    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, format_type, interval,
-    json,
+    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, float, format_type,
+    interval, json,
 };
 
 /// Reads a value in text format, applying the modifier (-1 for none).

@@ -155,7 +155,7 @@ impl Grammar<'_, '_> {
         if if_not_exists && !elements.is_empty() {
             return Err(SqlError::unsupported("CREATE SCHEMA IF NOT EXISTS with statements in it"));
         }
-        Ok(StatementKind::Object(Box::new(ObjectStatement::CreateSchema { if_not_exists, name, owner, elements })))
+        Ok(StatementKind::CreateSchema { if_not_exists, name, owner, elements })
     }
 
     /// `DATABASE [IF NOT EXISTS] name [WITH] [option [=] value …]`.

@@ -109,12 +109,6 @@ impl Session {
             ObjectStatement::AlterSequence { if_exists, name, change } => {
                 self.alter_sequence(name, *if_exists, change).await
             }
-            ObjectStatement::CreateSchema { if_not_exists, name, owner, elements } => {
-                if let Some(schema) = self.create_schema(name.as_ref(), owner.as_ref(), *if_not_exists).await? {
-                    Box::pin(self.fill_schema(statement, &schema, elements)).await?;
-                }
-                done("CREATE SCHEMA")
-            }
             ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
                 self.create_database(normalize(name), *if_not_exists, options).await
             }

@@ -239,6 +239,7 @@ impl Planned {
                         | StatementKind::ConfigureZone { .. }
                         | StatementKind::Table(_)
                         | StatementKind::Type(_)
+                        | StatementKind::CreateSchema { .. }
                         | StatementKind::Object(_)
                         | StatementKind::PartitionBy { .. }
                 ) =>

@@ -60,6 +60,14 @@ impl Session {
                 self.check_kept_literals(statement)?;
                 Box::pin(self.run_type_statement(about_type)).await
             }
+            StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
+                if let Some(schema) =
+                    Box::pin(self.create_schema(name.as_ref(), owner.as_ref(), *if_not_exists)).await?
+                {
+                    Box::pin(self.fill_schema(statement, &schema, elements)).await?;
+                }
+                done("CREATE SCHEMA")
+            }
             StatementKind::Object(about_object) => Box::pin(self.run_object_statement(statement, about_object)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),

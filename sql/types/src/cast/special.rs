@@ -4,8 +4,8 @@ use sql_error::{SqlError, code};
 
 use super::CastContext::{self, Assignment, Explicit, Implicit};
 use crate::datetime::{is_infinite, round_micros, split, utc_to_local};
-use crate::special::{TimeTz, money};
-use crate::{Datum, Numeric, PgType, Special, TypeSettings};
+use crate::special::money;
+use crate::{Datum, Numeric, PgType, Special, TimeTz, TypeSettings};
 
 pub(super) fn context(from: PgType, to: PgType) -> Option<CastContext> {
     use PgType::{Box, Circle, Int4, Int8, Lseg, MacAddr, MacAddr8, Money, Path, Point, Polygon, Time, TimeTz};

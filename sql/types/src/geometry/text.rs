@@ -7,8 +7,8 @@
 use sql_error::{SqlError, code};
 
 use super::{Figure, Point};
+use crate::float::{format_f64, parse_f64};
 use crate::input::invalid_syntax;
-use crate::text::float::{format_f64, parse_f64};
 use crate::{PgType, TextStyle};
 
 impl Figure {

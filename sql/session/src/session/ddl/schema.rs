@@ -14,7 +14,7 @@ use crate::session::{Outcome, Session, done};
 
 impl Session {
     /// Answers the schema, unless it was there before. Without a name it has that of its owner.
-    pub(super) async fn create_schema(
+    pub(crate) async fn create_schema(
         &mut self,
         name: Option<&ast::Ident>,
         owner: Option<&ast::Owner>,
@@ -42,7 +42,7 @@ impl Session {
     }
 
     /// Executes the statements within CREATE SCHEMA, as the schema's owner and with the schema first on the search path.
-    pub(super) async fn fill_schema(
+    pub(crate) async fn fill_schema(
         &mut self,
         statement: &Statement,
         schema: &SchemaDescriptor,

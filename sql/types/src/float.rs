@@ -2,7 +2,7 @@
 
 use sql_error::SqlError;
 
-use super::invalid_syntax;
+use super::input::invalid_syntax;
 
 /// `double precision` in text, perhaps rounded to so many digits less than it has.
 pub fn format_f64(value: f64, digits_less: Option<u8>) -> String {
