@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_read_undecoded_is_what_decodes(row in TYPES.map(datum), wanted in any::<u32>()) {
+    fn what_is_read_undecoded_is_what_decodes(row in TYPES.map(datum), wanted in any::<u64>()) {
         let codec = RowCodec::new(TYPES.iter().enumerate().map(|(id, ty)| column(id as u32 + 1, *ty, Datum::Null)));
         let (is_wanted, mut read) = (|place: usize| wanted >> place & 1 == 1, Vec::new());
         let give = |place: usize, value: StoredValue<'_>| {
