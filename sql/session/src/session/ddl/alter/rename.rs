@@ -128,7 +128,9 @@ fn followed(view: &Table, before: &Examined, [old, new]: [&Table; 2], context: &
     }
     let (after, kept) = (Binder::examine_view(functions(context), view.id, &text).ok()?, view.view.as_ref()?);
     let ViewDefinition { is_materialized, is_populated, .. } = *kept;
-    let is_the_same = after.meaning == before.meaning && uses_the_same(&after.definition, kept);
+    // A string may name a relation, as in nextval('s'), and where that leads is not compared: it needs the search path that it had.
+    let strings_hold = after.definition.search_path == kept.search_path || !text.contains(['\'', '$']);
+    let is_the_same = strings_hold && after.meaning == before.meaning && uses_the_same(&after.definition, kept);
     is_the_same.then(|| ViewDefinition {
         is_materialized,
         is_populated,
