@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use adya::{Opts, Report, Valid, Workload};
 
 use super::dependency::RegisterAssumptions;
-use super::{Validity, Verdict};
-use crate::history::History;
+use super::{Anomaly, Validity, Verdict};
+use crate::history::{History, Kind};
 
 /// A verdict of adya's.
 #[derive(Debug)]
@@ -19,6 +19,8 @@ pub struct Opinion {
     report: Result<Report, String>,
     /// The history does not show in which order all versions were.
     is_order_partial: bool,
+    /// The events, by index, that adya leaves out of its graph: of registers it takes only what was acknowledged.
+    left_out: BTreeSet<u64>,
 }
 
 /// Its opinion on transactions of lists.
@@ -41,7 +43,9 @@ fn opinion(history: &History, workload: Workload, options: Opts) -> Opinion {
         adya::History::from_json(&text).map_err(|error| error.to_string())
     });
     let is_order_partial = workload == Workload::RwRegister;
-    Opinion { report: parsed.map(|history| adya::check(&history, workload, &options)), is_order_partial }
+    let unacknowledged = history.events().iter().filter(|event| event.kind != Kind::Ok);
+    let left_out = unacknowledged.filter(|_| workload == Workload::RwRegister).map(|event| event.index).collect();
+    Opinion { report: parsed.map(|history| adya::check(&history, workload, &options)), is_order_partial, left_out }
 }
 
 /// What adya calls what it did not find out.
@@ -79,7 +83,12 @@ impl Opinion {
         // What nobody wrote is nothing to adya, and takes part in nothing there.
         let is_garbage = |name: &&str| *name == "garbage-read";
         let ours = verdict.names().into_iter().filter(|name| !is_garbage(name)).map(kind);
-        let (mut ours, mut theirs) = (implied(ours.collect()), implied(self.kinds()));
+        // A write whose outcome is unknown has happened if somebody read it, and may close a cycle that adya cannot find.
+        let is_unseen =
+            |found: &&Anomaly| found.cycle.is_some() && found.events.iter().any(|event| self.left_out.contains(event));
+        let unseen = verdict.anomalies.iter().filter(is_unseen).map(|found| kind(&found.name));
+        let (mut ours, mut theirs) =
+            (implied(ours.collect()), implied(self.kinds().into_iter().chain(unseen).collect()));
         let is_cycle = |name: &String| CYCLES.contains(&name.as_str());
         // Versions that nobody was told of stand between others: adya does not look past them, and may find lesser cycles only.
         if self.is_order_partial && theirs.iter().any(is_cycle) {
