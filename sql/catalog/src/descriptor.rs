@@ -28,7 +28,7 @@ pub use routine::{
 pub use sequence::{Counter, SequenceDescriptor};
 pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
-pub use view::{Abbreviation, BaseRelation, Dependency, ViewDefinition};
+pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

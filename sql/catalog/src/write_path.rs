@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use sql_error::{SqlError, code};
 
-use crate::{Catalog, Command, Table};
+use crate::{Catalog, Command, Table, Updatability};
 
 /// The relation that a statement names, the views below it, and last the table, or the view whose triggers take the rows.
 #[derive(Clone, Debug)]
@@ -36,11 +36,15 @@ impl WritePath {
             if with_triggers && path.end().has_instead_of(command) {
                 break;
             }
-            let base = view.base.as_ref();
+            let base = view.base();
             let has_columns =
                 command == Command::Delete || base.is_some_and(|base| base.column_ids.iter().any(Option::is_some));
             let Some(base) = base.filter(|_| has_columns).and_then(|base| catalog.table(base.table)) else {
-                let such = view.not_updatable.as_deref().unwrap_or("that have no updatable columns");
+                let such = match &view.updatability {
+                    Updatability::Refused(such) => such,
+                    Updatability::Through(_) => "that have no updatable columns",
+                    Updatability::Unknown => "that an earlier build has made, until they are replaced,",
+                };
                 let message = format!("cannot {} view \"{name}\"", path.action());
                 return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                     .detail(format!("Views {such} are not automatically updatable."))
@@ -73,7 +77,7 @@ impl WritePath {
         let mut positions = vec![named];
         for (view, base) in self.relations.iter().zip(&self.relations[1..]) {
             let position = positions[positions.len() - 1];
-            let id = view.view.as_ref().and_then(|view| *view.base.as_ref()?.column_ids.get(position)?);
+            let id = view.view.as_ref().and_then(|view| *view.base()?.column_ids.get(position)?);
             positions.push(id.and_then(|id| base.position_of_id(id)).ok_or_else(|| {
                 let column = &view.columns[position].name;
                 let message = format!("cannot {} column \"{column}\" of view \"{}\"", self.action(), view.name);

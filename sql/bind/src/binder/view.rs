@@ -5,14 +5,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_catalog::{Abbreviation, Dependency, RelationRef, Table, ViewDefinition};
+use sql_catalog::{Abbreviation, Dependency, RelationRef, Table, Updatability, ViewDefinition};
 use sql_context::names::quote_identifier;
 use sql_context::{SessionBase, SessionView};
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::{KeptQuery, Statement, parse_view};
-use sql_types::{TimeZone, Type, TypeSettings};
+use sql_types::Type;
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 
@@ -54,11 +54,10 @@ impl Binder<'_> {
     pub fn define_view(&mut self, id: u32, query: &KeptQuery) -> Result<(Query, ViewDefinition)> {
         self.begin_definition(vec![id]);
         let bound = self.resolved_query(&query.tree)?;
-        let found = self.base_relation(&query.tree)?;
-        let (base, not_updatable) = (found.clone().ok(), found.err().map(str::to_owned));
+        let updatability = self.updatability(&query.tree)?;
         let definition = self.end_definition(&query.text, query.offset, parse_view(&query.text)?.levels())?;
         let output_names = bound.names();
-        Ok((bound, ViewDefinition { output_names, base, not_updatable, ..definition }))
+        Ok((bound, ViewDefinition { output_names, updatability, ..definition }))
     }
 
     /// What is to be kept of the condition of a policy or a trigger, in which a row of its table has each of these names.
@@ -110,8 +109,7 @@ impl Binder<'_> {
             is_populated: true,
             abbreviations: abbreviations.into_iter().map(|(at, what)| (at - offset, what)).collect(),
             output_names: Vec::new(),
-            base: None,
-            not_updatable: None,
+            updatability: Updatability::Unknown,
         })
     }
 
@@ -175,7 +173,7 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
     ) -> Result<T> {
         let levels = check_levels(self.views.levels + statement.levels())?;
-        let session = Arc::new(as_written(self.context.session, definition)?);
+        let session = Arc::new(definition.as_written(self.context.session)?);
         let open = [&self.views.open[..], &[id]].concat();
         let mut inner = Binder {
             columns: std::mem::take(&mut self.columns),
@@ -371,11 +369,4 @@ impl Binder<'_> {
 fn check_levels(levels: usize) -> Result<usize> {
     let hint = || format!("A view may nest {KEPT_LEVELS_MAX} levels deep, with those that it reads.");
     if levels <= KEPT_LEVELS_MAX { Ok(levels) } else { Err(too_deep().hint(hint())) }
-}
-
-/// A session with the settings that the names and literals of a view were written under.
-fn as_written(session: &SessionView, definition: &ViewDefinition) -> Result<SessionView> {
-    let timezone = TimeZone::parse_setting(&definition.time_zone)?.0;
-    let base = SessionBase { search_path: definition.search_path.clone(), ..SessionBase::clone(&session.base) };
-    Ok(SessionView { base: Arc::new(base), types: TypeSettings { timezone, ..session.types.in_default_style() } })
 }

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{BaseRelation, Command, EnabledRoles, Privileges, Table, WritePath};
+use sql_catalog::{BaseRelation, Command, EnabledRoles, Privileges, Table, Updatability, WritePath};
 use sql_error::SqlError;
 use sql_parser::parse_view;
 use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
@@ -215,11 +215,12 @@ impl Binder<'_> {
         Ok((views, item))
     }
 
-    /// The base of a view that has this query; or else the views that it is one of.
-    pub(super) fn base_relation(&mut self, query: &ast::Query) -> Result<Result<BaseRelation, &'static str>> {
+    /// Whether a view that has this query is automatically updatable.
+    pub(super) fn updatability(&mut self, query: &ast::Query) -> Result<Updatability> {
+        let refused = |such: &str| Ok(Updatability::Refused(such.to_owned()));
         let (select, order, _) = match simple_select(query) {
             Ok(parts) => parts,
-            Err(such) => return Ok(Err(such)),
+            Err(such) => return refused(such),
         };
         self.nested(|binder| {
             binder.sources(&select.from)?;
@@ -230,17 +231,20 @@ impl Binder<'_> {
             let (catalog, scope) = (binder.context.catalog, binder.scope());
             let base = scope.items[0].relation.and_then(|id| catalog.table(id));
             let base = match base.filter(|base| base.view.is_none() || base.is_plain_view()) {
-                _ if !scope.aggregates.is_empty() => return Ok(Err("that return aggregate functions")),
-                _ if !scope.windows.is_empty() => return Ok(Err("that return window functions")),
-                _ if !scope.set_functions.is_empty() => return Ok(Err("that return set-returning functions")),
-                None => return Ok(Err(OF_SEVERAL)),
+                _ if !scope.aggregates.is_empty() => return refused("that return aggregate functions"),
+                _ if !scope.windows.is_empty() => return refused("that return window functions"),
+                _ if !scope.set_functions.is_empty() => return refused("that return set-returning functions"),
+                None => return refused(OF_SEVERAL),
                 Some(base) => base,
             };
             let column_id = |output: &Output| {
                 let (of, position) = binder.columns[output.expr.as_column()?].origin.as_ref()?;
                 (of.id == base.id).then(|| base.columns[*position].id)
             };
-            Ok(Ok(BaseRelation { table: base.id, column_ids: outputs.iter().map(column_id).collect() }))
+            Ok(Updatability::Through(BaseRelation {
+                table: base.id,
+                column_ids: outputs.iter().map(column_id).collect(),
+            }))
         })
     }
 }

@@ -4,7 +4,12 @@
 //! along the search path of that time, among the relations that they led to then, and it does not see columns that were added since.
 //! What it depends on cannot be dropped without it, nor get another type; the text of a view is changed when that is renamed.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
+use sql_context::{SessionBase, SessionView};
+use sql_error::SqlError;
+use sql_types::{TimeZone, TypeSettings};
 
 /// What makes a relation a view.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,12 +37,22 @@ pub struct ViewDefinition {
     /// What the query calls its columns, which the view may call otherwise.
     #[serde(default)]
     pub output_names: Vec<String>,
-    /// Where the rows go that are written to it, if it is automatically updatable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub base: Option<BaseRelation>,
-    /// Else the views that it is one of, such as "containing DISTINCT".
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub not_updatable: Option<String>,
+    /// Whether rows can be written to it without a trigger.
+    #[serde(default)]
+    pub updatability: Updatability,
+}
+
+/// Whether a view is automatically updatable.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Updatability {
+    /// It is a condition, or was made by a build that did not ask.
+    #[default]
+    Unknown,
+    /// Its rows go there.
+    Through(BaseRelation),
+    /// It is not, like all views of this description, such as "containing DISTINCT".
+    Refused(String),
 }
 
 /// The one table or view of whose rows a view shows some, each by itself.
@@ -75,6 +90,21 @@ pub struct Dependency {
 }
 
 impl ViewDefinition {
+    /// Where the rows go that are written to it, if it is automatically updatable.
+    pub fn base(&self) -> Option<&BaseRelation> {
+        if let Updatability::Through(base) = &self.updatability { Some(base) } else { None }
+    }
+
+    /// A session with the settings that its names and literals were written under.
+    ///
+    /// # Errors
+    /// 22023 if its time zone is not known any more.
+    pub fn as_written(&self, session: &SessionView) -> Result<SessionView, SqlError> {
+        let timezone = TimeZone::parse_setting(&self.time_zone)?.0;
+        let base = SessionBase { search_path: self.search_path.clone(), ..SessionBase::clone(&session.base) };
+        Ok(SessionView { base: Arc::new(base), types: TypeSettings { timezone, ..session.types.in_default_style() } })
+    }
+
     /// How it depends on a relation, if it does.
     pub fn dependency_on(&self, table: u32) -> Option<&Dependency> {
         self.reads.iter().find(|read| read.table == table)

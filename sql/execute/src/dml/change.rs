@@ -221,13 +221,14 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        if self.table.is_plain_view() {
-            let width = identifying(&self.table).len();
-            let found =
-                |row: &mut Row| Found { key: Bytes::new(), values: row.split_off(width), old: std::mem::take(row) };
-            return self.change(running, rows.iter_mut().map(found).collect(), changed, pending).await;
-        }
         for rows in rows.chunks_mut(BATCH_ROWS) {
+            if self.table.is_plain_view() {
+                let width = identifying(&self.table).len();
+                let found =
+                    |row: &mut Row| Found { key: Bytes::new(), values: row.split_off(width), old: std::mem::take(row) };
+                self.change(running, rows.iter_mut().map(found).collect(), changed, pending).await?;
+                continue;
+            }
             let mut wanted = Vec::new();
             for row in rows {
                 let key = row_key_of(&self.table, row.drain(..self.table.primary_positions.len()))?;

@@ -185,7 +185,7 @@ impl Session {
 
 /// Refuses a view WITH CHECK OPTION whose rows would go nowhere.
 pub(super) fn check_may_have_check_option(view: &TableDescriptor) -> Result<(), SqlError> {
-    let base = view.view.as_ref().and_then(|definition| definition.base.as_ref());
+    let base = view.view.as_ref().and_then(ViewDefinition::base);
     if view.check_option().is_none() || base.is_some_and(|base| base.column_ids.iter().any(Option::is_some)) {
         return Ok(());
     }

@@ -83,36 +83,59 @@ impl Session {
         for id in self.catalog().tables().filter(reads).map(|view| view.id).collect::<Vec<_>>() {
             let (view, context) = (self.locked_table(id).await?, self.context());
             let Some(old) = &view.view else { continue };
-            let before = Binder::examine_view(functions(&context), id, &context.shown_text(old)).ok();
-            readers.push((
-                before.filter(|before| uses_the_same(&before.definition, old)).ok_or_else(|| cannot_follow(&view))?,
-                view.clone(),
-            ));
+            let before =
+                as_written(old, &context).and_then(|context| examined(id, &context.shown_text(old), old, &context));
+            readers.push((before.map_err(|cause| cannot_follow(&view, &cause))?, old.clone(), view.clone()));
         }
         self.refuse_if_in_condition(table)?;
         let descriptor = renamed(table, &self.context(), rename)?;
         let new = self.put_table(descriptor).await?;
         verify_conditions(&new, &self.context())?;
-        for (before, view) in readers {
-            let followed =
-                followed(&view, &before, [table, &new], &self.context()).ok_or_else(|| cannot_follow(&view))?;
+        for (before, kept, view) in readers {
+            let followed = followed(view.id, &kept, &before, [table, &new], &self.context())
+                .map_err(|cause| cannot_follow(&view, &cause))?;
             self.put_table(TableDescriptor { view: Some(followed), ..view.descriptor().clone() }).await?;
         }
         Ok(new)
     }
 }
 
-fn uses_the_same(one: &ViewDefinition, other: &ViewDefinition) -> bool {
-    let reads =
-        |view: &ViewDefinition| view.reads.iter().map(|read| (read.table, read.columns.clone())).collect::<Vec<_>>();
-    reads(one) == reads(other) && (&one.types, &one.routines) == (&other.types, &other.routines)
+/// A string may name a relation, as in `nextval('s')`: so the text is only ever read under the view's own search path.
+fn as_written(view: &ViewDefinition, context: &Context) -> Result<Context, SqlError> {
+    Ok(Context { catalog: context.catalog.clone(), session: Arc::new(view.as_written(&context.session)?) })
 }
 
-/// The definition of a view once a relation that it reads is another one; none if it would not mean the same.
-fn followed(view: &Table, before: &Examined, [old, new]: [&Table; 2], context: &Context) -> Option<ViewDefinition> {
-    let mut text = before.definition.query.clone();
+/// Binds another text for the view of this OID, which has to use all that the view does, and nothing else.
+fn examined(id: u32, text: &str, kept: &ViewDefinition, context: &Context) -> Result<Examined, SqlError> {
+    let uses = |view: &ViewDefinition| {
+        let reads = view.reads.iter().map(|read| (read.table, read.columns.clone())).collect::<Vec<_>>();
+        (reads, view.types.clone(), view.routines.clone())
+    };
+    let examined = Binder::examine_view(functions(context), id, text)?;
+    if uses(&examined.definition) == uses(kept) { Ok(examined) } else { Err(leads_elsewhere()) }
+}
+
+/// The definition of the view of this OID once a relation that it reads is another one.
+fn followed(
+    id: u32,
+    kept: &ViewDefinition,
+    before: &Examined,
+    tables: [&Table; 2],
+    context: &Context,
+) -> Result<ViewDefinition, SqlError> {
+    let text = with_new_names(before, tables, context).ok_or_else(leads_elsewhere)?;
+    let after = examined(id, &text, kept, &as_written(kept, context)?)?;
+    if after.meaning != before.meaning {
+        return Err(leads_elsewhere());
+    }
+    let ViewDefinition { is_materialized, is_populated, .. } = *kept;
+    Ok(ViewDefinition { is_materialized, is_populated, time_zone: kept.time_zone.clone(), ..after.definition })
+}
+
+fn with_new_names(view: &Examined, [old, new]: [&Table; 2], context: &Context) -> Option<String> {
+    let mut text = view.definition.query.clone();
     for Reference { bytes, column, gives_name, .. } in
-        before.references.iter().rev().filter(|place| place.table == old.id)
+        view.references.iter().rev().filter(|place| place.table == old.id)
     {
         let (was, is, qualifier) = match column {
             Some((id, item)) => (&old.column_by_id(*id)?.name, &new.column_by_id(*id)?.name, item),
@@ -126,20 +149,15 @@ fn followed(view: &Table, before: &Examined, [old, new]: [&Table; 2], context: &
             );
         }
     }
-    let (after, kept) = (Binder::examine_view(functions(context), view.id, &text).ok()?, view.view.as_ref()?);
-    let ViewDefinition { is_materialized, is_populated, .. } = *kept;
-    // A string may name a relation, as in nextval('s'), and where that leads is not compared: it needs the search path that it had.
-    let strings_hold = after.definition.search_path == kept.search_path || !text.contains(['\'', '$']);
-    let is_the_same = strings_hold && after.meaning == before.meaning && uses_the_same(&after.definition, kept);
-    is_the_same.then(|| ViewDefinition {
-        is_materialized,
-        is_populated,
-        time_zone: kept.time_zone.clone(),
-        ..after.definition
-    })
+    Some(text)
 }
 
-fn cannot_follow(view: &Table) -> SqlError {
+fn leads_elsewhere() -> SqlError {
+    SqlError::new(code::INVALID_OBJECT_DEFINITION, "one of its names would lead to something else")
+}
+
+fn cannot_follow(view: &Table, cause: &SqlError) -> SqlError {
     SqlError::unsupported(format!("a new name that the {} {} cannot follow", view.kind(), view.name))
+        .detail(format!("In its query: {}.", cause.message))
         .hint("Drop that, and create it again afterwards.")
 }
