@@ -29,7 +29,7 @@ use bytes::Bytes;
 
 pub use batch::{WriteBatch, WriteOp};
 pub use fjall_engine::{DEFAULT_CACHE_BYTES, FjallEngine, FjallOptions};
-pub use memory::{CallFate, EngineCall, Interference, MemoryEngine};
+pub use memory::{CallOutcome, EngineCall, Interference, MemoryEngine};
 pub use overlay::Overlay;
 pub use writer::EngineWriter;
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub struct EngineCall {
 
 /// What becomes of a call that is about to be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallFate {
+pub enum CallOutcome {
     /// What it is meant to do.
     Succeeds,
     /// It fails, and poisons the engine.
@@ -54,7 +54,7 @@ pub enum CallFate {
 }
 
 /// Sees every call, before and after it is done, and decides about those that are yet to be done. No lock of the engine is held.
-pub type Interference = Arc<dyn Fn(EngineCall) -> CallFate + Send + Sync>;
+pub type Interference = Arc<dyn Fn(EngineCall) -> CallOutcome + Send + Sync>;
 
 /// Newest first; `None` is a deletion.
 type Versions = Vec<(u64, Option<Bytes>)>;
@@ -132,9 +132,9 @@ impl MemoryEngine {
     }
 
     /// Asks whoever interferes what becomes of a call, and tells of one that was done.
-    fn consult(&self, is_sync: bool, is_done: bool) -> CallFate {
+    fn consult(&self, is_sync: bool, is_done: bool) -> CallOutcome {
         let interference = self.interference.read().clone();
-        interference.map_or(CallFate::Succeeds, |interfere| interfere(EngineCall { is_sync, is_done }))
+        interference.map_or(CallOutcome::Succeeds, |interfere| interfere(EngineCall { is_sync, is_done }))
     }
 }
 
@@ -190,7 +190,7 @@ impl Engine for MemoryEngine {
         let fate = self.consult(false, false);
         let mut state = self.shared.write();
         state.check_sound()?;
-        if let CallFate::Fails { error, survives } = fate {
+        if let CallOutcome::Fails { error, survives } = fate {
             state.in_doubt = survives.then_some(batch);
             return Err(state.fail(error));
         }
@@ -211,7 +211,7 @@ impl Engine for MemoryEngine {
         let fate = self.consult(true, false);
         let mut state = self.shared.write();
         state.check_sound()?;
-        if let CallFate::Fails { error, .. } = fate {
+        if let CallOutcome::Fails { error, .. } = fate {
             return Err(state.fail(error));
         }
         state.unsynced.clear();

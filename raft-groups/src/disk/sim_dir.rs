@@ -109,7 +109,7 @@ impl SimFaults {
 }
 
 /// What becomes of an operation.
-enum Fate {
+enum Outcome {
     Succeeds,
     /// Fails after a part, chosen by chance, was done.
     Fails,
@@ -124,21 +124,21 @@ impl Disk {
         if self.dead { Err(input_output_error()) } else { Ok(()) }
     }
 
-    /// Counts a write, sync or name change, and decides its fate.
-    fn operate(&mut self, error: f64) -> io::Result<Fate> {
+    /// Counts a write, sync or name change, and decides its outcome.
+    fn operate(&mut self, error: f64) -> io::Result<Outcome> {
         self.check_alive()?;
         self.operations += 1;
         if self.faults.power_loss_after.is_some_and(|after| self.operations > after) {
             self.dead = true;
-            return Ok(Fate::Fails);
+            return Ok(Outcome::Fails);
         }
-        Ok(if error > 0.0 && self.random.chance(error) { Fate::Fails } else { Fate::Succeeds })
+        Ok(if error > 0.0 && self.random.chance(error) { Outcome::Fails } else { Outcome::Succeeds })
     }
 
     fn rename_or_remove(&mut self, change: impl FnOnce(&mut Image) -> io::Result<()>) -> io::Result<()> {
         match self.operate(0.0)? {
-            Fate::Succeeds => change(&mut self.image),
-            Fate::Fails => Err(input_output_error()),
+            Outcome::Succeeds => change(&mut self.image),
+            Outcome::Fails => Err(input_output_error()),
         }
     }
 
@@ -164,11 +164,11 @@ impl Dir for SimDir {
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
         let mut disk = self.disk.lock();
         match disk.operate(0.0)? {
-            Fate::Succeeds => {
+            Outcome::Succeeds => {
                 let inode = disk.image.create(name)?;
                 Ok(Arc::new(SimFile { disk: self.disk.clone(), inode }))
             }
-            Fate::Fails => Err(input_output_error()),
+            Outcome::Fails => Err(input_output_error()),
         }
     }
 
@@ -190,11 +190,11 @@ impl Dir for SimDir {
         let mut disk = self.disk.lock();
         let error = disk.faults.sync_error;
         match disk.operate(error)? {
-            Fate::Succeeds => {
+            Outcome::Succeeds => {
                 disk.image.sync_names();
                 Ok(())
             }
-            Fate::Fails => Err(input_output_error()),
+            Outcome::Fails => Err(input_output_error()),
         }
     }
 
@@ -215,15 +215,15 @@ impl SimFile {
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut disk = self.disk.lock();
         let error = disk.faults.write_error;
-        let fate = disk.operate(error)?;
+        let outcome = disk.operate(error)?;
         let growth = (offset + bytes.len() as u64).saturating_sub(disk.image.len(self.inode));
         disk.check_space(growth)?;
-        match fate {
-            Fate::Succeeds => {
+        match outcome {
+            Outcome::Succeeds => {
                 disk.image.write(self.inode, offset, bytes);
                 Ok(())
             }
-            Fate::Fails => {
+            Outcome::Fails => {
                 let part = disk.random.range(0, bytes.len() as u64 + 1);
                 disk.image.write(self.inode, offset, &bytes[..usize::try_from(part).expect("part of a slice")]);
                 Err(input_output_error())
@@ -258,12 +258,12 @@ impl File for SimFile {
         let mut disk = self.disk.lock();
         let error = disk.faults.sync_error;
         match disk.operate(error)? {
-            Fate::Succeeds => {
+            Outcome::Succeeds => {
                 disk.image.sync(self.inode);
                 Ok(())
             }
-            Fate::Fails if disk.dead => Err(input_output_error()),
-            Fate::Fails => {
+            Outcome::Fails if disk.dead => Err(input_output_error()),
+            Outcome::Fails => {
                 let Disk { image, random, .. } = &mut *disk;
                 image.sync_fails(self.inode, random);
                 Err(input_output_error())

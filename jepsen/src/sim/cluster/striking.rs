@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Gate;
-use kv::engine::{CallFate, EngineCall, MemoryEngine};
+use kv::engine::{CallOutcome, EngineCall, MemoryEngine};
 use parking_lot::Mutex;
 
 use super::{SimCluster, Standing};
@@ -33,7 +33,7 @@ impl SimCluster {
         let (cluster, left) = (self.downgrade(), Mutex::new(Some(strike.after)));
         engine.interfere(Some(Arc::new(move |call: EngineCall| {
             if call.is_done != strike.blow.is_after() {
-                return CallFate::Succeeds;
+                return CallOutcome::Succeeds;
             }
             let is_hit = {
                 let mut left = left.lock();
@@ -43,19 +43,19 @@ impl SimCluster {
             };
             match cluster.upgrade() {
                 Some(cluster) if is_hit => cluster.hit(index, life, strike.blow, call),
-                _ => CallFate::Succeeds,
+                _ => CallOutcome::Succeeds,
             }
         })));
     }
 
     /// A call of the engine is hit.
-    fn hit(&self, index: usize, life: u64, blow: Blow, call: EngineCall) -> CallFate {
+    fn hit(&self, index: usize, life: u64, blow: Blow, call: EngineCall) -> CallOutcome {
         let what = if call.is_sync { "sync" } else { "write" };
         self.monitor().note(&format!("node {}: a {what} of its engine is hit: {blow:?}", index + 1));
         match blow {
             Blow::Fails { error, survives } => {
                 self.use_up_strike(index);
-                return CallFate::Fails { error, survives };
+                return CallOutcome::Fails { error, survives };
             }
             Blow::DiesBefore(death) | Blow::DiesAfter(death) => self.landed(index, life, death),
             Blow::Stalls(time) => {
@@ -69,7 +69,7 @@ impl SimCluster {
             }
             Blow::DiesBetweenPolls(_) => {}
         }
-        CallFate::Succeeds
+        CallOutcome::Succeeds
     }
 
     /// The process ends by a strike; if that hits again, it is started again at once.

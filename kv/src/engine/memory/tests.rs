@@ -14,8 +14,8 @@ fn about_to_fail(survives: bool) -> MemoryEngine {
     engine.write(put(b"a")).expect("writes");
     engine.sync().expect("syncs");
     engine.write(put(b"b")).expect("writes");
-    let fate = CallFate::Fails { error: std::io::ErrorKind::StorageFull, survives };
-    engine.interfere(Some(std::sync::Arc::new(move |call| if call.is_done { CallFate::Succeeds } else { fate })));
+    let fate = CallOutcome::Fails { error: std::io::ErrorKind::StorageFull, survives };
+    engine.interfere(Some(std::sync::Arc::new(move |call| if call.is_done { CallOutcome::Succeeds } else { fate })));
     engine
 }
 

@@ -30,12 +30,12 @@ const UNLOCK_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct TableLocks {
     held: Vec<(u32, TableLock)>,
-    keeper: Option<Keeper>,
+    unlocker: Option<Unlocker>,
 }
 
 /// What unlocks tables.
 #[derive(Clone)]
-struct Keeper {
+struct Unlocker {
     manager: Arc<CatalogManager>,
     tasks: Tasks,
 }
@@ -43,14 +43,14 @@ struct Keeper {
 impl TableLocks {
     /// A lock on a table that is going to be asked for.
     pub fn ask(shared: &Shared, table: u32) -> TableLocks {
-        let keeper = Keeper { manager: shared.manager.clone(), tasks: shared.tasks.clone() };
-        TableLocks { held: vec![(table, shared.new_lock())], keeper: Some(keeper) }
+        let unlocker = Unlocker { manager: shared.manager.clone(), tasks: shared.tasks.clone() };
+        TableLocks { held: vec![(table, shared.new_lock())], unlocker: Some(unlocker) }
     }
 
     /// Takes the lock that is to be asked for; as [`CatalogManager::lock_table`].
     pub async fn take(&self, table: &Table, own: &Pin, lock_timeout: Option<Duration>) -> Result<(), SqlError> {
-        match (&self.keeper, self.held.last()) {
-            (Some(keeper), Some((_, lock))) => keeper.manager.lock_table(table, lock, own, lock_timeout).await,
+        match (&self.unlocker, self.held.last()) {
+            (Some(unlocker), Some((_, lock))) => unlocker.manager.lock_table(table, lock, own, lock_timeout).await,
             _ => Err(SqlError::internal("no lock is to be asked for")),
         }
     }
@@ -58,7 +58,7 @@ impl TableLocks {
     /// Takes over the locks of another.
     pub fn join(&mut self, mut more: TableLocks) {
         self.held.append(&mut more.held);
-        self.keeper = self.keeper.take().or(more.keeper.take());
+        self.unlocker = self.unlocker.take().or(more.unlocker.take());
     }
 
     /// The tables, in the order in which they were locked.
@@ -90,10 +90,10 @@ impl TableLocks {
 
     /// Unlocks the tables; beside the caller if that takes more than one attempt, or a moment.
     pub async fn release(mut self) {
-        if let Some(keeper) = &self.keeper
+        if let Some(unlocker) = &self.unlocker
             && !self.held.is_empty()
         {
-            match tokio::time::timeout(RELEASE_PATIENCE, Box::pin(keeper.manager.unlock_tables(&self.held))).await {
+            match tokio::time::timeout(RELEASE_PATIENCE, Box::pin(unlocker.manager.unlock_tables(&self.held))).await {
                 Ok(Ok(())) => self.held.clear(),
                 Ok(Err(error)) => tracing::warn!(%error, "tables are not unlocked yet"),
                 Err(_) => tracing::warn!("tables are not unlocked yet: the catalog does not answer"),
@@ -105,7 +105,7 @@ impl TableLocks {
 impl Drop for TableLocks {
     fn drop(&mut self) {
         let held = std::mem::take(&mut self.held);
-        let Some(Keeper { manager, tasks }) = self.keeper.take() else { return };
+        let Some(Unlocker { manager, tasks }) = self.unlocker.take() else { return };
         if held.is_empty() {
             return;
         }
