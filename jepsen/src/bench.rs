@@ -178,6 +178,12 @@ async fn measure_meridian(arguments: &BenchArguments, directory: &Path, report: 
     let leaseholder = cluster.leaseholder("accounts").await?;
     measure(System::LeaseholderGateway, &target(leaseholder), arguments, report).await?;
     measure(System::OtherGateway, &target((leaseholder + 1) % cluster.len()), arguments, report).await?;
+    if arguments.includes(Piece::Sysbench) && sysbench::prepare(target(0).port).await? {
+        let leaseholder = cluster.leaseholder(sysbench::TABLE).await?;
+        for (system, node) in [(System::LeaseholderGateway, leaseholder), (System::OtherGateway, leaseholder + 1)] {
+            sysbench::read_only(system, &target(node % cluster.len()), arguments.time).await?;
+        }
+    }
     let answers = Answers::of(target(leaseholder).port, arguments).await?;
     resident("at the end");
     Ok(answers)
@@ -196,7 +202,11 @@ async fn measure_postgres(
             start::pgbench_init(system.name(), server.port()).await?;
         }
         load::fill(server.port(), arguments.rows).await?;
-        measure(system, &Target { port: server.port(), processes: server.processes() }, arguments, report).await?;
+        let target = Target { port: server.port(), processes: server.processes() };
+        measure(system, &target, arguments, report).await?;
+        if arguments.includes(Piece::Sysbench) && sysbench::prepare(target.port).await? {
+            sysbench::read_only(system, &target, arguments.time).await?;
+        }
         if system == System::PostgresAlone {
             answers = Answers::of(server.port(), arguments).await?;
         }
@@ -216,9 +226,6 @@ async fn measure(system: System, target: &Target, arguments: &BenchArguments, re
                 report.add(line, system, figures);
             }
         }
-    }
-    if arguments.includes(Piece::Sysbench) {
-        sysbench::read_only(system.name(), target, arguments.time).await?;
     }
     Ok(())
 }
