@@ -30,6 +30,9 @@ CREATE TABLE orders (
     weight float8,
     size size DEFAULT 'small'
 );
+CREATE TABLE searched (name varchar(9), data jsonb, tags text[]);
+CREATE INDEX ON searched USING gin (data jsonb_path_ops, tags);
+CREATE INDEX ON searched (name varchar_pattern_ops DESC);
 CREATE TABLE "Odd Name" (x int, gone int, "select" text, EXCLUDE USING gist (during WITH &&), during int4range);
 ALTER TABLE "Odd Name" DROP COLUMN gone, ADD COLUMN last int;
 CREATE INDEX recent ON orders (placed DESC) WHERE customer > 1;

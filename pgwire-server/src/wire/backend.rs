@@ -42,6 +42,7 @@ fn fields(severity: &str, error: &SqlError) -> Vec<(u8, String)> {
         (b't', error.table.as_deref()),
         (b'c', error.column.as_deref()),
         (b'n', error.constraint.as_deref()),
+        (b'R', error.routine),
     ];
     fields.extend(optional.into_iter().filter_map(|(kind, text)| Some((kind, shorten(text?)))));
     if let Some(position) = error.position {

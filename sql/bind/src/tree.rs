@@ -19,7 +19,7 @@ mod expr;
 mod implication;
 mod rel;
 
-pub use access::{Access, Bound, Equal, Path};
+pub use access::{Access, Bound, Equal, Path, SearchOperator};
 pub use constraints::Constraints;
 pub use eval::{EvalContext, Step};
 pub use expr::{Advisory, AdvisoryScope, Comparison, Effect, Expr, Op, RoutineCall, Subquery, SubqueryKind, Traits};

@@ -7,6 +7,7 @@ use sql_types::{Domain, PgType, Type};
 
 mod acl;
 mod constraint;
+mod index_method;
 mod ownership;
 mod role;
 mod routine;
@@ -17,6 +18,7 @@ mod view;
 
 pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use index_method::IndexMethod;
 pub use role::{
     DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
     SUPERUSER_OID, WRITE_ALL_DATA_OID,
@@ -277,9 +279,12 @@ pub struct IndexDescriptor {
     /// INCLUDE: the IDs of further columns. Its entries do not hold them, since each leads to its row before anything is read of that.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included: Vec<u32>,
-    /// It was declared USING hash. It is sorted like any other.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_hash: bool,
+    /// How it is kept.
+    #[serde(default)]
+    pub method: IndexMethod,
+    /// The operator classes that are not their columns' default ones, by the IDs of those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operator_classes: Vec<(u32, String)>,
     /// Whether no two rows may have the same (non-NULL) values.
     pub unique: bool,
     /// Whether NULL is a value like any other there.
@@ -394,6 +399,16 @@ impl IndexDescriptor {
     /// The IDs of its columns, and of its predicate.
     pub fn column_ids(&self) -> impl Iterator<Item = u32> {
         self.columns.iter().map(|part| part.column_id).chain(self.predicate)
+    }
+
+    /// Whether its entries are those of its columns' terms, any number a row, rather than in the order of its columns.
+    pub fn is_inverted(&self) -> bool {
+        self.method == IndexMethod::Gin
+    }
+
+    /// The operator class that was declared for the column of this ID, unless that is the default one.
+    pub fn operator_class(&self, column_id: u32) -> Option<&str> {
+        self.operator_classes.iter().find(|(id, _)| *id == column_id).map(|(_, name)| name.as_str())
     }
 
     /// Whether it cannot do without the column of this ID.

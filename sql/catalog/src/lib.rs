@@ -53,8 +53,9 @@ mod zones;
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor, Deferrability,
     Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn,
-    IndexDescriptor, OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor, SequenceDescriptor,
-    TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
+    IndexDescriptor, IndexMethod, OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor,
+    SequenceDescriptor, TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability,
+    ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,

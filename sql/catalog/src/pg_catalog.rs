@@ -26,7 +26,7 @@ mod rows;
 pub use context::Context;
 pub use functions::{Definition, functions};
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
-pub use rows::acl_item_in;
+pub use rows::{OperatorClass, acl_item_in};
 pub use rows::{pg_locks, pg_stat_activity};
 
 #[cfg(test)]

@@ -140,7 +140,8 @@ fn take_bucket(index: &IndexDescriptor, rest: &mut &[u8]) -> Option<u64> {
 fn key_columns(table: &Table, index: &IndexDescriptor, rest: &mut &[u8]) -> Vec<(KeyColumn, Datum)> {
     let behind = if index.index_id == table.primary.index_id { &[][..] } else { &table.primary.columns[..] };
     let mut values = Vec::new();
-    for part in index.columns.iter().chain(behind) {
+    // A term is no value of its column.
+    for part in index.columns.iter().chain(behind).filter(|_| !index.is_inverted()) {
         let Some(position) = table.position_of_id(part.column_id).filter(|_| !rest.is_empty()) else { break };
         let ty = table.columns[position].ty;
         let column = KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };

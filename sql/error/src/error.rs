@@ -148,6 +148,8 @@ pub struct ErrorFields {
     pub column: Option<String>,
     /// The constraint it is about.
     pub constraint: Option<String>,
+    /// The function of PostgreSQL's that raises it, where drivers go by that.
+    pub routine: Option<&'static str>,
     /// Executing the statement again may help, nothing of it having reached the client. Never leaves the session.
     pub retry: RetryScope,
     /// What stood in the way, as the layer below knows it: put in words by the session, and gone then.
@@ -203,6 +205,13 @@ impl SqlError {
     /// The session has no cursor of this name.
     pub fn no_cursor(name: &str) -> Self {
         SqlError::new(code::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
+    }
+
+    /// A prepared statement would now give other columns. Drivers know it by its routine, and prepare the statement again.
+    pub fn changed_result() -> Self {
+        let mut error = SqlError::new(code::FEATURE_NOT_SUPPORTED, "cached plan must not change result type");
+        error.0.routine = Some("RevalidateCachedQuery");
+        error
     }
 
     /// Something would write in a transaction that only reads.

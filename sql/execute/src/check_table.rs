@@ -19,7 +19,7 @@ use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, ScanRequest};
 
 use crate::Running;
-use crate::codec::{Entry, decode_row, index_entry, row_key, row_key_of_entry};
+use crate::codec::{Entry, decode_row, index_entries, row_key, row_key_of_entry};
 use crate::dml::exclusion::ExclusionCheck;
 use crate::dml::foreign_key::ForeignKey;
 use crate::dml::rules::Rules;
@@ -75,7 +75,7 @@ impl Check<'_> {
             self.slice.give_way().await;
             let Some(row) = self.row(found) else { continue };
             for index in &table.indexes {
-                expected.extend(index_entry(table, index, &row)?.map(|entry| (&found.key, index, entry)));
+                expected.extend(index_entries(table, index, &row)?.map(|entry| (&found.key, index, entry)));
             }
             rows.push((found.key.clone(), row));
         }
@@ -89,7 +89,7 @@ impl Check<'_> {
             let other = entry.map(|entry| row_key_of_entry(table, &entry));
             if let Some(other) = other
                 && let Some(twin) = self.running.transaction.get(other.clone(), LockStrength::None).await?
-                && self.entry_key(index, &twin).as_ref() == Some(&key)
+                && self.has_entry(index, &twin, &key)
             {
                 let detail = format!("{} has the same values in index \"{}\"", self.named(&other), index.name);
                 self.report("unique_violation", row, detail);
@@ -144,7 +144,7 @@ impl Check<'_> {
         while at < keys.len() {
             for row in self.running.transaction.get_within(&keys[at..], GetOptions::default(), PAGE_BYTES).await? {
                 self.slice.give_way().await;
-                if row.as_ref().and_then(|row| self.entry_key(index, row)).as_ref() != Some(&page[at].key) {
+                if !row.as_ref().is_some_and(|row| self.has_entry(index, row, &page[at].key)) {
                     let why = if row.is_some() { "has other values" } else { "does not exist" };
                     self.report("dangling_index_entry", &page[at].key, format!("{} {why}", self.named(&keys[at])));
                 }
@@ -154,9 +154,10 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Where a stored row's entry belongs, if the row can be read.
-    fn entry_key(&self, index: &IndexDescriptor, row: &[u8]) -> Option<Bytes> {
-        index_entry(self.table, index, &self.decode(row).ok()?).ok()?.map(|entry| entry.key)
+    /// Whether a stored row can be read, and should have an entry at this key.
+    fn has_entry(&self, index: &IndexDescriptor, row: &[u8], key: &Bytes) -> bool {
+        let entries = self.decode(row).and_then(|row| index_entries(self.table, index, &row));
+        entries.is_ok_and(|mut entries| entries.any(|entry| entry.key == *key))
     }
 
     fn decode(&self, value: &[u8]) -> Result<Row, SqlError> {

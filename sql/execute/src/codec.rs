@@ -3,6 +3,7 @@
 //! ```text
 //!   row      \x04 table index  key columns ─▶ every column, by ID
 //!   entry    \x04 table index  index columns [key columns] ─▶ key columns, as in the row's key
+//!   inverted \x04 table index  the column's place, a term, key columns ─▶ the same
 //! ```
 //!
 //! A row's value holds every column, those of the key included, so that nothing has to be read back from a key. An entry of a
@@ -12,7 +13,7 @@
 use bytes::Bytes;
 use sql_catalog::{IndexColumn, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
-use sql_storage::{KeyColumn, encode_key};
+use sql_storage::{KeyColumn, encode_key, terms_of};
 use sql_types::{Datum, Numeric, PgType, format_type};
 
 /// What a key may take in the engine, whose keys end at 65,535 bytes: the rest is for what else is kept by key, such as a range's place in
@@ -122,11 +123,50 @@ pub fn is_indexed(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> bool
     index.predicate.and_then(|id| table.position_of_id(id)).is_none_or(|position| row[position] == Datum::Bool(true))
 }
 
-/// A row's entry in a secondary index, if it has one. REQUIRES: its virtual columns are computed.
+/// A row's entries in a secondary index, in the order of their keys. REQUIRES: its virtual columns are computed.
 ///
 /// # Errors
-/// 54000 when the key is larger than the engine's.
-pub fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Entry>, SqlError> {
+/// 54000 when a key is larger than the engine's.
+pub fn index_entries(
+    table: &Table,
+    index: &IndexDescriptor,
+    row: &[Datum],
+) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
+    let (only, several) = match index.is_inverted() {
+        true => (None, inverted_entries(table, index, row)?),
+        false => (index_entry(table, index, row)?, Vec::new()),
+    };
+    Ok(only.into_iter().chain(several))
+}
+
+/// What the keys of an inverted index begin with whose rows have a term in the index's column at this place.
+pub fn term_prefix(table: &Table, index: &IndexDescriptor, column: usize, term: &[u8]) -> Vec<u8> {
+    let mut key = table.keys(index).prefix();
+    kv::encoding::put_i64(&mut key, column as i64);
+    key.extend_from_slice(term);
+    key
+}
+
+fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Vec<Entry>, SqlError> {
+    if !is_indexed(table, index, row) {
+        return Ok(Vec::new());
+    }
+    let (mut entries, mut value) = (Vec::new(), Vec::new());
+    put_key_columns(&mut value, table, &table.primary, row)?;
+    let value = Bytes::from(value);
+    for (column, position) in table.index_positions(index).into_iter().enumerate() {
+        for term in terms_of(&row[position]) {
+            let mut key = term_prefix(table, index, column, &term);
+            key.extend_from_slice(&value);
+            check_size(&key, table, index)?;
+            entries.push(Entry { key: key.into(), value: value.clone(), is_exclusive: false });
+        }
+    }
+    Ok(entries)
+}
+
+/// A row's entry in a secondary index that is not inverted, if it has one. Requires and fails as [`index_entries`].
+pub(crate) fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Entry>, SqlError> {
     if !is_indexed(table, index, row) {
         return Ok(None);
     }
@@ -161,7 +201,7 @@ fn put_key_columns(key: &mut Vec<u8>, table: &Table, index: &IndexDescriptor, ro
 pub fn put_key(out: &mut Vec<u8>, datum: &Datum, ty: PgType, part: &IndexColumn) -> Result<(), SqlError> {
     let column = KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };
     match (datum, ty) {
-        (Datum::Json(_) | Datum::Jsonb(_), _) => {
+        (Datum::Json(_), _) => {
             return Err(SqlError::unsupported(format!("a key of type {}", format_type(ty, -1))));
         }
         (Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_), PgType::Numeric) => {

@@ -20,6 +20,7 @@ mod buffer;
 mod cursor;
 mod explain;
 mod expression;
+mod inverted;
 mod join;
 mod lock;
 mod lookup;

@@ -20,8 +20,11 @@ use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, UserKind, bits};
 
+mod inverted;
 mod jsonb;
 mod range;
+
+pub use inverted::{Term, terms_of, terms_of_key};
 
 const ARRAY_SHAPE: u8 = 0;
 const ARRAY_END: u8 = 1;

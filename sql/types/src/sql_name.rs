@@ -15,7 +15,7 @@ const PLACEHOLDER: &str = "type#";
 
 /// A type and its modifier by any of its SQL names without modifiers: `integer`, `_text`, `timestamp with time zone`, `int4[]`.
 pub fn from_sql_name(name: &str) -> Option<PgType> {
-    let lower = name.trim().trim_matches('"').to_ascii_lowercase();
+    let lower = name.trim().replace('"', "").to_ascii_lowercase();
     let lower = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
     if let Some(element) = lower.strip_suffix("[]") {
         return from_sql_name(element)?.array();
@@ -268,11 +268,27 @@ impl TypeSettings {
         out
     }
 
-    /// The OID of the type of this name.
+    /// The OID of the type of this name. That of a built-in one may have modifiers, as `numeric(8, 2)` has.
     pub fn type_oid(&self, name: &str) -> Option<u32> {
         let of_user = || self.names.as_ref()?.user_type_oid(name);
         // In quotes, a name such as "Date" is not the built-in one.
         let quoted = if name.contains('"') { of_user() } else { None };
-        quoted.or_else(|| from_sql_name(name).map(PgType::oid)).or_else(of_user)
+        quoted.or_else(|| from_sql_name(&without_modifiers(name)).map(PgType::oid)).or_else(of_user)
+    }
+}
+
+/// The name of a type without the numbers in parentheses behind one of its words. The precision of `float` says which type it is.
+fn without_modifiers(name: &str) -> String {
+    let Some((before, (numbers, behind))) =
+        name.split_once('(').and_then(|(before, rest)| Some((before, rest.split_once(')')?)))
+    else {
+        return name.to_owned();
+    };
+    let numbers: Option<Vec<i32>> = numbers.split(',').map(|number| number.trim().parse().ok()).collect();
+    let is_float = before.trim().eq_ignore_ascii_case("float");
+    match numbers.as_deref() {
+        Some([1..=24]) if is_float => format!("real{behind}"),
+        Some(_) => format!("{}{behind}", before.trim_end()),
+        None => name.to_owned(),
     }
 }

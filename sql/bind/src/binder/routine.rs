@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use sql_catalog::{Extension, Language, Parameter, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
+use sql_context::names::unaliased_schema;
 use sql_error::stack::with_room;
 use sql_error::{SqlError, code};
 use sql_functions::{FunctionContext, choose_routine, no_function};
@@ -95,7 +96,9 @@ impl Binder<'_> {
         if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {
             return Ok(None);
         }
-        let args = self.named_arguments(args)?;
+        let mut args = self.named_arguments(args)?;
+        // JDBC sends a parameter of type void in the place of each output, and PostgreSQL passes over those.
+        args.retain(|(_, value)| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
         match (choose(own, found, &args, is_built_in || extension.is_some(), self.context)?, extension) {
             (Some(((routine, _), _)), _) if routine.is_procedure => {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is a procedure", written(&parts, &args)))
@@ -117,10 +120,12 @@ impl Binder<'_> {
         }
     }
 
-    /// The schemas in which a function of a possibly qualified name is looked for. The temporary one never is.
+    /// The schemas in which a function of a possibly qualified name is looked for. The temporary one is only where it is named.
     fn function_schemas(&self, parts: &[String]) -> Result<Vec<u32>> {
         let FunctionContext { catalog, session } = self.context;
-        let id_of = |name: &String| catalog.schema(session.database_id, name).map(|schema| schema.id);
+        let id_of = |name: &String| {
+            catalog.schema(session.database_id, unaliased_schema(name, &session.search_path)).map(|schema| schema.id)
+        };
         match parts {
             [.., schema, _] => id_of(schema).into_iter().map(|id| self.require_schema_usage(id).map(|()| id)).collect(),
             _ => Ok(session

@@ -50,6 +50,39 @@ pub enum Bound {
     Like(Expr),
     /// The next one is not NULL.
     NotNull,
+    /// Of an inverted index, and its path's only one: the column in this place stands so to a value.
+    Search(usize, SearchOperator, Expr),
+}
+
+/// An operator that an inverted index serves, with the column on its left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SearchOperator {
+    /// `@>`
+    Contains,
+    /// `&&`
+    Overlaps,
+    /// `?`
+    HasKey,
+    /// `?|`
+    HasAnyKey,
+    /// `?&`
+    HasAllKeys,
+}
+
+impl SearchOperator {
+    /// Each of them.
+    pub const ALL: [Self; 5] = [Self::Contains, Self::Overlaps, Self::HasKey, Self::HasAnyKey, Self::HasAllKeys];
+
+    /// As it is written.
+    pub fn symbol(self) -> &'static str {
+        match self {
+            Self::Contains => "@>",
+            Self::Overlaps => "&&",
+            Self::HasKey => "?",
+            Self::HasAnyKey => "?|",
+            Self::HasAllKeys => "?&",
+        }
+    }
 }
 
 impl Default for Access {
@@ -71,7 +104,7 @@ impl Access {
             for bound in &path.bounds {
                 match bound {
                     Bound::Compare(_, values) => values.iter().for_each(&mut *visit),
-                    Bound::Like(pattern) => visit(pattern),
+                    Bound::Like(value) | Bound::Search(.., value) => visit(value),
                     Bound::NotNull => {}
                 }
             }
@@ -89,6 +122,11 @@ impl Path {
     /// The index that it is a part of.
     pub fn index_in<'t>(&self, table: &'t Table) -> &'t IndexDescriptor {
         self.index.map_or(&table.primary, |at| &table.indexes[at])
+    }
+
+    /// Whether it is a search of an inverted index.
+    pub fn is_search(&self) -> bool {
+        matches!(self.bounds[..], [Bound::Search(..)])
     }
 
     /// Whether it is all of its index.

@@ -10,7 +10,7 @@ use sql_context::SessionView;
 use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
 use sql_types::{Names, PgType};
 
-use super::rows::{function_id, function_inputs, function_name, function_taking};
+use super::rows::{built_in_type_id, function_id, function_inputs, function_name, function_taking};
 use super::{SystemTable, layout};
 use crate::{
     Catalog, ColumnDescriptor, EnabledRoles, INFORMATION_SCHEMA_OID, IndexDescriptor, PG_CATALOG_OID, RelationRef,
@@ -31,7 +31,7 @@ pub struct Context {
 pub(super) enum Relation {
     System(&'static SystemTable),
     Table(Arc<Table>),
-    Index(Arc<Table>, IndexDescriptor),
+    Index(Arc<Table>, Box<IndexDescriptor>),
     Sequence(Arc<SequenceDescriptor>),
     Composite(Arc<TypeDescriptor>),
 }
@@ -117,7 +117,7 @@ impl Context {
         }
         self.tables().find_map(|table| {
             let index = shown_indexes(table).find(|index| index.id == oid)?;
-            Some(Relation::Index(table.clone(), index.clone()))
+            Some(Relation::Index(table.clone(), Box::new(index.clone())))
         })
     }
 
@@ -246,8 +246,10 @@ impl Names for Context {
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
         let (name, types) = signature.trim().strip_suffix(')')?.split_once('(')?;
-        let types =
-            types.split(',').filter(|ty| !ty.trim().is_empty()).map(|ty| self.session.types.type_oid(ty.trim()));
+        let types = types
+            .split(',')
+            .filter(|ty| !ty.trim().is_empty())
+            .map(|ty| self.session.types.type_oid(ty.trim()).or_else(|| built_in_type_id(ty.trim())));
         let built_in = || function_taking(name.trim(), &types.collect::<Option<Vec<_>>>()?);
         self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in)
     }

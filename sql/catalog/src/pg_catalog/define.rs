@@ -9,8 +9,8 @@ use sql_context::names::quote_identifier;
 use super::Context;
 use super::context::{Relation, shown_columns, shown_indexes};
 use crate::{
-    CheckDescriptor, ColumnDescriptor, ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, ReferentialAction,
-    Table,
+    CheckDescriptor, ColumnDescriptor, ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexMethod,
+    ReferentialAction, Table,
 };
 
 impl Context {
@@ -30,7 +30,11 @@ impl Context {
             out += &format!(" WITH ({})", options.join(", "));
         }
         for index in table.indexes.iter().filter(|index| !index.constraint) {
-            let method = if index.is_hash { "USING hash " } else { "" };
+            let method = if index.method == IndexMethod::Btree {
+                String::new()
+            } else {
+                format!("USING {} ", index.method.name())
+            };
             out += &format!(";\n{} {name} {method}{}", index_head(index), self.index_body(table, index));
         }
         out
@@ -63,7 +67,7 @@ impl Context {
     }
 
     fn index_body(&self, table: &Table, index: &IndexDescriptor) -> String {
-        let parts: Vec<String> = index.columns.iter().map(|part| self.index_part(table, part)).collect();
+        let parts: Vec<String> = index.columns.iter().map(|part| self.index_part(table, index, part)).collect();
         let predicate = self.predicate(table, index).map(|predicate| format!(" WHERE {predicate}")).unwrap_or_default();
         format!(
             "({}){}{}{}{predicate}",
@@ -85,15 +89,16 @@ impl Context {
         if column.is_virtual() { self.shown_expression(column.label()) } else { quote_identifier(&column.name) }
     }
 
-    /// The same with its order, as far as that is not the usual one.
-    fn index_part(&self, table: &Table, part: &IndexColumn) -> String {
+    /// The same with its operator class and its order, as far as those are not the usual ones.
+    fn index_part(&self, table: &Table, index: &IndexDescriptor, part: &IndexColumn) -> String {
         let order = match (part.descending, part.nulls_first) {
             (false, false) => "",
             (false, true) => " NULLS FIRST",
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        table.column_by_id(part.column_id).map(|column| self.index_column(column)).unwrap_or_default() + order
+        let class = index.operator_class(part.column_id).map(|name| format!(" {name}")).unwrap_or_default();
+        table.column_by_id(part.column_id).map(|column| self.index_column(column)).unwrap_or_default() + &class + order
     }
 
     /// A constraint as it stands in a table's definition; the constraint of an index has the index's OID.
@@ -120,7 +125,7 @@ impl Context {
 
     fn key_definition(&self, table: &Table, index: &IndexDescriptor) -> String {
         let (parts, when) =
-            (index.columns.iter().map(|part| self.index_part(table, part)), index.deferrability.clause());
+            (index.columns.iter().map(|part| self.index_part(table, index, part)), index.deferrability.clause());
         let Some(exclusion) = &index.exclusion else {
             let kind = if index.id == table.primary.id { "PRIMARY KEY" } else { "UNIQUE" };
             let (nulls, parts) = (nulls_clause(index), parts.collect::<Vec<_>>().join(", "));
@@ -153,7 +158,7 @@ impl Context {
 
 /// The kind of index that one was declared as.
 fn index_method(index: &IndexDescriptor) -> &str {
-    index.exclusion.as_ref().map_or(if index.is_hash { "hash" } else { "btree" }, |exclusion| &exclusion.method)
+    index.exclusion.as_ref().map_or(index.method.name(), |exclusion| &exclusion.method)
 }
 
 fn index_head(index: &IndexDescriptor) -> String {

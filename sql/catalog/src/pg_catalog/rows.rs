@@ -12,6 +12,7 @@ mod depend;
 mod index;
 mod information;
 mod locks;
+mod operator_class;
 mod relation;
 mod roles;
 mod routine;
@@ -19,10 +20,13 @@ mod sequence;
 mod user_types;
 
 pub(super) use attribute::{has_default, shown_default};
-pub(super) use builtin::{Signature, function_id, function_inputs, function_name, function_signature, function_taking};
+pub(super) use builtin::{
+    Signature, built_in_type_id, function_id, function_inputs, function_name, function_signature, function_taking,
+};
 pub use cluster::pg_stat_activity;
 pub(super) use comment::comment_on;
 pub use locks::pg_locks;
+pub use operator_class::OperatorClass;
 pub use roles::acl_item_in;
 pub(super) use roles::acl_text;
 
@@ -86,7 +90,9 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_prepared_statements" => cluster::pg_prepared_statements,
         "pg_cursors" => cluster::pg_cursors,
         "pg_stat_database" => cluster::pg_stat_database,
-        "pg_stat_user_tables" | "pg_stat_all_tables" => relation::pg_stat_tables,
+        "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_statio_user_tables" | "pg_statio_all_tables" => {
+            relation::pg_stat_tables
+        }
         _ => return None,
     })
 }

@@ -105,7 +105,12 @@ impl<'c> ForeignKey<'c> {
             let place = |id| self.descriptor.columns.iter().position(|own| *own == id);
             (index, index.columns.iter().map_while(|part| place(part.column_id)).collect::<Vec<_>>())
         };
-        let others = self.table.indexes.iter().filter(|index| index.predicate.is_none()).map(with_places);
+        let others = self
+            .table
+            .indexes
+            .iter()
+            .filter(|index| index.predicate.is_none() && !index.is_inverted())
+            .map(with_places);
         others
             .fold(with_places(&self.table.primary), |best, next| if next.1.len() > best.1.len() { next } else { best })
     }

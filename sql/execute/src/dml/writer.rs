@@ -14,7 +14,7 @@ use super::foreign_key::{check_references, note_removal};
 use super::pending::Pending;
 use super::rules::Rules;
 use crate::Running;
-use crate::codec::{Entry, index_entry, row_key, row_value};
+use crate::codec::{Entry, index_entries, row_key, row_value};
 use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
 
@@ -58,7 +58,8 @@ impl<'a> Writer<'a> {
             slice.give_way().await;
             self.add_row(row, None, &mut claims, &mut puts)?;
             for index in &self.table.indexes {
-                add_entry(index_entry(self.table, index, row)?, index, row, &mut claims, &mut puts);
+                index_entries(self.table, index, row)?
+                    .for_each(|entry| add_entry(entry, index, row, &mut claims, &mut puts));
             }
         }
         self.put(&claims, puts).await?;
@@ -78,15 +79,17 @@ impl<'a> Writer<'a> {
                 self.tell_cursors(key, Departure::Moved)?;
             }
             for index in &self.table.indexes {
-                match (index_entry(self.table, index, old)?, index_entry(self.table, index, new)?) {
-                    (Some(before), Some(after)) if before.key == after.key => {
-                        puts.extend((before.value != after.value).then_some((after.key, after.value)));
-                    }
-                    (before, after) => {
-                        stale.extend(before.map(|entry| entry.key));
-                        add_entry(after, index, new, &mut claims, &mut puts);
+                let mut before = index_entries(self.table, index, old)?.peekable();
+                for after in index_entries(self.table, index, new)? {
+                    stale.extend(
+                        std::iter::from_fn(|| before.next_if(|gone| gone.key < after.key)).map(|gone| gone.key),
+                    );
+                    match before.next_if(|kept| kept.key == after.key) {
+                        Some(kept) => puts.extend((kept.value != after.value).then_some((after.key, after.value))),
+                        None => add_entry(after, index, new, &mut claims, &mut puts),
                     }
                 }
+                stale.extend(before.map(|gone| gone.key));
             }
             note_removal(self.running, self.table, old, Some(new), self.pending)?;
         }
@@ -101,7 +104,7 @@ impl<'a> Writer<'a> {
     pub async fn delete(&mut self, key: &Bytes, row: &mut [Datum]) -> Result<(), SqlError> {
         self.rules.compute_virtual(row, self.running.functions())?;
         for index in &self.table.indexes {
-            if let Some(entry) = index_entry(self.table, index, row)? {
+            for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;
             }
         }
@@ -136,7 +139,7 @@ impl<'a> Writer<'a> {
         }
         let is_new = former != Some(&key);
         let entry = Entry { key, value: row_value(table, row), is_exclusive: is_new && table.has_primary_key };
-        add_entry(Some(entry), &table.primary, row, claims, puts);
+        add_entry(entry, &table.primary, row, claims, puts);
         Ok(is_new)
     }
 
@@ -189,13 +192,12 @@ fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {
 }
 
 fn add_entry<'r>(
-    entry: Option<Entry>,
+    Entry { key, value, is_exclusive }: Entry,
     index: &'r IndexDescriptor,
     row: &'r [Datum],
     claims: &mut Vec<Claim<'r>>,
     puts: &mut Vec<(Bytes, Bytes)>,
 ) {
-    let Some(Entry { key, value, is_exclusive }) = entry else { return };
     claims.extend(is_exclusive.then(|| Claim { key: key.clone(), index, row }));
     puts.push((key, value));
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use sql_bind::tree::Scan;
+use sql_bind::tree::{Path, Scan};
 use sql_catalog::Table;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
@@ -46,7 +46,7 @@ pub struct Reader<'p> {
     scan: Option<(IndexScan, bool)>,
     /// The keys of the rows that come next.
     keys: VecDeque<Bytes>,
-    /// Those of all rows so far, where several indexes may lead to one.
+    /// Those of all rows so far, where several entries may lead to one.
     seen: Option<BTreeSet<Bytes>>,
     page_rows: u64,
     page_bytes: u64,
@@ -69,6 +69,7 @@ impl<'p> Reader<'p> {
             spans.reverse();
         }
         let is_skipping = run.skipping.iter().any(|id| scan.position(*id).is_some());
+        let is_search = access.paths.iter().any(Path::is_search);
         Ok(Reader {
             kind: if is_skipping { ReadKind::Unverified } else { ReadKind::Snapshot },
             table,
@@ -80,7 +81,7 @@ impl<'p> Reader<'p> {
                 && matches!(&spans[..], [only] if only.is_row()),
             scan: None,
             keys: VecDeque::new(),
-            seen: spans.iter().any(|span| span.index != spans[0].index).then(BTreeSet::new),
+            seen: (is_search || spans.iter().any(|span| span.index != spans[0].index)).then(BTreeSet::new),
             spans: spans.into(),
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
             page_bytes: FIRST_PAGE_BYTES,

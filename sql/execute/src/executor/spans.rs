@@ -7,6 +7,7 @@ use sql_catalog::{IndexColumn, Table};
 use sql_functions::like_prefix;
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
+use super::inverted::search_terms;
 use super::{Execution, Result};
 use crate::codec::{is_possible, put_key};
 
@@ -19,7 +20,7 @@ pub(super) struct Span {
     /// As [`Path::index`].
     pub index: Option<usize>,
     pub start: Vec<u8>,
-    /// `None` where `start` has a value for each of the index's columns, and only those are meant.
+    /// `None` where `start` has a value for each of the index's columns, or a term, and only those are meant.
     pub end: Option<Vec<u8>>,
 }
 
@@ -63,6 +64,17 @@ impl<'p> Execution<'p> {
 
     async fn add_spans(&mut self, table: &Table, path: &'p Path, spans: &mut Vec<Span>) -> Result<()> {
         let (index, settings) = (path.index_in(table), &self.running.view.types);
+        if let [Bound::Search(column, operator, value)] = &path.bounds[..] {
+            let value = self.eval(value).await?;
+            let searched = search_terms(&self.running.transaction, (table, index, *column), *operator, &value);
+            let Some(starts) = Box::pin(searched).await? else {
+                let start = table.keys(&table.primary).prefix();
+                spans.push(Span { index: None, end: Some(successor(&start)), start });
+                return Ok(());
+            };
+            spans.extend(starts.into_iter().map(|start| Span { index: path.index, start, end: None }));
+            return Ok(());
+        }
         let (fixed, rest) = index.columns.split_at(path.equal.len());
         let mut prefixes = vec![table.keys(index).prefix()];
         for (equal, part) in path.equal.iter().zip(fixed) {
@@ -127,7 +139,7 @@ impl<'p> Execution<'p> {
         }
         for bound in bounds {
             let compared = match bound {
-                Bound::NotNull => continue,
+                Bound::NotNull | Bound::Search(..) => continue,
                 Bound::Compare(by, values) => vec![(*by, self.eval_all(values).await?)],
                 Bound::Like(pattern) => {
                     let prefix = like_prefix(self.eval(pattern).await?.as_str().unwrap_or_default());

@@ -3,6 +3,7 @@
 //! ```text
 //!   a = $1 + 1    a IN (…)    a = ANY ($1)    a IN (SELECT …)    a IS NULL      fix a column
 //!   a < $1    (a, b) > ($1, $2)    a LIKE 'abc%'                                bound the next
+//!   a @> $1    a && $1    a ? $1    a ?| $1    a ?& $1                          search an inverted index
 //!   … OR …                                                                      a path for each side
 //! ```
 //!
@@ -11,7 +12,7 @@
 //!
 //! An expression that an index has counts as a column. A partial index is read only where its predicate follows from the conditions.
 
-use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SubqueryKind};
+use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind};
 use sql_catalog::IndexColumn;
 use sql_types::{Datum, PgType};
 
@@ -42,7 +43,10 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
 /// The narrowest path, and the places of the conditions that it says exactly.
 fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
     let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
-    let secondary = usable.map(|index| path_along(scan, Some(index), conditions));
+    let secondary = usable.filter_map(|index| match scan.table.indexes[index].is_inverted() {
+        true => search(scan, index, conditions).map(|path| (path, Vec::new())),
+        false => Some(path_along(scan, Some(index), conditions)),
+    });
     secondary.fold(path_along(scan, None, conditions), |best, next| {
         if score(scan, &next.0) > score(scan, &best.0) { next } else { best }
     })
@@ -52,7 +56,25 @@ fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool) {
     let single = path.equal.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
     let nulls = path.equal.iter().filter(|equal| matches!(equal, Equal::Null)).count();
     let is_partial = path.index_in(&scan.table).predicate.is_some();
-    (path.is_unique(&scan.table), path.equal.len() - nulls, single, path.bounds.len().min(2) + nulls, is_partial)
+    // A search counts as a list of values does.
+    let fixed = path.equal.len() - nulls + usize::from(path.is_search());
+    (path.is_unique(&scan.table), fixed, single, path.bounds.len().min(2) + nulls, is_partial)
+}
+
+/// The search of an inverted index for the first condition that it serves.
+fn search(scan: &Scan, index: usize, conditions: &[&Expr]) -> Option<Path> {
+    let bound = conditions.iter().find_map(|condition| {
+        let (Op::Call(function), [left, right]) = (&condition.op, &condition.args[..]) else { return None };
+        let (symbol, key, value) = match function.name {
+            "<@" => ("@>", right, left),
+            "&&" if is_value(scan, left) => ("&&", right, left),
+            other => (other, left, right),
+        };
+        let operator = SearchOperator::ALL.into_iter().find(|operator| operator.symbol() == symbol)?;
+        let column = scan.table.indexes[index].columns.iter().position(|part| scan.is_column(part.column_id, key))?;
+        is_value(scan, value).then(|| Bound::Search(column, operator, value.clone()))
+    })?;
+    Some(Path { index: Some(index), equal: Vec::new(), bounds: vec![bound] })
 }
 
 fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {

@@ -17,7 +17,7 @@ pub fn estimate(rel: &Rel) -> f64 {
     let rows = match &rel.node {
         Node::Unit | Node::WorkTable(..) => 1.0,
         Node::Scan(scan) => {
-            let of_path = |path: &Path| match path.equal.is_empty() {
+            let of_path = |path: &Path| match path.equal.is_empty() && !path.is_search() {
                 true => TABLE_ROWS,
                 false if path.is_unique(&scan.table) => 1.0,
                 false => INDEXED_ROWS,

@@ -145,7 +145,7 @@ fn rows_for_each<'e>(item: &Item, conditions: impl Iterator<Item = &'e Expr> + C
     let (mut rows, mut used) =
         if equal.clone().next().is_some() { (item.rows.min(EQUAL_ROWS), 1) } else { (item.rows, 0) };
     if let Some(scan) = scan_below(&item.rel) {
-        for index in scan.table.all_indexes().filter(|index| index.predicate.is_none()) {
+        for index in scan.table.all_indexes().filter(|index| index.predicate.is_none() && !index.is_inverted()) {
             let is_fixed = |part: &&IndexColumn| equal.clone().any(|expr| scan.is_column(part.column_id, expr));
             let fixed = index.columns.iter().take_while(is_fixed).count();
             let by_index = if fixed == index.columns.len() && index.unique { 1.0 } else { INDEXED_ROWS };

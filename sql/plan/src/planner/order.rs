@@ -145,12 +145,15 @@ fn provide(rel: &mut Rel, keys: &[SortKey], need: Need) -> bool {
 /// Reads the chosen index in one direction or the other; or another index that begins with the same fixed columns.
 fn provide_by_index(scan: &mut Scan, keys: &[SortKey], need: Need) -> bool {
     let ([path], table) = (&scan.access.paths[..], &*scan.table) else { return false };
+    if path.is_search() {
+        return false;
+    }
     let fixed = |path: &Path| {
         path.index_in(table).columns.iter().take(path.equal.len()).map(|part| part.column_id).collect::<Vec<_>>()
     };
     let others = (0..table.indexes.len()).filter(|_| need != Need::All && path.bounds.is_empty());
     // Only the predicate of the chosen index is known to hold.
-    let has_all = |index: &usize| table.indexes[*index].predicate.is_none();
+    let has_all = |index: &usize| table.indexes[*index].predicate.is_none() && !table.indexes[*index].is_inverted();
     let others = others
         .filter(has_all)
         .map(|index| Path { index: Some(index), ..path.clone() })

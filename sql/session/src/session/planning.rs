@@ -87,7 +87,7 @@ impl Session {
         let new = Box::pin(self.plan(&prepared.statement, &prepared.given)).await?;
         self.handle().await?;
         if new.columns != prepared.columns {
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+            return Err(SqlError::changed_result());
         }
         prepared.planned.store(new.clone());
         Ok(new)

@@ -1,4 +1,4 @@
-//! A jsonb value as bytes in the order of [`sql_types::compare`]. No index has such keys: queries sort and group by them.
+//! A jsonb value as bytes in the order of [`sql_types::compare`]. They are never decoded.
 //!
 //! ```text
 //!   mark of the kind · the value, or how many elements or pairs there are · each of them
@@ -33,7 +33,7 @@ pub(super) fn put(out: &mut Vec<u8>, text: &str) {
     }
 }
 
-fn put_part(out: &mut Vec<u8>, value: &Value) {
+pub(super) fn put_part(out: &mut Vec<u8>, value: &Value) {
     match value {
         Value::Null => out.push(NULL),
         Value::String(text) => {

@@ -6,7 +6,7 @@ use super::{Compute, Definition, oid_argument, optional, relation_argument, stri
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::{Relation, index_columns};
 use crate::pg_catalog::rows::{Signature, comment_on, function_signature};
-use crate::{RoutineDescriptor, TablePart};
+use crate::{IndexMethod, RoutineDescriptor, TablePart};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition {
@@ -21,6 +21,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         optional(arguments[0].as_str().map(|expression| context.shown_expression(expression)))
     }),
     strict("pg_get_indexdef", PgType::Text, (1, 3), get_index_definition),
+    strict("pg_index_column_has_property", PgType::Bool, (3, 3), index_column_has_property),
     strict("pg_get_constraintdef", PgType::Text, (1, 2), |context, arguments| {
         let pretty = arguments.get(1) == Some(&Datum::Bool(true));
         optional(oid_argument(arguments, 0).and_then(|oid| context.constraint_definition(oid, pretty)))
@@ -125,4 +126,23 @@ fn get_index_definition(context: &Context, arguments: &[Datum]) -> Datum {
                 .unwrap_or_default(),
         ),
     }
+}
+
+/// What an index can do with one of the columns of its key, counted from 1; NULL for another column or an unknown property.
+fn index_column_has_property(context: &Context, arguments: &[Datum]) -> Datum {
+    let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
+    let Some(Relation::Index(_, index)) = relation else { return Datum::Null };
+    let place = oid_argument(arguments, 1).and_then(|number| number.checked_sub(1));
+    let Some(part) = place.and_then(|place| index.columns.get(place as usize)) else { return Datum::Null };
+    let is_btree = index.method == IndexMethod::Btree;
+    Datum::Bool(match &*arguments[2].as_str().unwrap_or_default().to_ascii_lowercase() {
+        "asc" => is_btree && !part.descending,
+        "desc" => is_btree && part.descending,
+        "nulls_first" => is_btree && part.nulls_first,
+        "nulls_last" => is_btree && !part.nulls_first,
+        "orderable" | "search_array" | "search_nulls" => is_btree,
+        // Each entry leads to its row before anything is read of that.
+        "distance_orderable" | "returnable" => false,
+        _ => return Datum::Null,
+    })
 }

@@ -5,7 +5,9 @@ use sql_types::{Datum, PgType};
 
 use super::super::context::{attribute_number, collation_id, index_columns, shown_indexes};
 use super::super::{Context, SystemTable};
-use super::{Rows, TRUE, builtin, int2, oid, optional, text};
+use super::operator_class::OperatorClass;
+use super::{Rows, TRUE, int2, oid, optional, text};
+use crate::ColumnDescriptor;
 
 /// The bits of `pg_index.indoption`.
 const DESCENDING: usize = 1;
@@ -35,7 +37,6 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
             "indpred",
         ],
     );
-    let classes = operator_classes();
     for user in context.tables() {
         for index in shown_indexes(user) {
             let columns = index_columns(user, index);
@@ -45,9 +46,9 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
             let options = index.columns.iter().map(|part| {
                 int2(if part.descending { DESCENDING } else { 0 } | if part.nulls_first { NULLS_FIRST } else { 0 })
             });
-            let class = |ty: PgType| {
-                let of = |wanted: u32| classes.iter().find(|(input, _)| *input == wanted).map(|(_, class)| *class);
-                of(comparison_type(ty)).unwrap_or(0)
+            let class = |column: &ColumnDescriptor| {
+                OperatorClass::find(index.method, column.ty, index.operator_class(column.id))
+                    .map_or(0, |class| class.id)
             };
             rows.push([
                 oid(index.id),
@@ -62,7 +63,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 TRUE,
                 Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
                 Datum::vector(PgType::Oid, keys.iter().map(|column| oid(collation_id(column.ty))).collect()),
-                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column.ty))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column))).collect()),
                 Datum::vector(PgType::Int2, options.collect()),
                 Datum::Bool(index.nulls_not_distinct),
                 Datum::Bool(index.exclusion.is_some()),
@@ -72,35 +73,6 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
     rows.finish()
-}
-
-/// The default operator classes of btree: input type and OID.
-fn operator_classes() -> Vec<(u32, u32)> {
-    let Some(table) = super::super::table("pg_catalog", "pg_opclass") else { return Vec::new() };
-    let at = |name| table.columns.iter().position(|column| column.name == name).expect("a column of pg_opclass");
-    let (input, default) = (at("opcintype"), at("opcdefault"));
-    let number = |datum: &Datum| datum.as_i64().and_then(|value| u32::try_from(value).ok()).unwrap_or(0);
-    let rows = builtin::rows(table);
-    let defaults = rows.iter().filter(|row| row[default] == TRUE);
-    defaults.map(|row| (number(&row[input]), number(&row[0]))).collect()
-}
-
-/// The type whose operator class orders values of this type.
-fn comparison_type(ty: PgType) -> u32 {
-    match ty {
-        PgType::Varchar => PgType::Text.oid(),
-        PgType::Cidr => PgType::Inet.oid(),
-        ty if ty.is_oid() && ty != PgType::Xid => PgType::Oid.oid(),
-        // anyenum
-        ty if ty.category() == 'E' => 3500,
-        ty if ty.is_row() => PgType::Record.oid(),
-        // anyarray
-        ty if ty.is_array() && ty != PgType::OidVector => 2277,
-        // anymultirange, anyrange
-        ty if ty.is_multirange() => 4537,
-        ty if ty.range().is_some() => 3831,
-        ty => ty.oid(),
-    }
 }
 
 pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {

@@ -13,9 +13,6 @@ use crate::{FIRST_INDEX_ID, SUPERUSER_OID, Table};
 
 /// The access method of tables.
 const HEAP: u32 = 2;
-/// The access method of indexes.
-const BTREE: u32 = 403;
-const HASH: u32 = 405;
 
 /// One relation, as far as `pg_class` tells relations apart.
 struct Class<'a> {
@@ -114,7 +111,7 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
             name: &index.name,
             schema_id: table.schema_id,
             owner: table.owner,
-            access_method: if index.is_hash { HASH } else { BTREE },
+            access_method: index.method.oid(),
             kind: 'i',
             columns: index.columns.len() + index.included.len(),
             checks: 0,

@@ -123,6 +123,7 @@ impl Printer<'_, '_> {
                 format!("(ROW({}) {} ROW({}))", rest[..values.len()].join(", "), by.symbol(), self.list(values, ", "))
             }
             Bound::Like(pattern) => format!("({} ~~ {})", rest[0], self.expr(pattern)),
+            Bound::Search(column, by, value) => format!("({} {} {})", rest[*column], by.symbol(), self.expr(value)),
             Bound::NotNull => format!("({} IS NOT NULL)", rest[0]),
         });
         equal.chain(bounds).collect::<Vec<_>>().join(" AND ")

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_bind::{Binder, Clause, check_collation, find_type, normalize};
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, OperatorClass};
 use sql_catalog::{
-    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, IndexColumn, IndexDescriptor,
+    CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, IndexColumn, IndexDescriptor, IndexMethod,
     SequenceDescriptor, TableDescriptor,
 };
 use sql_context::names::generated_name;
@@ -256,8 +256,15 @@ impl TableBuilder<'_> {
     ) -> Result<IndexDescriptor, SqlError> {
         let IndexDefinition { name, elements, predicate, unique, constraint, .. } = &definition;
         let mut parts: Vec<IndexColumn> = Vec::with_capacity(elements.len());
-        for Element { expr, descending, nulls_first } in elements {
+        let mut operator_classes = Vec::new();
+        for Element { expr, descending, nulls_first, operator_class } in elements {
             let column_id = self.indexed_column(expr, *constraint)?;
+            if let Some(column) = self.table.column_by_id(column_id) {
+                check_key_type(column, definition.method, operator_class.as_deref(), &self.context)?;
+                let class = OperatorClass::find(definition.method, column.ty, operator_class.as_deref());
+                operator_classes
+                    .extend(class.ok().filter(|class| !class.is_default).map(|class| (column_id, class.name.clone())));
+            }
             if parts.iter().any(|part| part.column_id == column_id) {
                 let message = format!("column \"{expr}\" appears twice in the constraint");
                 return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
@@ -278,7 +285,8 @@ impl TableBuilder<'_> {
             name,
             columns: parts,
             included,
-            is_hash: definition.is_hash,
+            method: definition.method,
+            operator_classes,
             predicate,
             unique: *unique,
             constraint: *constraint,
@@ -292,7 +300,7 @@ impl TableBuilder<'_> {
 
     /// The ID of the column that an element of an index names, or of a new virtual one for its expression.
     fn indexed_column(&mut self, expr: &Expr, is_of_constraint: bool) -> Result<u32, SqlError> {
-        let id = if let Expr::Identifier(name) = expr {
+        Ok(if let Expr::Identifier(name) = expr {
             self.named_column(&normalize(name), is_of_constraint)?
         } else {
             let table = bare_draft(&self.table);
@@ -301,8 +309,7 @@ impl TableBuilder<'_> {
                 Some(position) => table.columns[position].id,
                 None => self.table.add_virtual_column(kept(expr)?, &bound.ty.base.into()),
             }
-        };
-        self.table.column_by_id(id).map_or(Ok(()), |column| check_key_type(column, &self.context)).map(|()| id)
+        })
     }
 
     fn named_column(&self, name: &str, is_of_constraint: bool) -> Result<u32, SqlError> {
@@ -374,8 +381,10 @@ impl TableBuilder<'_> {
         }
         let rules = Rules::bind(&draft(&self.table), context)?;
         for index in self.table.all_indexes() {
-            let mut columns = index.column_ids().filter_map(|id| self.table.column_by_id(id));
-            columns.try_for_each(|column| check_key_type(column, &self.context))?;
+            let mut columns = index.columns.iter().filter_map(|part| self.table.column_by_id(part.column_id));
+            columns.try_for_each(|column| {
+                check_key_type(column, index.method, index.operator_class(column.id), &self.context)
+            })?;
             if index.is_checked_afterwards() {
                 ExclusionCheck::bind(&rules, index, context)?;
             }
@@ -437,9 +446,18 @@ pub(super) fn check_constraint_name(table: &TableDescriptor, name: &str) -> Resu
     Err(SqlError::new(code::DUPLICATE_OBJECT, message))
 }
 
-fn check_key_type(column: &ColumnDescriptor, context: &Context) -> Result<(), SqlError> {
-    if matches!(column.ty, PgType::Json | PgType::Jsonb) || is_pseudo_type(column.ty) {
-        return Err(SqlError::unsupported(format!("an index on {}", column.ty.typname())));
+/// Refuses a column that an index of this method cannot have, under the operator class that is named.
+fn check_key_type(
+    column: &ColumnDescriptor,
+    method: IndexMethod,
+    class: Option<&str>,
+    context: &Context,
+) -> Result<(), SqlError> {
+    if is_pseudo_type(column.ty) || (method == IndexMethod::Gin && column.ty == PgType::TsVector) {
+        return Err(SqlError::unsupported(format!("a {} index on {}", method.name(), column.ty.typname())));
+    }
+    if method == IndexMethod::Gin || class.is_some() {
+        OperatorClass::find(method, column.ty, class)?;
     }
     if !column.full_type().is_comparable() {
         let message = format!("data type {} has no default operator class for access method \"btree\"", column.ty);

@@ -68,7 +68,7 @@ impl Session {
         is_view: bool,
     ) -> Result<Option<TableDescriptor>, SqlError> {
         let options = relation_options(&new.options, is_view)?;
-        let (schema_id, name) = self.place_relation(&new.name, is_temporary).await?;
+        let (schema_id, name) = self.place_object(&new.name, is_temporary).await?;
         let (_, catalog, _) = self.ddl();
         if new.on_commit.is_some() && !catalog.is_temporary(schema_id) {
             return Err(SqlError::new(

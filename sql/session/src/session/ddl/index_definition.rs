@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use sql_bind::normalize;
-use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, Table};
+use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
 use sql_parser::{Annotations, ExclusionConstraint, parse_expression};
 use sqlparser::ast::{self, Expr, IndexOption, IndexType};
@@ -19,7 +19,7 @@ pub(super) struct IndexDefinition {
     pub elements: Vec<Element>,
     /// The names behind INCLUDE.
     pub included: Vec<String>,
-    pub is_hash: bool,
+    pub method: IndexMethod,
     pub predicate: Option<Expr>,
     pub unique: bool,
     pub nulls_not_distinct: bool,
@@ -35,6 +35,7 @@ pub(super) struct Element {
     pub expr: Expr,
     pub descending: bool,
     pub nulls_first: bool,
+    pub operator_class: Option<String>,
 }
 
 impl IndexDefinition {
@@ -52,7 +53,7 @@ impl IndexDefinition {
             name,
             elements: elements(&create.columns),
             included: create.include.iter().map(normalize).collect(),
-            is_hash: is_hash(create)?,
+            method: method(create)?,
             predicate: create.predicate.clone(),
             unique: create.unique,
             nulls_not_distinct: create.nulls_distinct == Some(false),
@@ -109,14 +110,19 @@ impl IndexDefinition {
             column => parse_expression(column.map_or("", |column| column.label())),
         };
         let elements = index.columns.iter().map(|part| {
-            Ok(Element { expr: expr(part.column_id)?, descending: part.descending, nulls_first: part.nulls_first })
+            Ok(Element {
+                expr: expr(part.column_id)?,
+                descending: part.descending,
+                nulls_first: part.nulls_first,
+                operator_class: index.operator_class(part.column_id).map(str::to_owned),
+            })
         });
         Ok(IndexDefinition {
             name: None,
             elements: elements.collect::<Result<_, SqlError>>()?,
             predicate: index.predicate.map(expr).transpose()?,
             included: index.included.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect(),
-            is_hash: index.is_hash,
+            method: index.method,
             unique: index.unique,
             nulls_not_distinct: index.nulls_not_distinct,
             constraint: index.constraint,
@@ -169,21 +175,25 @@ impl Element {
     }
 }
 
-/// Whether an index is USING hash, with no more than PostgreSQL's can do, rather than USING btree.
-fn is_hash(create: &ast::CreateIndex) -> Result<bool, SqlError> {
-    let order = &create.columns[0].column.options;
-    let lacking = match &create.using {
-        None | Some(IndexType::BTree) => return Ok(false),
-        Some(IndexType::Hash) if create.unique => "unique indexes",
-        Some(IndexType::Hash) if !create.include.is_empty() => "included columns",
-        Some(IndexType::Hash) if create.columns.len() > 1 => "multicolumn indexes",
-        Some(IndexType::Hash) if order.asc.is_some() || order.nulls_first.is_some() => "ASC/DESC or NULLS options",
-        Some(IndexType::Hash) => return Ok(true),
-        Some(other) => {
-            return Err(SqlError::unsupported(format!("an index USING {}", other.to_string().to_lowercase())));
-        }
+/// What an index is USING, if it asks no more of that than PostgreSQL's can do.
+fn method(create: &ast::CreateIndex) -> Result<IndexMethod, SqlError> {
+    let method = match create.using.as_ref().map(|using| using.to_string().to_lowercase()).as_deref() {
+        None | Some("btree") => return Ok(IndexMethod::Btree),
+        Some("hash") => IndexMethod::Hash,
+        Some("gin") => IndexMethod::Gin,
+        Some(other) => return Err(SqlError::unsupported(format!("an index USING {other}"))),
     };
-    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("access method \"hash\" does not support {lacking}")))
+    let mut orders = create.columns.iter().map(|element| &element.column.options);
+    let lacking = match method {
+        _ if create.unique => "unique indexes",
+        _ if !create.include.is_empty() => "included columns",
+        _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
+        IndexMethod::Hash if create.columns.len() > 1 => "multicolumn indexes",
+        IndexMethod::Gin if !create.index_options.is_empty() => "hash sharding",
+        _ => return Ok(method),
+    };
+    let message = format!("access method \"{}\" does not support {lacking}", method.name());
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }
 
 /// Of what stands behind an index's columns, with the `bucket_count` that is written there.
@@ -206,10 +216,16 @@ fn bucket_count(options: &[IndexOption], written: Option<&str>) -> Result<Option
 }
 
 fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
-    let element = |ast::IndexColumn { column, .. }: &ast::IndexColumn| {
+    let element = |ast::IndexColumn { column, operator_class }: &ast::IndexColumn| {
         let descending = column.options.asc == Some(false);
+        let operator_class = operator_class.as_ref().and_then(|name| name.0.last()?.as_ident()).map(normalize);
         // NULLs are larger than everything else.
-        Element { expr: column.expr.clone(), descending, nulls_first: column.options.nulls_first.unwrap_or(descending) }
+        Element {
+            expr: column.expr.clone(),
+            descending,
+            nulls_first: column.options.nulls_first.unwrap_or(descending),
+            operator_class,
+        }
     };
     columns.iter().map(element).collect()
 }

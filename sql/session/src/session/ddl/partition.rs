@@ -73,6 +73,9 @@ impl Session {
 }
 
 fn check_columns(by: &Partitioning, table: &Table, index: &IndexDescriptor) -> Result<(), SqlError> {
+    if index.is_inverted() {
+        return Err(SqlError::unsupported("partitioning a gin index"));
+    }
     let of_key = table.index_positions(index).into_iter().map(|position| &table.columns[position]);
     let of_key = of_key.filter(|column| !column.hidden).map(|column| column.name.clone());
     if !of_key.take(by.columns.len()).eq(by.columns.iter().map(normalize)) {

@@ -11,6 +11,7 @@ use sql_catalog::{
     Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility,
 };
+use sql_context::names::unaliased_schema;
 use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
 use sql_parser::{NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption};
@@ -27,9 +28,8 @@ const PARAMETERS_MAX: usize = 100;
 
 impl Session {
     pub(super) async fn create_routine(&mut self, new: &NewRoutine) -> Result<Outcome, SqlError> {
-        self.begin_ddl().await?;
+        let (schema_id, name) = self.place_object(&new.name, false).await?;
         let context = self.context();
-        let (schema_id, name) = place(&context.catalog, &context.session, &new.name)?;
         let parameters = parameters_of(&context, &new.parameters)?;
         let mut routine = RoutineDescriptor {
             id: 0,
@@ -128,7 +128,7 @@ impl Session {
         let (full, name) = (parts.join("."), parts.pop().unwrap_or_default());
         let schemas = match parts.pop() {
             Some(schema) if schema == "pg_catalog" => Vec::new(),
-            Some(schema) => vec![self.schema_named(&schema)?.id],
+            Some(schema) => vec![self.schema_named(unaliased_schema(&schema, &context.session.search_path))?.id],
             None => context.function_schemas(),
         };
         schemas.iter().try_for_each(|id| context.catalog.require_schema_usage(&self.roles(), *id))?;

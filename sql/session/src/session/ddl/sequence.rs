@@ -17,7 +17,7 @@ impl Session {
         else {
             return Err(SqlError::internal("not CREATE SEQUENCE"));
         };
-        let (schema_id, name) = self.place_relation(name, *temporary).await?;
+        let (schema_id, name) = self.place_object(name, *temporary).await?;
         let (_, catalog, view) = self.ddl();
         if catalog.relation(schema_id, &name).is_some() {
             if *if_not_exists {

@@ -19,8 +19,8 @@ use crate::session::Session;
 use crate::shared::Shared;
 
 impl Session {
-    /// The schema that a new table, view or sequence goes to, and its name. Makes the transaction one that changes the database.
-    pub(super) async fn place_relation(
+    /// The schema that a new table, view, sequence or routine goes to, and its name. Makes the transaction one that changes the database.
+    pub(super) async fn place_object(
         &mut self,
         name: &ObjectName,
         is_temporary: bool,

@@ -157,7 +157,7 @@ pub(super) fn require_usage(catalog: &Catalog, view: &SessionView, ty: &Type) ->
     made.map_or(Ok(()), |ty| catalog.enabled_in(view).require(ty.securable(), Privileges::USAGE))
 }
 
-/// Refuses an index on a composite type with JSON in it, as one on JSON itself is refused.
+/// Refuses an index on a composite type with JSON in it.
 pub(super) fn check_indexable(catalog: &Catalog, column: &ColumnDescriptor) -> Result<(), SqlError> {
     let parts = catalog.with_dependencies(column.ty.user_oid());
     let mut fields = parts.iter().filter_map(|id| catalog.type_by_id(*id)).flat_map(|ty| ty.attributes());

@@ -29,7 +29,7 @@ impl Session {
         self.begin_ddl().await?;
         let (_, definition) = self.define_view(statement, 0, query)?;
         let is_temporary = new.is_temporary || self.reads_temporary(&definition);
-        let (schema_id, name) = self.place_relation(&new.name, is_temporary).await?;
+        let (schema_id, name) = self.place_object(&new.name, is_temporary).await?;
         if is_temporary && !new.is_temporary {
             self.notice(format!("view \"{name}\" will be a temporary view"));
         }

@@ -1,0 +1,85 @@
+//! The terms of an inverted index: what an array or a jsonb is filed under, and which of them a search has to look at.
+//!
+//! ```text
+//!   {1, 2, NULL}                    1      2
+//!   {"a": {"b": [1, 2]}, "c": {}}   a.b=1  a.b=2  key a  key c        arrays are no part of a path
+//! ```
+//!
+//! Every row that satisfies a search has its terms, but not the other way round: long terms are cut, and arrays flattened. So whoever
+//! searches tests the condition again.
+//!
+//! Source: PostgreSQL 15 manual, 8.14.4 (jsonb indexing) and chapter 70 (GIN).
+
+use std::collections::BTreeSet;
+
+use kv::encoding;
+use serde_json::Value;
+use sql_types::Datum;
+
+use super::{jsonb, put_value};
+
+/// Bytes of a term; what follows does not tell terms apart.
+const TERM_BYTES: usize = 256;
+
+/// Before a key of a path, and before a key of the outermost object. The marks of scalars are other bytes.
+const PATH_KEY: u8 = 0;
+const TOP_KEY: u8 = 1;
+
+/// Bytes that no other term begins with.
+pub type Term = Vec<u8>;
+
+/// The terms of an array or a jsonb; NULL has none.
+pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
+    let Datum::Jsonb(text) = value else { return value.elements().iter().filter_map(of_element).collect() };
+    let value = serde_json::from_str(text).unwrap_or(Value::Array(Vec::new()));
+    let keys = value.as_object().into_iter().flat_map(|object| object.keys());
+    keys.map(|key| of_top_key(key)).chain(of_scalars(&value)).collect()
+}
+
+/// The terms of which a jsonb has one if the operator `?` finds this key in it.
+pub fn terms_of_key(key: &str) -> [Term; 2] {
+    [of_top_key(key), of_scalar(Vec::new(), &Value::from(key))]
+}
+
+fn of_element(element: &Datum) -> Option<Term> {
+    let mut bytes = Vec::new();
+    match element {
+        Datum::Null => return None,
+        // Those of a char(n) do not count.
+        Datum::Text(text) => bytes.extend_from_slice(text.trim_end_matches(' ').as_bytes()),
+        other => put_value(&mut bytes, other),
+    }
+    Some(term(&bytes))
+}
+
+fn of_top_key(key: &str) -> Term {
+    term(&[&[TOP_KEY], key.as_bytes()].concat())
+}
+
+fn of_scalars(value: &Value) -> Vec<Term> {
+    let (mut terms, mut open) = (Vec::new(), vec![(Vec::new(), value)]);
+    while let Some((path, value)) = open.pop() {
+        match value {
+            Value::Array(elements) => open.extend(elements.iter().map(|element| (path.clone(), element))),
+            Value::Object(members) => open.extend(members.iter().map(|(key, member)| {
+                let mut path = [&path[..], &[PATH_KEY]].concat();
+                encoding::put_str(&mut path, key);
+                path.truncate(TERM_BYTES);
+                (path, member)
+            })),
+            scalar => terms.push(of_scalar(path, scalar)),
+        }
+    }
+    terms
+}
+
+fn of_scalar(mut path: Vec<u8>, scalar: &Value) -> Term {
+    jsonb::put_part(&mut path, scalar);
+    term(&path)
+}
+
+fn term(bytes: &[u8]) -> Term {
+    let mut term = Vec::new();
+    encoding::put_bytes(&mut term, &bytes[..bytes.len().min(TERM_BYTES)]);
+    term
+}
