@@ -2,6 +2,7 @@
 //!
 //! Each check is named, runs by itself, and says what went wrong. The suite ends with `N passed, N failed`.
 
+mod clients;
 mod corpus;
 mod deadlock;
 mod definitions;
@@ -53,6 +54,9 @@ pub struct SuiteArguments {
     /// Run only checks whose name contains this.
     #[arg(long)]
     only: Option<String>,
+    /// The one file of `jepsen/clients` that the check `clients` runs, without its extension.
+    #[arg(long)]
+    client: Option<String>,
     /// How many idle connections a node must bear.
     #[arg(long, default_value_t = 1_000)]
     idle_connections: usize,
@@ -76,9 +80,7 @@ type Check = for<'a> fn(&'a mut Cluster, &'a SuiteArguments) -> Pin<Box<dyn Futu
 const CHECKS: &[(&str, Check)] = &[
     ("tokio-postgres", |cluster, _| Box::pin(rust_driver::check(cluster))),
     ("psql describes what is there", |cluster, _| Box::pin(tools::describe(cluster))),
-    ("psycopg", |cluster, _| Box::pin(drivers::check(cluster, "psycopg_check.py"))),
-    ("asyncpg", |cluster, _| Box::pin(drivers::check(cluster, "asyncpg_check.py"))),
-    ("sqlalchemy", |cluster, _| Box::pin(drivers::check(cluster, "sqlalchemy_check.py"))),
+    ("clients of other people", |cluster, arguments| Box::pin(clients::check(cluster, arguments.client.as_deref()))),
     ("differential against PostgreSQL", |cluster, _| Box::pin(differential::check(cluster))),
     ("isolation levels beside PostgreSQL's", |cluster, _| Box::pin(differential::isolation(cluster))),
     ("pg_dump and its restore", |cluster, _| Box::pin(dump::check(cluster))),

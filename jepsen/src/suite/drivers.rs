@@ -1,4 +1,4 @@
-//! Python's drivers, each in a script of its own under `jepsen/drivers`.
+//! The Python scripts of `jepsen/drivers`, which drive both servers side by side.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,15 +6,19 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::process::Command;
 
-use crate::cluster::{Cluster, child_command};
+use crate::cluster::child_command;
 
-/// The Python with the drivers: `MERIDIAN_DRIVERS` names its virtual environment.
-fn python() -> PathBuf {
-    let environment = std::env::var_os("MERIDIAN_DRIVERS").map(PathBuf::from).or_else(|| {
+/// Where `.ci/tools` puts the packages of Python and Node.
+pub(super) fn directory() -> Option<PathBuf> {
+    std::env::var_os("MERIDIAN_DRIVERS").map(PathBuf::from).or_else(|| {
         let home = std::env::var_os("HOME")?;
         Some(Path::new(&home).join(".cache/meridian/drivers"))
-    });
-    environment.map_or_else(|| "python3".into(), |path| path.join("bin/python"))
+    })
+}
+
+/// The Python that has those.
+pub(super) fn python() -> PathBuf {
+    directory().map_or_else(|| "python3".into(), |path| path.join("bin/python"))
 }
 
 /// Where a script is.
@@ -32,10 +36,6 @@ pub(super) fn command(script: &str) -> Command {
 /// What to say when that does not start.
 pub(super) fn cannot_run() -> String {
     format!("cannot run {}; .ci/tools installs the drivers", python().display())
-}
-
-pub(super) async fn check(cluster: &mut Cluster, script: &str) -> Result<String> {
-    run(script, [cluster.node(1).ports().sql.to_string()], Duration::from_secs(120)).await
 }
 
 /// Runs a script with these arguments; what it says.

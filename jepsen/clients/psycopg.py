@@ -2,15 +2,12 @@
 
 import datetime
 import decimal
-import sys
 import uuid
 
 import psycopg
 
-port = int(sys.argv[1])
-with psycopg.connect(f"host=127.0.0.1 port={port} user=postgres dbname=postgres") as connection:
+with psycopg.connect() as connection:
     connection.autocommit = True
-    connection.execute("DROP TABLE IF EXISTS psycopg_check")
     connection.execute(
         "CREATE TABLE psycopg_check (id int PRIMARY KEY, name text NOT NULL, price numeric(10,2), at timestamptz, tag uuid, data bytea, parts int[])"
     )
@@ -52,4 +49,4 @@ with psycopg.connect(f"host=127.0.0.1 port={port} user=postgres dbname=postgres"
     for _ in range(10):  # prepared after the fifth
         assert connection.execute("SELECT name FROM psycopg_check WHERE id = %s", (50,)).fetchone() == ("n50",)
     connection.commit()
-print("psycopg", psycopg.__version__, "ok")
+print(psycopg.__version__)

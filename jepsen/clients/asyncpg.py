@@ -3,14 +3,12 @@
 import asyncio
 import datetime
 import decimal
-import sys
 
 import asyncpg
 
 
 async def main() -> None:
-    connection = await asyncpg.connect(host="127.0.0.1", port=int(sys.argv[1]), user="postgres", database="postgres")
-    await connection.execute("DROP TABLE IF EXISTS asyncpg_check")
+    connection = await asyncpg.connect()
     await connection.execute(
         "CREATE TABLE asyncpg_check (id bigint PRIMARY KEY, name text, price numeric, day date, big double precision, ok boolean, doc jsonb)"
     )
@@ -46,7 +44,7 @@ async def main() -> None:
         pass
     assert await connection.fetchval("SELECT 1 + 1") == 2
     await connection.close()
-    print("asyncpg", asyncpg.__version__, "ok")
+    print(asyncpg.__version__)
 
 
 asyncio.run(main())
