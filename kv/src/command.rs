@@ -49,6 +49,18 @@ impl Command {
         const KEY: u8 = 1 << 3 | 1;
         Some(u64::from_le_bytes(*encoded.strip_prefix(&[KEY])?.first_chunk()?))
     }
+
+    /// Whether an encoded command does more than to write. Its effects are not decoded for that.
+    pub fn has_trigger(encoded: &[u8]) -> bool {
+        <OnlyTrigger as prost::Message>::decode(encoded).is_ok_and(|command| command.trigger.is_some())
+    }
+}
+
+/// A [`Command`] without its other fields.
+#[derive(Clone, PartialEq, prost::Message)]
+struct OnlyTrigger {
+    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12")]
+    trigger: Option<Trigger>,
 }
 
 /// What a command does besides writing.

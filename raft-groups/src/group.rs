@@ -19,6 +19,7 @@ mod end;
 mod heartbeats;
 mod log_store;
 mod peer;
+mod piggyback;
 pub mod recovery;
 mod runtime;
 mod serve;

@@ -105,6 +105,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// When the engine fails, or has no room.
     async fn begin_install(&self, state: AppliedState) -> Result<Box<dyn SnapshotSink>, StateMachineError>;
 
+    /// Whether followers are to hear at once that a command has committed. Of others they hear with the next entry, or some
+    /// milliseconds later.
+    fn is_urgent(&self, _command: &[u8]) -> bool {
+        true
+    }
+
     /// Told on each change of term, leader or membership. Must not block.
     fn leadership(&self, status: &GroupStatus);
 }

@@ -111,6 +111,10 @@ impl StateMachine for Replica {
         self.events.begin_install(&self.handle(), state).await
     }
 
+    fn is_urgent(&self, command: &[u8]) -> bool {
+        Command::has_trigger(command)
+    }
+
     fn leadership(&self, status: &GroupStatus) {
         self.changed.notify_waiters();
         if let Some(replica) = self.this.upgrade() {

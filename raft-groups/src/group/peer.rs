@@ -5,7 +5,7 @@
 //! under load. A request that overtook another and met a gap is not a conflict, and is sent again.
 
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,12 +25,14 @@ use openraft::{EntryPayload, OptionalSend};
 use prost::Message;
 
 use super::heartbeats::Heartbeats;
+use super::piggyback::piggybacked;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
 use super::types::{Entry, LeaderId, LogId, Types, Vote};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
 use crate::config::GroupConfig;
 use crate::network::{Class, NetworkError, Transport};
+use crate::state_machine::StateMachine;
 use crate::{GroupId, NodeId, ReplicaId};
 
 /// Appends to one replica that may be on their way at a time.
@@ -46,6 +48,8 @@ pub(crate) struct PeerContext {
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
     pub heartbeats: Arc<Heartbeats>,
+    /// Only asked which commands are urgent.
+    pub state_machine: Weak<dyn StateMachine>,
     pub random: clock::Random,
     pub config: GroupConfig,
 }
@@ -197,7 +201,9 @@ impl RaftNetworkV2<Types> for PeerClient {
     {
         let client = self.clone();
         let timeout = self.append_timeout(&option);
-        let answers = input
+        let state_machine = self.context.state_machine.clone();
+        let is_urgent = move |command: &[u8]| state_machine.upgrade().is_none_or(|machine| machine.is_urgent(command));
+        let answers = piggybacked(input, is_urgent)
             .map(move |request| {
                 let previous = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).or(previous);

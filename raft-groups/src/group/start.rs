@@ -80,8 +80,15 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
     let adapter = StateMachineAdapter::new(replica, state_machine.clone(), &log_store, applied.clone(), cause.clone());
     let seed = random.next_u64();
     let election_ms_max = config.election_ms_max;
-    let network =
-        PeerFactory(Arc::new(PeerContext { group, replica, transport, heartbeats, random, config: config.clone() }));
+    let network = PeerFactory(Arc::new(PeerContext {
+        group,
+        replica,
+        transport,
+        heartbeats,
+        state_machine: Arc::downgrade(&state_machine),
+        random,
+        config: config.clone(),
+    }));
 
     // On the runtime of the tasks, under the group's seed: all of openraft's tasks descend from this one.
     let starting = Raft::new(replica.0, raft_config, network, log_store, adapter);
