@@ -65,7 +65,6 @@ CREATE INDEX ie ON rt ((n + 1));
 CREATE INDEX ii ON rt (n) INCLUDE (id);
 CREATE INDEX iw ON rt (n) WITH (fillfactor = 70);
 DROP INDEX CONCURRENTLY ic;
--- refused: users cannot define such objects
 ALTER TABLE rt ALTER COLUMN n SET STATISTICS 100;
 -- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt ALTER COLUMN n SET STORAGE plain;
@@ -85,7 +84,6 @@ ALTER TABLE rt SET (fillfactor = 70);
 ALTER TABLE rt INHERIT child;
 -- refused: there is no logical replication
 ALTER TABLE rt REPLICA IDENTITY FULL;
--- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt SET LOGGED;
 ALTER INDEX rt_pkey RENAME TO rt_pk;
 ALTER SEQUENCE sq RESTART WITH 5;
@@ -146,7 +144,6 @@ SELECT n IS JSON FROM rt;
 SELECT n::text COLLATE "de_DE" FROM rt;
 -- refused: not written yet
 SELECT xmlelement(name a);
--- refused: not written yet
 SELECT 'a' IS NORMALIZED;
 SELECT ARRAY[1,2,3][1:2];
 SELECT ROW(1, 'a');

@@ -332,6 +332,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.framed.send(&backend::notice(notice.severity, &notice.error));
         }
         for (name, value) in self.session.take_parameter_changes() {
+            self.framed.set_encoding(self.session.view().types.style.encoding);
             self.framed.send(&ParameterStatus::new(name, value));
         }
     }
@@ -340,7 +341,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     async fn say_goodbye(&mut self, error: WireError) {
         let code = match &error {
             WireError::Io(_) => return,
-            WireError::NotUtf8 => "22021",
+            WireError::Encoding(error) => error.code,
             _ => PROTOCOL_VIOLATION,
         };
         tracing::info!(%error, "a client broke the protocol");

@@ -287,13 +287,12 @@ fn an_open_definition_in_one_database_keeps_nobody_in_another_waiting() {
             run(&mut b, text).await.unwrap_or_else(|error| panic!("{text}: {error:?}"));
         }
         run(&mut a, "COMMIT").await.expect("committed");
-        // A database that is dropped takes nothing new.
-        run(&mut b, "BEGIN; CREATE TABLE u (id int PRIMARY KEY)").await.expect("created");
-        let (dropped, ()) = tokio::join!(run(&mut a, "DROP DATABASE other"), async {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            run(&mut b, "COMMIT").await.expect("committed");
-        });
-        dropped.expect("dropped");
+        assert_eq!(run(&mut a, "DROP DATABASE other").await.expect_err("a session stays in it").code, "55006");
+        drop(b);
+        // A database that is dropped takes nothing new from a session that has come meanwhile.
+        run(&mut a, "BEGIN; DROP DATABASE other").await.expect("nobody is in it");
+        let mut b = session_in(&node, "other").await;
+        run(&mut a, "COMMIT").await.expect("dropped");
         let error = run(&mut b, "CREATE TABLE v (id int)").await.expect_err("the database is gone");
         assert_eq!(error.code, "3F000");
     });

@@ -60,13 +60,11 @@ fn nowait_is_refused_on_any_node_and_again_after_a_savepoint() {
         assert_eq!(refusal(&mut b, "BEGIN; LOCK t IN ROW SHARE MODE NOWAIT").await, "55P03");
         run(&mut b, "ROLLBACK").await.expect("ended");
         run(&mut b, "BEGIN; SAVEPOINT s").await.expect("begun");
-        for text in
-            ["LOCK t NOWAIT", "LOCK t IN ROW SHARE MODE NOWAIT", "LOCK t IN ROW SHARE MODE NOWAIT", "LOCK u NOWAIT"]
-        {
+        for text in ["LOCK t NOWAIT", "LOCK t IN ROW SHARE MODE NOWAIT", "LOCK t IN ROW SHARE MODE NOWAIT"] {
             assert_eq!(refusal(&mut b, text).await, "55P03", "{text}");
             run(&mut b, "ROLLBACK TO s").await.expect("it goes on");
         }
-        run(&mut b, "ROLLBACK").await.expect("ended");
+        run(&mut b, "LOCK u NOWAIT; ROLLBACK").await.expect("another table is free");
         run(&mut a, "COMMIT").await.expect("unlocked");
 
         run(&mut b, "BEGIN; LOCK t IN ROW SHARE MODE NOWAIT").await.expect("nobody has it any more");

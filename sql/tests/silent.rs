@@ -141,8 +141,8 @@ fn a_rollback_does_not_wait_for_those_that_do_not_answer() {
     });
 }
 
-/// What becomes of an insert into `t` whose node is cut off while another one builds an index on a table.
-async fn commit_beyond_the_lease(indexed: &str, is_on_its_way: bool) -> Result<(), &'static str> {
+/// What becomes of an insert into `t` whose node is cut off while another one runs a statement that waits for it.
+async fn commit_beyond_the_lease(waiting: &str, is_on_its_way: bool) -> Result<(), &'static str> {
     let (nodes, silence) = nodes(2).await;
     let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
     // Without a primary key an insert reads nothing, so that the range may move its commit.
@@ -150,7 +150,7 @@ async fn commit_beyond_the_lease(indexed: &str, is_on_its_way: bool) -> Result<(
     run(&mut a, "BEGIN; INSERT INTO t VALUES (1)").await.expect("inserted");
     silence.send_replace(true);
     let index = async {
-        run(&mut b, &format!("CREATE INDEX ON {indexed} (n)")).await.expect("the lease runs out");
+        run(&mut b, waiting).await.expect("the lease runs out");
         run(&mut b, "SELECT * FROM t").await.expect("read");
         silence.send_replace(false);
     };
@@ -170,8 +170,9 @@ async fn commit_beyond_the_lease(indexed: &str, is_on_its_way: bool) -> Result<(
 fn a_transaction_outlives_the_lease_of_its_node_only_if_its_tables_are_unchanged() {
     for is_on_its_way in [false, true] {
         in_runtime(async {
-            assert_eq!(commit_beyond_the_lease("t", is_on_its_way).await, Err("40001"));
-            assert_eq!(commit_beyond_the_lease("u", is_on_its_way).await, Ok(()));
+            assert_eq!(commit_beyond_the_lease("CREATE INDEX ON t (n)", is_on_its_way).await, Err("40001"));
+            assert_eq!(commit_beyond_the_lease("BEGIN; LOCK t IN SHARE MODE", is_on_its_way).await, Err("40001"));
+            assert_eq!(commit_beyond_the_lease("CREATE INDEX ON u (n)", is_on_its_way).await, Ok(()));
         });
     }
 }

@@ -11,6 +11,8 @@ mod notifications;
 #[path = "two_nodes/sessions.rs"]
 mod sessions;
 mod support;
+#[path = "two_nodes/table_locks.rs"]
+mod table_locks;
 
 use support::{in_runtime, run, session, two_nodes};
 
@@ -186,5 +188,26 @@ fn a_temporary_table_is_its_sessions_alone_and_goes_with_it() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         assert_eq!(run(&mut b, "TABLE t").await.expect("the other stays")[0][0], Datum::Int4(2));
+    });
+}
+
+#[test]
+fn a_node_follows_names_that_are_swapped_and_changes_of_any_size() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, "CREATE TYPE x AS ENUM ('x'); CREATE TYPE y AS ENUM ('y')").await.expect("created");
+        run(&mut b, "SELECT 'x'::x, 'y'::y").await.expect("known");
+        run(&mut a, "ALTER TYPE x RENAME TO z; ALTER TYPE y RENAME TO x; ALTER TYPE z RENAME TO y")
+            .await
+            .expect("swapped");
+        run(&mut b, "SELECT 'y'::x, 'x'::y").await.expect("both names are there");
+        // Every slot of the changes has been used when one comes that is too large for a slot.
+        for (round, count) in [1; 20].into_iter().chain([50, 1]).enumerate() {
+            let of_each =
+                |text: &str| (0..count).map(|n| text.replace('?', &format!("t{round}_{n}"))).collect::<String>();
+            run(&mut a, &of_each("CREATE TABLE ? (n int);")).await.expect("created");
+            run(&mut b, &of_each("TABLE ?;")).await.expect("known");
+        }
     });
 }

@@ -300,8 +300,7 @@ fn decode_parameters(bind: &Bind, types: &[PgType], settings: &TypeSettings) -> 
     let format_of = |index: usize| formats.get(if formats.len() == 1 { 0 } else { index }).copied().unwrap_or(0);
     let decode = |(index, (value, ty)): (usize, (&Option<Bytes>, &PgType))| match value {
         None => Ok(Datum::Null),
-        Some(bytes) if format_of(index) == 1 => types::decode_binary(bytes, *ty, -1, settings),
-        Some(bytes) => types::parse_text(types::utf8(bytes)?, *ty, -1, settings),
+        Some(bytes) => types::decode(bytes, format_of(index) == 1, *ty, -1, settings),
     };
     bind.parameters.iter().zip(types).enumerate().map(decode).collect()
 }

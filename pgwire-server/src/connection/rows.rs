@@ -79,28 +79,29 @@ fn append_row(
     columns: &[Column],
     formats: &Formats,
 ) -> Result<(), SqlError> {
+    let encoding = scratch.settings.style.encoding;
     backend::in_place(out, b'D', |out| {
         out.put_i16(columns.len() as i16);
         for (index, column) in columns.iter().enumerate() {
             let bytes = match rows.cell(row, index)? {
-                Cell::Text(text) => text.as_bytes(),
+                Cell::Text(text) => encoding.encode(text)?,
                 Cell::Value(datum) if datum.is_null() => {
                     out.put_i32(-1);
                     continue;
                 }
                 Cell::Value(datum) if formats.is_binary(index) => {
                     scratch.binary.clear();
-                    types::encode_binary(&datum, column.ty, column.typmod, &mut scratch.binary)?;
-                    scratch.binary.as_slice()
+                    types::encode_binary(&datum, column.ty, column.typmod, encoding, &mut scratch.binary)?;
+                    scratch.binary.as_slice().into()
                 }
                 Cell::Value(datum) => {
                     scratch.text.clear();
                     types::format_text(&datum, column.ty, column.typmod, &scratch.settings, &mut scratch.text);
-                    scratch.text.as_bytes()
+                    encoding.encode(&scratch.text)?
                 }
             };
             out.put_i32(bytes.len() as i32);
-            out.put_slice(bytes);
+            out.put_slice(&bytes);
         }
         Ok(())
     })

@@ -192,6 +192,7 @@ pub(super) fn welcome<S>(framed: &mut Framed<S>, session: &Session)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    framed.set_encoding(session.view().types.style.encoding);
     framed.send(&Authentication::Ok);
     for (name, value) in session.reported_parameters() {
         framed.send(&ParameterStatus::new(name, value));

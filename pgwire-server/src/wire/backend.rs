@@ -1,20 +1,46 @@
 //! What the server sends.
 
+use std::convert::Infallible;
+
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::Message;
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
 use sql::SqlError;
+use sql::types::Encoding;
 
 /// The longest field of an error that is sent whole.
 const MAX_FIELD_BYTES: usize = 8 << 10;
 
 /// Appends a message whose size is known to be within the protocol's bounds.
-pub fn append<M: Message>(out: &mut BytesMut, message: &M) {
+pub fn append<M: Message>(out: &mut BytesMut, message: &M, encoding: Encoding) {
     let before = out.len();
     if let Err(error) = message.encode(out) {
         tracing::error!(%error, "a message was not sent");
         out.truncate(before);
+    } else if !encoding.is_verbatim() {
+        convert_strings(out, before, encoding);
     }
+}
+
+/// Writes the last message, which begins at `start`, again in the client's encoding.
+fn convert_strings(out: &mut BytesMut, start: usize, encoding: Encoding) {
+    // How many bytes are no text before its first string, and behind each.
+    let (mut other_bytes, behind_each) = match out[start] {
+        b'E' | b'N' | b'S' => (0, 0),
+        b'A' => (4, 0),
+        b'T' => (2, 18),
+        _ => return,
+    };
+    let message = out.split_off(start);
+    let mut rest = &message[5..];
+    let Ok(()) = in_place(out, message[0], |out| {
+        loop {
+            out.put_slice(rest.split_off(..other_bytes).unwrap_or_default());
+            let Some(end) = rest.iter().position(|byte| *byte == 0) else { return Ok::<_, Infallible>(()) };
+            out.put_slice(&encoding.encode_lossy(&String::from_utf8_lossy(&rest[..=end])));
+            (rest, other_bytes) = (&rest[end + 1..], behind_each);
+        }
+    });
 }
 
 /// An error as the protocol's fields. `severity` is `ERROR` or `FATAL`.

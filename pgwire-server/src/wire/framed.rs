@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use pgwire::messages::Message;
+use sql::types::Encoding;
 use sql::{CancelToken, ClientMemory, Hold, SqlError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -40,9 +41,9 @@ pub enum WireError {
     /// The message's contents do not fit its form.
     #[error("invalid message format: {0}")]
     Malformed(&'static str),
-    /// A string is not UTF-8.
-    #[error("invalid byte sequence for encoding \"UTF8\"")]
-    NotUtf8,
+    /// A string is not of the client's encoding.
+    #[error("{}", .0.message)]
+    Encoding(SqlError),
     /// The client speaks another major version.
     #[error("unsupported frontend protocol {major}.{minor}: server supports 3.0")]
     UnsupportedProtocol {
@@ -63,6 +64,7 @@ pub struct Framed<S> {
     passed_over: Option<PassedOver>,
     /// See [`Framed::give_up_at`].
     ending: CancelToken,
+    encoding: Encoding,
 }
 
 /// A message that there is no room for.
@@ -77,7 +79,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
     /// Frames messages on a socket.
     pub fn new(socket: S, memory: &ClientMemory) -> Self {
         let (incoming, outgoing) = (BytesMut::with_capacity(SMALL_BYTES), BytesMut::with_capacity(SMALL_BYTES));
-        Framed { socket, incoming, outgoing, held: memory.nothing(), passed_over: None, ending: CancelToken::new() }
+        Framed {
+            socket,
+            incoming,
+            outgoing,
+            held: memory.nothing(),
+            passed_over: None,
+            ending: CancelToken::new(),
+            encoding: Encoding::UTF8,
+        }
+    }
+
+    /// Has the strings of all messages converted from here on. Values and the data of COPY are not: only their types tell what is text.
+    pub fn set_encoding(&mut self, encoding: Encoding) {
+        self.encoding = encoding;
     }
 
     /// Has sending fail soon after this token is set: a client that does not read must not keep a session that is to end, with its locks.
@@ -184,7 +199,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
             small.extend_from_slice(&self.incoming);
             self.incoming = small;
         }
-        Frontend::decode(kind, body).map(Some)
+        match Frontend::decode(kind, body, self.encoding) {
+            Err(WireError::Encoding(error)) => Ok(Some(Frontend::PassedOver { kind, error })),
+            decoded => decoded.map(Some),
+        }
     }
 
     /// The type of the next message, if all of it has arrived.
@@ -233,7 +251,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
 
     /// Appends a message to the output.
     pub fn send<M: Message>(&mut self, message: &M) {
-        super::backend::append(&mut self.outgoing, message);
+        super::backend::append(&mut self.outgoing, message, self.encoding);
     }
 
     /// The output buffer, for messages that are written in place.

@@ -2,6 +2,7 @@
 
 use bytes::{Buf, Bytes};
 use sql::SqlError;
+use sql::types::Encoding;
 
 use super::WireError;
 
@@ -37,7 +38,7 @@ pub enum Frontend {
     CopyFail(String),
     /// An answer to a request for authentication.
     Password(Bytes),
-    /// A message of that type came that there was no room for.
+    /// A message of that type came that there was no room for, or that is not in the client's encoding.
     PassedOver {
         /// Its type.
         kind: u8,
@@ -113,7 +114,7 @@ const CANCEL_CODE: i32 = 80_877_102;
 impl StartupPacket {
     /// Decodes the body of a startup packet: what follows its length.
     pub(super) fn decode(body: Bytes) -> Result<Self, WireError> {
-        let mut body = Body(body);
+        let mut body = Body(body, Encoding::UTF8);
         match body.i32()? {
             TLS_CODE => Ok(StartupPacket::Tls),
             GSS_CODE => Ok(StartupPacket::Gss),
@@ -136,8 +137,8 @@ impl StartupPacket {
 
 impl Frontend {
     /// Decodes the body of a message: what follows its type and length.
-    pub(super) fn decode(kind: u8, body: Bytes) -> Result<Self, WireError> {
-        let mut body = Body(body);
+    pub(super) fn decode(kind: u8, body: Bytes, encoding: Encoding) -> Result<Self, WireError> {
+        let mut body = Body(body, encoding);
         let message = match kind {
             b'Q' => Frontend::Query(body.string()?),
             b'P' => {
@@ -166,7 +167,7 @@ impl Frontend {
 }
 
 /// A message's body, read from the front; every read is checked.
-struct Body(Bytes);
+struct Body(Bytes, Encoding);
 
 impl Body {
     fn i16(&mut self) -> Result<i16, WireError> {
@@ -190,7 +191,7 @@ impl Body {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(WireError::Malformed("a string has no end"))?;
         let bytes = self.0.split_to(end);
         self.0.advance(1);
-        String::from_utf8(bytes.into()).map_err(|_| WireError::NotUtf8)
+        self.1.decode(&bytes).map(String::from).map_err(WireError::Encoding)
     }
 
     fn target(&mut self) -> Result<Target, WireError> {

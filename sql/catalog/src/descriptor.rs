@@ -24,7 +24,7 @@ pub use role::{
     SUPERUSER_OID, WRITE_ALL_DATA_OID,
 };
 pub use routine::{
-    EXTENSIONS, Extension, ExtensionDescriptor, Language, PLPGSQL, Parameter, ParameterMode, PlannerHints,
+    EXTENSIONS, Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
     RoutineDescriptor, RoutineType, RoutineVolatility,
 };
 pub use sequence::{Counter, SequenceDescriptor};
@@ -403,7 +403,7 @@ impl IndexDescriptor {
 
     /// Whether its entries are those of its columns' terms, any number a row, rather than in the order of its columns.
     pub fn is_inverted(&self) -> bool {
-        self.method == IndexMethod::Gin
+        self.method.is_inverted()
     }
 
     /// The operator class that was declared for the column of this ID, unless that is the default one.

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use sql_error::SqlError;
-use txn::{Database, LockStrength, ReadKind, ScanRequest, Timestamp, Transaction, TxnOptions};
+use txn::{Database, LockStrength, Timestamp, Transaction, TxnOptions};
 
 use super::{Catalog, keys, store, zones};
 
@@ -44,20 +44,14 @@ pub async fn is_kept(database: &Database, table_id: u32, index_id: u32) -> Resul
 
 /// All that have a date. The others get one.
 pub async fn list(database: &Database) -> Result<Vec<DroppedIndex>, SqlError> {
-    let (transaction, (start, end)) = (database.begin(TxnOptions::default())?, keys::dropped_span());
-    let (mut next, mut dated) =
-        (Some(ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(start, end) }), Vec::new());
-    while let Some(request) = next {
-        let page = transaction.scan(&request).await?;
-        for row in page.rows {
-            if row.value.is_empty() {
-                store::write_counter(&transaction, row.key, transaction.read_timestamp().wall_ns + 1).await?;
-            } else if let Some((table_id, index_id)) = keys::decode_dropped(&row.key) {
-                let unused_since = Timestamp::new(store::decode_counter(&row.value)?, 0);
-                dated.push(DroppedIndex { table_id, index_id, unused_since });
-            }
+    let (transaction, mut dated) = (database.begin(TxnOptions::default())?, Vec::new());
+    for (key, value) in store::read_span(&transaction, keys::dropped_span()).await? {
+        if value.is_empty() {
+            store::write_counter(&transaction, key, transaction.read_timestamp().wall_ns + 1).await?;
+        } else if let Some((table_id, index_id)) = keys::decode_dropped(&key) {
+            let unused_since = Timestamp::new(store::decode_counter(&value)?, 0);
+            dated.push(DroppedIndex { table_id, index_id, unused_since });
         }
-        next = page.resume.map(|rest| request.resumed(rest));
     }
     transaction.commit().await?;
     Ok(dated)

@@ -29,6 +29,24 @@ pub fn version_key() -> Bytes {
     key(b'v', &[])
 }
 
+/// The explicit locks on tables, in JSON.
+pub fn explicit_locks_key() -> Bytes {
+    key(b't', &[])
+}
+
+/// Of so many versions it is kept what they have changed.
+pub const KEPT_CHANGES: u64 = 16;
+
+/// What a version has changed, until a later one takes its slot: that version and the objects' IDs, in JSON.
+pub fn changes_key(version: u64) -> Bytes {
+    key(b'u', &[(version % KEPT_CHANGES) as u8])
+}
+
+/// The span of the explicit locks, the changes and the version, `[start, end)`.
+pub fn head_span() -> (Bytes, Bytes) {
+    (explicit_locks_key(), id_counter_key())
+}
+
 /// What transactions that change a part of the catalog take turns by: holds the version that the last one made.
 pub fn guard_key(part: CatalogPart) -> Bytes {
     let id = match part {
@@ -127,6 +145,7 @@ impl AdvisoryKey {
 /// What a key of the catalog is for.
 pub enum Kind {
     Advisory(AdvisoryKey),
+    ExplicitLocks,
     Version,
     /// With the ID of the database; 0 for which databases there are.
     Guard(u32),
@@ -141,7 +160,8 @@ pub fn kind_of(key: &[u8]) -> Option<Kind> {
     let id = || suffix.try_into().ok().map(u32::from_be_bytes);
     match kind {
         b'a' => AdvisoryKey::decode(key).map(Kind::Advisory),
-        b'v' => Some(Kind::Version),
+        b't' => Some(Kind::ExplicitLocks),
+        b'u' | b'v' => Some(Kind::Version),
         b'g' => id().map(Kind::Guard),
         b'd' => id().map(Kind::Descriptor),
         b'y' => id().map(Kind::Sequence),

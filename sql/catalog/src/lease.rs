@@ -1,8 +1,8 @@
 //! What a node promises about the catalog it uses, as stored.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+
+use crate::{LockMode, TableUse};
 
 /// A node's lease on the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,24 +13,20 @@ pub(super) struct Lease {
     pub version: u64,
     /// Until when, in nanoseconds since the Unix epoch by the cluster's clocks.
     pub expiration_ns: u64,
-    /// Tables that running transactions still use as of an older version: table and version.
-    pub pins: Vec<(u32, u64)>,
+    /// What running transactions use that began with an older version.
+    pub pins: Vec<OlderPin>,
 }
 
+/// A table's ID, the oldest version that it is used by, and the mode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct OlderPin(pub u32, pub u64, #[serde(default)] pub LockMode);
+
 impl Lease {
-    pub fn encode(&self) -> Result<Bytes, SqlError> {
-        serde_json::to_vec(self)
-            .map(Bytes::from)
-            .map_err(|error| SqlError::internal(format!("a catalog lease cannot be encoded: {error}")))
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Lease, SqlError> {
-        serde_json::from_slice(value)
-            .map_err(|error| SqlError::internal(format!("a catalog lease cannot be read: {error}")))
-    }
-
-    /// Whether the node has seen `version` and no transaction on it uses one of the tables as of before.
-    pub fn has_reached(&self, version: u64, tables: &[u32]) -> bool {
-        self.version >= version && !self.pins.iter().any(|(table, pinned)| *pinned < version && tables.contains(table))
+    /// Whether the node has seen `version`, and no transaction of it from before is in the way of this use.
+    pub fn has_reached(&self, version: u64, (wanted, mode): TableUse) -> bool {
+        let is_in_the_way = |OlderPin(table, pinned, held): &OlderPin| {
+            *pinned < version && *table == wanted && held.conflicts_with(mode)
+        };
+        self.version >= version && !self.pins.iter().any(is_in_the_way)
     }
 }

@@ -3,6 +3,8 @@
 //! ```text
 //!   \x03q  d <id>              a descriptor: role, database, schema, table, sequence, type, routine or extension
 //!          g <id>              what transactions that change this database take turns by; 0: which databases and roles there are
+//!          t                   what LOCK TABLE holds
+//!          u <slot>            which objects one of the last versions has changed
 //!          v                   the catalog version: rises with every committed change
 //!          w                   the counter of IDs
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
@@ -39,6 +41,7 @@ pub mod dropped;
 mod index_keys;
 mod keys;
 mod lease;
+mod lock_mode;
 pub mod locks;
 mod manager;
 pub mod peer_message;
@@ -63,11 +66,12 @@ pub use descriptor::{
     TriggerDescriptor, grant, revoke,
 };
 pub use descriptor::{
-    Extension, ExtensionDescriptor, Language, PLPGSQL, Parameter, ParameterMode, PlannerHints, RoutineDescriptor,
-    RoutineType, RoutineVolatility,
+    Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
+    RoutineDescriptor, RoutineType, RoutineVolatility,
 };
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
+pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
 pub use table::{Table, index_span};

@@ -1,5 +1,6 @@
 //! Keeps a node's catalog current, and its lease good.
 
+mod explicit_locks;
 mod locks;
 
 use std::collections::BTreeMap;
@@ -14,8 +15,8 @@ use sql_error::{RetryScope, SqlError, code};
 use tokio::sync::{Notify, watch};
 use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
 
-use super::lease::Lease;
-use super::{Catalog, keys, store};
+use super::lease::{Lease, OlderPin};
+use super::{Catalog, LockMode, TableUse, keys, store};
 
 /// How a node keeps its catalog current.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +70,7 @@ struct Use {
     version: u64,
     /// From when on it reads, once it has begun.
     snapshot: Option<Timestamp>,
-    tables: Vec<u32>,
+    tables: Vec<TableUse>,
     by: Arc<Activity>,
 }
 
@@ -78,7 +79,7 @@ pub struct Pin {
     manager: Arc<CatalogManager>,
     id: u64,
     /// The tables noted already, so that the shared list is not locked again for them.
-    noted: Vec<u32>,
+    noted: Vec<TableUse>,
     read_at: Timestamp,
     first_read_at: Timestamp,
     expiration: Expiration,
@@ -92,7 +93,12 @@ impl Pin {
 
     /// Whether the transaction has used a table.
     pub fn has_used(&self, table: u32) -> bool {
-        self.noted.contains(&table)
+        self.noted.contains(&(table, LockMode::AccessShare))
+    }
+
+    /// All that is noted, in that order.
+    pub fn noted(&self) -> &[TableUse] {
+        &self.noted
     }
 
     /// Whether it has used none.
@@ -100,9 +106,11 @@ impl Pin {
         self.noted.is_empty()
     }
 
-    /// The descriptors of the tables in use, but for those that the transaction has read itself, and how long they hold.
+    /// The descriptors of the tables in use, but for those that the transaction has read itself; the explicit locks; and how long they hold.
     pub fn leased_reads(&self, is_read: impl Fn(u32) -> bool) -> LeasedReads {
-        let keys = self.noted.iter().copied().filter(|id| !is_read(*id)).map(keys::descriptor_key).collect();
+        let unread = self.noted.iter().filter(|(id, mode)| *mode == LockMode::AccessShare && !is_read(*id));
+        let mut keys: Vec<_> = unread.map(|(id, _)| keys::descriptor_key(*id)).collect();
+        keys.extend((!keys.is_empty()).then(keys::explicit_locks_key));
         LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
     }
 
@@ -113,23 +121,22 @@ impl Pin {
         }
     }
 
-    /// Notes that the transaction uses a table. Returns whether it did not before.
-    pub fn note(&mut self, table_id: u32) -> bool {
-        if self.noted.contains(&table_id) {
-            return false;
+    /// Notes that the transaction uses a table in a weak mode, unless it does already.
+    pub fn note(&mut self, table: TableUse) {
+        if self.noted.contains(&table) {
+            return;
         }
-        self.noted.push(table_id);
+        self.noted.push(table);
         if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
-            used.tables.push(table_id);
+            used.tables.push(table);
         }
-        true
     }
 
-    /// Takes back the note of a table that the transaction has not come to use.
-    pub fn forget(&mut self, table_id: u32) {
-        self.noted.retain(|id| *id != table_id);
+    /// Takes back all notes but the first so many: the transaction has not come to use those tables.
+    pub fn truncate(&mut self, count: usize) {
+        self.noted.truncate(count);
         if let Some(used) = self.manager.pins.lock().open.get_mut(&self.id) {
-            used.tables.retain(|id| *id != table_id);
+            used.tables.truncate(count);
         }
     }
 }
@@ -309,7 +316,7 @@ impl CatalogManager {
             return Ok(());
         }
         let (transaction, key) = (self.database.begin(TxnOptions::default())?, keys::lease_key(self.node));
-        transaction.put(key.clone(), wanted.encode()?).await?;
+        transaction.put(key.clone(), store::encode(&wanted)?).await?;
         // A write that was given up for lost may land over a newer one. It then shortens the lease by no more than the others' margin.
         let expiration = Expiration::at(now.wall_ns + self.lease_margin_ns());
         transaction.rely_on(LeasedReads { keys: vec![key], read_at: now, expiration });
@@ -356,9 +363,9 @@ impl CatalogManager {
         self.settings.catalog_lease_ms * 1_000_000 / 2
     }
 
-    /// Tables that running transactions use as of versions older than `version`: table and oldest version.
-    fn older_pins(&self, version: u64) -> Vec<(u32, u64)> {
-        let mut oldest: BTreeMap<u32, u64> = BTreeMap::new();
+    /// Tables that running transactions use as of versions older than `version`.
+    fn older_pins(&self, version: u64) -> Vec<OlderPin> {
+        let mut oldest: BTreeMap<TableUse, u64> = BTreeMap::new();
         for used in self.pins.lock().open.values() {
             if used.version < version {
                 for table in &used.tables {
@@ -367,7 +374,7 @@ impl CatalogManager {
                 }
             }
         }
-        oldest.into_iter().collect()
+        oldest.into_iter().map(|((table, mode), pinned)| OlderPin(table, pinned, mode)).collect()
     }
 
     async fn bootstrap(&self) -> Result<(), SqlError> {

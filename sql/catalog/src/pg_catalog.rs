@@ -26,7 +26,7 @@ mod rows;
 pub use context::Context;
 pub use functions::{Definition, functions};
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
-pub use rows::{OperatorClass, acl_item_in};
+pub use rows::{Operator, OperatorClass, acl_item_in, operators, taken_as};
 pub use rows::{pg_locks, pg_stat_activity};
 
 #[cfg(test)]

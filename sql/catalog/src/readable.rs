@@ -78,6 +78,7 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
             format!("advisory lock [{database},{class},{object},{parts}]")
         }
         keys::Kind::Notifications => "the queue of notifications".to_owned(),
+        keys::Kind::ExplicitLocks => "the locks on tables".to_owned(),
         keys::Kind::Version => "the version of the catalog".to_owned(),
         keys::Kind::Guard(0) => "the list of databases and roles".to_owned(),
         keys::Kind::Guard(id) => format!("the definitions in database \"{}\"", catalog.database_by_id(id)?.name),

@@ -10,14 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use clock::Timestamp;
 use sql_context::names::{is_named, is_temporary_schema, unaliased_schema};
 use sql_error::{SqlError, code};
 use sql_types::UserTypes;
 
 use super::{
-    DatabaseDescriptor, Descriptor, ExtensionDescriptor, ForeignKeyDescriptor, RoleDescriptor, RoutineDescriptor,
-    SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
+    DatabaseDescriptor, Descriptor, ExplicitLock, ExtensionDescriptor, ForeignKeyDescriptor, RoleDescriptor,
+    RoutineDescriptor, SchemaDescriptor, SequenceDescriptor, Table, TypeDescriptor,
 };
 
 /// Every role, every database and all that is in it, as of one catalog version. Never changes; a transaction that alters the
@@ -26,8 +25,8 @@ use super::{
 pub struct Catalog {
     /// Rises with every committed change, from 1; 0 for what was never committed: no plan made for that is good for another.
     pub version: u64,
-    /// The snapshot it was read at.
-    pub read_timestamp: Timestamp,
+    /// What LOCK TABLE holds, or waits for.
+    pub explicit_locks: Vec<ExplicitLock>,
     databases: BTreeMap<u32, Arc<DatabaseDescriptor>>,
     schemas: BTreeMap<u32, Arc<SchemaDescriptor>>,
     tables: BTreeMap<u32, Arc<Table>>,
@@ -67,9 +66,9 @@ pub enum RelationRef {
 
 impl Catalog {
     /// A catalog with nothing in it but the built-in roles.
-    pub fn empty(version: u64, read_timestamp: Timestamp) -> Self {
+    pub fn empty(version: u64) -> Self {
         let roles = RoleDescriptor::built_in().map(|role| (role.id, Arc::new(role))).collect();
-        Catalog { version, read_timestamp, roles, ..Catalog::default() }
+        Catalog { version, roles, ..Catalog::default() }
     }
 
     /// A copy of the object with that OID, to be changed.
@@ -290,7 +289,7 @@ impl Catalog {
             Descriptor::Extension(extension) => {
                 self.extensions.insert(extension.id, Arc::new(extension));
             }
-            Descriptor::Table(table) => self.insert_table(Arc::new(Table::new(*table, self.read_timestamp))),
+            Descriptor::Table(table) => self.insert_table(Arc::new(Table::new(*table))),
         }
     }
 

@@ -1,51 +1,96 @@
-//! The catalog in the keyspace: read whole, written object by object within a transaction.
+//! The catalog in the keyspace: read whole or by its changes, written object by object within a transaction.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::mutation::{self, Mutant};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use sql_error::SqlError;
 use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
 use super::{
-    Catalog, CatalogPart, DatabaseDescriptor, Descriptor, FIRST_USER_ID, SUPERUSER_OID, TableLock, keys, zones,
+    Catalog, CatalogPart, DatabaseDescriptor, Descriptor, ExplicitLock, FIRST_USER_ID, SUPERUSER_OID, TableLock, keys,
+    zones,
 };
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
 const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defaultdb", 2201)];
 
-/// Reads the whole catalog at the transaction's snapshot. Tables that have not changed are taken from `known`. `None`
-/// when the cluster has no catalog yet.
+/// With more objects than this changed, the catalog is read whole.
+const CHANGED_MAX: usize = 32;
+
+/// Reads the catalog at the transaction's snapshot. What has not changed is taken from `known`, and is not even read if that is only a few
+/// versions behind. `None` when the cluster has no catalog yet.
 ///
 /// What is read is no part of what must still hold when the transaction commits: for a transaction that changes the catalog, the
 /// guards of the parts that it has entered keep these from changing, and the other parts are none of its business.
 pub(super) async fn load(transaction: &Transaction, known: &Catalog) -> Result<Option<Catalog>, SqlError> {
-    let key = keys::version_key();
-    let after = Bytes::from([&key[..], &[0]].concat());
-    let request = ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(key, after) };
-    let Some(found) = transaction.scan(&request).await?.rows.pop() else { return Ok(None) };
-    let mut catalog = Catalog::empty(decode_counter(&found.value)?, transaction.read_timestamp());
-    let (start, end) = keys::descriptor_span();
-    let mut request = ScanRequest { max_bytes: 4 << 20, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
-    loop {
-        let page = transaction.scan(&request).await?;
-        for row in page.rows {
-            let descriptor = decode(&row.value)?;
-            let same = match &descriptor {
-                Descriptor::Table(table) => known.table(table.id).filter(|known| known.descriptor() == &**table),
-                _ => None,
-            };
-            match same {
-                Some(table) => catalog.insert_table(table.clone()),
-                None => catalog.insert(descriptor),
-            }
-        }
-        match page.resume {
-            Some(rest) => request = request.resumed(rest),
-            None => return Ok(Some(catalog)),
+    let head = read_span(transaction, keys::head_span()).await?;
+    let Some(version) = head.get(&keys::version_key()) else { return Ok(None) };
+    let version = decode_counter(version)?;
+    let mut catalog = match changed_between(&head, known.version, version) {
+        Some(changed) => load_changed(transaction, known, changed).await?,
+        None => load_all(transaction, known).await?,
+    };
+    catalog.version = version;
+    catalog.explicit_locks = head.get(&keys::explicit_locks_key()).map_or(Ok(Vec::new()), |locks| decode(locks))?;
+    Ok(Some(catalog))
+}
+
+/// The objects that have changed since a version, if that can be told and they are few.
+fn changed_between(head: &BTreeMap<Bytes, Bytes>, known: u64, newest: u64) -> Option<BTreeSet<u32>> {
+    let mut changed = BTreeSet::new();
+    for version in known + 1..=newest {
+        let (written_by, ids): (u64, Vec<u32>) = decode(head.get(&keys::changes_key(version))?).ok()?;
+        changed.extend((written_by == version).then_some(ids)?);
+    }
+    Some(changed).filter(|changed| (1..=newest).contains(&known) && changed.len() <= CHANGED_MAX)
+}
+
+async fn load_changed(transaction: &Transaction, known: &Catalog, changed: BTreeSet<u32>) -> Result<Catalog, SqlError> {
+    let mut catalog = known.clone();
+    // All go first: one may have taken the name of another.
+    changed.iter().for_each(|id| catalog.remove(*id));
+    for key in changed.into_iter().map(keys::descriptor_key) {
+        for value in read_span(transaction, (key.clone(), kv::keys::next(&key))).await?.values() {
+            catalog.insert(decode(value)?);
         }
     }
+    Ok(catalog)
+}
+
+async fn load_all(transaction: &Transaction, known: &Catalog) -> Result<Catalog, SqlError> {
+    let mut catalog = Catalog::empty(0);
+    for value in read_span(transaction, keys::descriptor_span()).await?.into_values() {
+        let descriptor = decode(&value)?;
+        let same = match &descriptor {
+            Descriptor::Table(table) => known.table(table.id).filter(|known| known.descriptor() == &**table),
+            _ => None,
+        };
+        match same {
+            Some(table) => catalog.insert_table(table.clone()),
+            None => catalog.insert(descriptor),
+        }
+    }
+    Ok(catalog)
+}
+
+/// All that is in a span, as no part of what must still hold at the commit.
+pub(super) async fn read_span(
+    transaction: &Transaction,
+    (start, end): (Bytes, Bytes),
+) -> Result<BTreeMap<Bytes, Bytes>, SqlError> {
+    let mut next =
+        Some(ScanRequest { max_bytes: 4 << 20, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) });
+    let mut rows = BTreeMap::new();
+    while let Some(request) = next {
+        let page = transaction.scan(&request).await?;
+        rows.extend(page.rows.into_iter().map(|row| (row.key, row.value)));
+        next = page.resume.map(|rest| request.resumed(rest));
+    }
+    Ok(rows)
 }
 
 /// Writes the catalog of a new cluster.
@@ -61,9 +106,19 @@ pub(super) async fn bootstrap(transaction: &Transaction) -> Result<(), SqlError>
 
 /// Writes an object.
 pub(super) async fn put(transaction: &Transaction, descriptor: &Descriptor) -> Result<(), SqlError> {
-    let value = serde_json::to_vec(descriptor)
-        .map_err(|error| SqlError::internal(format!("a descriptor cannot be encoded: {error}")))?;
-    Ok(transaction.put(keys::descriptor_key(descriptor.id()), Bytes::from(value)).await?)
+    Ok(transaction.put(keys::descriptor_key(descriptor.id()), encode(descriptor)?).await?)
+}
+
+/// Reads the explicit locks, to change them.
+pub(super) async fn get_explicit_locks(transaction: &Transaction) -> Result<Vec<ExplicitLock>, SqlError> {
+    let value = transaction.get(keys::explicit_locks_key(), LockStrength::Exclusive).await?;
+    value.map_or(Ok(Vec::new()), |locks| decode(&locks))
+}
+
+/// Replaces them, in a new version, which it returns.
+pub(super) async fn put_explicit_locks(transaction: &Transaction, locks: &[ExplicitLock]) -> Result<u64, SqlError> {
+    transaction.put(keys::explicit_locks_key(), encode(&locks)?).await?;
+    bump_version(transaction, &BTreeSet::new()).await
 }
 
 /// Removes an object.
@@ -79,10 +134,13 @@ pub(super) async fn get(transaction: &Transaction, id: u32) -> Result<Option<Des
     }
 }
 
-/// Raises the catalog version by one; the last thing a transaction that changed the catalog does. Returns the new version.
-pub(super) async fn bump_version(transaction: &Transaction) -> Result<u64, SqlError> {
+/// Raises the catalog version by one; the last thing that a transaction does which has changed these objects. Returns the new version.
+pub(super) async fn bump_version(transaction: &Transaction, changed: &BTreeSet<u32>) -> Result<u64, SqlError> {
     let version = read_counter(transaction, keys::version_key(), LockStrength::Exclusive).await?.unwrap_or(0) + 1;
     write_counter(transaction, keys::version_key(), version).await?;
+    if changed.len() <= CHANGED_MAX {
+        transaction.put(keys::changes_key(version), encode(&(version, changed))?).await?;
+    }
     Ok(version)
 }
 
@@ -105,9 +163,14 @@ pub(super) async fn write_counter(transaction: &Transaction, key: Bytes, value: 
     Ok(transaction.put(key, Bytes::copy_from_slice(&value.to_be_bytes())).await?)
 }
 
-fn decode(value: &[u8]) -> Result<Descriptor, SqlError> {
+pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, SqlError> {
+    let encoded = serde_json::to_vec(value).map(Bytes::from);
+    encoded.map_err(|error| SqlError::internal(format!("an entry of the catalog cannot be encoded: {error}")))
+}
+
+pub(super) fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, SqlError> {
     serde_json::from_slice(value)
-        .map_err(|error| SqlError::internal(format!("a descriptor in the catalog cannot be read: {error}")))
+        .map_err(|error| SqlError::internal(format!("an entry of the catalog cannot be read: {error}")))
 }
 
 /// Changes the catalog within a transaction: in the keyspace, and in the transaction's own copy.
@@ -119,12 +182,14 @@ pub struct CatalogWriter {
     parts: BTreeSet<CatalogPart>,
     /// Locked objects whose locks are among what the transaction has read.
     taken_in: BTreeSet<u32>,
+    /// The objects that it has written or removed.
+    changed: BTreeSet<u32>,
 }
 
 impl CatalogWriter {
     /// A writer that may change nothing yet.
     pub fn new(current: Arc<Catalog>) -> CatalogWriter {
-        CatalogWriter { catalog: current, parts: BTreeSet::new(), taken_in: BTreeSet::new() }
+        CatalogWriter { catalog: current, parts: BTreeSet::new(), taken_in: BTreeSet::new(), changed: BTreeSet::new() }
     }
 
     /// Enters a part: from here on, the transaction is the only one that may change it, until it ends. The catalog is replaced by a
@@ -145,10 +210,8 @@ impl CatalogWriter {
     /// Writes an object.
     pub async fn put(&mut self, transaction: &Transaction, descriptor: Descriptor) -> Result<(), SqlError> {
         put(transaction, &descriptor).await?;
-        let catalog = Arc::make_mut(&mut self.catalog);
-        let read_timestamp = std::mem::replace(&mut catalog.read_timestamp, clock::Timestamp::MIN);
-        catalog.insert(descriptor);
-        catalog.read_timestamp = read_timestamp;
+        self.changed.insert(descriptor.id());
+        Arc::make_mut(&mut self.catalog).insert(descriptor);
         Ok(())
     }
 
@@ -184,6 +247,7 @@ impl CatalogWriter {
     /// Removes an object.
     pub async fn delete(&mut self, transaction: &Transaction, id: u32) -> Result<(), SqlError> {
         delete(transaction, id).await?;
+        self.changed.insert(id);
         Arc::make_mut(&mut self.catalog).remove(id);
         Ok(())
     }
@@ -195,7 +259,7 @@ impl CatalogWriter {
                 zones::publish(transaction, &self.catalog, *id).await?;
             }
         }
-        let version = bump_version(transaction).await?;
+        let version = bump_version(transaction, &self.changed).await?;
         for part in &self.parts {
             write_counter(transaction, keys::guard_key(*part), version).await?;
         }

@@ -1,7 +1,6 @@
 //! A table in memory: its descriptor, and what is worked out from it once.
 
 use bytes::Bytes;
-use clock::Timestamp;
 use sql_context::names::is_named;
 use sql_storage::{RowCodec, StoredColumn};
 use sql_types::{Datum, TypeSettings, parse_text};
@@ -12,8 +11,6 @@ use super::{IndexDescriptor, IndexKeys, TableDescriptor};
 #[derive(Debug)]
 pub struct Table {
     descriptor: TableDescriptor,
-    /// Snapshots below this may predate the descriptor, and must not use it.
-    pub valid_from: Timestamp,
     /// Reads and writes the values of its rows.
     pub codec: RowCodec,
     /// What a row reads as of which nothing is stored: added columns have their missing values.
@@ -33,7 +30,7 @@ impl std::ops::Deref for Table {
 
 impl Table {
     /// A table from its descriptor.
-    pub fn new(descriptor: TableDescriptor, valid_from: Timestamp) -> Self {
+    pub fn new(descriptor: TableDescriptor) -> Self {
         let primary_positions = positions(&descriptor, &descriptor.primary);
         let visible_positions =
             descriptor.columns.iter().enumerate().filter(|(_, column)| !column.hidden).map(|(at, _)| at).collect();
@@ -55,7 +52,7 @@ impl Table {
         }))
         .with_types(settings.user_types)
         .only(|position| !descriptor.columns[position].is_virtual());
-        Table { descriptor, valid_from, codec, absent, primary_positions, visible_positions }
+        Table { descriptor, codec, absent, primary_positions, visible_positions }
     }
 
     /// The descriptor.

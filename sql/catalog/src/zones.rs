@@ -45,7 +45,11 @@ impl NamedZone {
 pub(super) async fn publish(transaction: &Transaction, catalog: &Catalog, database_id: u32) -> Result<(), SqlError> {
     let inherited = catalog.database_by_id(database_id).map(|database| database.zone.clone()).unwrap_or_default();
     let mut spans = Vec::new();
-    for table in catalog.tables_of(database_id).filter(|table| !table.is_plain_view()) {
+    let has_zone = |table: &Table| {
+        let of_index = |index: &IndexDescriptor| !index.zone.is_empty() || !index.partitions.is_empty();
+        !inherited.is_empty() || !table.zone.is_empty() || table.all_indexes().any(of_index)
+    };
+    for table in catalog.tables_of(database_id).filter(|table| !table.is_plain_view() && has_zone(table)) {
         spans.push(span(table.span(), inherited.clone().into_iter().chain(table.zone.clone()).collect()));
         spans.extend(table.all_indexes().flat_map(|index| of_index(table, index, ZoneOptions::new())));
     }

@@ -103,7 +103,7 @@ impl AggregateFunction {
             (Kind::Min | Kind::Max, [PgType::Name]) | (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => {
                 (Some(Text), Text.into())
             }
-            (Kind::Min | Kind::Max, [PgType::Lsn]) => (None, given[0].into()),
+            (Kind::Min | Kind::Max, [PgType::Lsn | PgType::Tid]) => (None, given[0].into()),
             (Kind::Min | Kind::Max, [PgType::Cidr]) => (Some(PgType::Inet), PgType::Inet.into()),
             (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'G' | 'U' | 'P' | 'R' | 'V') => {
                 (None, Type { domain: None, ..args[0].clone() })

@@ -4,9 +4,9 @@ use std::sync::LazyLock;
 
 use super::registry::Registry;
 use super::{
-    arrays, bits, digest, enums, extract, format, geometry, json, json_build, json_parts, json_path, json_records,
-    like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series, specials, strings, system,
-    template, tsvectors, uuids,
+    arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, json, json_build, json_parts,
+    json_path, json_records, like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series,
+    specials, strings, system, system_columns, template, text_search, trigrams, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -17,6 +17,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         make::register,
         template::register,
         system::register,
+        system_columns::register,
         ranges::register,
         networks::register,
         uuids::register,
@@ -28,14 +29,17 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         format::register,
         like::register,
         regexp::register,
+        conversions::register,
         digest::register,
         bits::register,
-        tsvectors::register,
+        trigrams::register,
+        text_search::register,
         notations::register,
     ];
     let of_json =
         [json::register, json_build::register, json_parts::register, json_path::register, json_records::register];
     let others = [
+        degrees::register,
         math::register,
         specials::register,
         geometry::register,

@@ -16,7 +16,7 @@ type Hash = fn(&[u8]) -> Vec<u8>;
 /// The most bytes that `gen_random_bytes` gives, as in PostgreSQL.
 const RANDOM_BYTES_MAX: i64 = 1024;
 
-fn bytes(value: &Datum) -> &[u8] {
+pub(super) fn bytes(value: &Datum) -> &[u8] {
     if let Datum::Bytea(bytes) = value { bytes } else { text(value).as_bytes() }
 }
 

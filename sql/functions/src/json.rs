@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use PgType::{Bool, Int4, Jsonb, Text, TextArray};
 use serde_json::Value;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, Type, TypeSettings, json, to_text};
 
 use super::registry::{Registry, text};
@@ -129,6 +129,10 @@ fn changes(r: &mut Registry) {
         r.strict("jsonb_insert", args, Jsonb, |_, a| {
             edit(a, Edit::Insert { is_after: a.get(3) == Some(&Datum::Bool(true)) })
         });
+    }
+    for count in 3..=5 {
+        r.strict("jsonb_set_lax", &[Jsonb, TextArray, Jsonb, Bool, Text][..count], Jsonb, |_, a| set_lax(a))
+            .called_on_null();
     }
     r.strict("jsonb[]=", &[Jsonb, TextArray, Jsonb], Jsonb, |_, a| assign(a)).called_on_null();
     r.strict("jsonb_strip_nulls", &[Jsonb], Jsonb, |_, a| {
@@ -334,5 +338,22 @@ pub(super) fn padded<'v>(value: &'v Datum, ty: &Type, settings: &TypeSettings) -
     match (value, ty.base) {
         (Datum::Text(_), PgType::Bpchar) => Cow::Owned(Datum::Text(to_text(value, ty.base, ty.typmod, settings))),
         _ => Cow::Borrowed(value),
+    }
+}
+
+/// As `jsonb_set`, with a last argument that says what to do if the new value is NULL.
+fn set_lax(a: &[Datum]) -> Result<Datum, SqlError> {
+    let set = Edit::Set { creates: a.get(3) != Some(&Datum::Bool(false)) };
+    match a.get(4).map_or(Some("use_json_null"), Datum::as_str) {
+        _ if a[..2].iter().chain(a.get(3)).any(Datum::is_null) => Ok(Datum::Null),
+        Some(_) if !a[2].is_null() => edit(a, set),
+        Some("use_json_null") => edit(&[a[0].clone(), a[1].clone(), give(&Value::Null)?], set),
+        Some("delete_key") => edit(&a[..2], Edit::Delete),
+        Some("return_target") => Ok(a[0].clone()),
+        Some("raise_exception") => Err(SqlError::new("22004", "JSON value must not be null")),
+        _ => Err(SqlError::new(
+            code::INVALID_PARAMETER_VALUE,
+            "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"",
+        )),
     }
 }

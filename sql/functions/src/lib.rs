@@ -16,6 +16,8 @@ mod aggregate;
 mod arrays;
 mod bits;
 mod builtin;
+mod conversions;
+mod degrees;
 mod digest;
 mod enums;
 mod extract;
@@ -41,14 +43,18 @@ mod series;
 mod specials;
 mod strings;
 mod system;
+mod system_columns;
 mod template;
-mod tsvectors;
+mod text_search;
+mod trigrams;
 mod uuids;
 
 pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
 pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows, Volatility};
 pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, resolve, resolve_variadic};
+pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
+pub use trigrams::similarity_threshold;
 
 #[cfg(test)]
 mod tests;

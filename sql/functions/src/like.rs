@@ -32,7 +32,7 @@ pub fn like_prefix(pattern: &str) -> String {
     .collect()
 }
 
-fn folded(text: &str) -> String {
+pub(super) fn folded(text: &str) -> String {
     text.chars().filter_map(|c| c.to_lowercase().next()).collect()
 }
 

@@ -10,7 +10,7 @@ fn int(datum: &Datum) -> i64 {
     datum.as_i64().unwrap_or_default()
 }
 
-fn float(datum: &Datum) -> f64 {
+pub(super) fn float(datum: &Datum) -> f64 {
     match datum {
         Datum::Float8(value) => *value,
         Datum::Float4(value) => f64::from(*value),

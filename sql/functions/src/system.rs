@@ -1,7 +1,9 @@
 //! Functions on the session, on types and on relations.
 
+use std::sync::LazyLock;
+
 use PgType::{Bool, Int4, Name, Regclass, Regtype, Text};
-use sql_catalog::pg_catalog::acl_item_in;
+use sql_catalog::pg_catalog::{self, SystemTable, acl_item_in};
 use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
@@ -11,6 +13,14 @@ use super::registry::{Arg, Registry, Ret, fields_of, text};
 const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
 const GRANT: &[(&str, PgType)] =
     &[("grantor", PgType::Oid), ("grantee", PgType::Oid), ("privilege_type", Text), ("is_grantable", Bool)];
+const PARTITION: &[(&str, PgType)] =
+    &[("relid", Regclass), ("parentrelid", Regclass), ("isleaf", Bool), ("level", Int4)];
+static SETTING: LazyLock<Vec<(&str, PgType)>> =
+    LazyLock::new(|| pg_settings().columns.iter().map(|column| (column.name, column.ty)).collect());
+
+fn pg_settings() -> &'static SystemTable {
+    pg_catalog::table("pg_catalog", "pg_settings").expect("a table of pg_catalog")
+}
 
 fn name(value: &str) -> Result<Datum, SqlError> {
     Ok(Datum::from(value))
@@ -72,6 +82,7 @@ pub(super) fn register(r: &mut Registry) {
         .called_on_null();
     // No table is a partition of another one here. psql asks about each that has to do with a foreign key.
     r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
+    r.set("pg_partition_tree", &[Arg::Is(Regclass)], Ret::Columns(PARTITION), |_, _| Ok(Box::new(std::iter::empty())));
     settings(r);
     r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
         .volatile();
@@ -84,6 +95,11 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn settings(r: &mut Registry) {
+    r.set("pg_show_all_settings", &[], Ret::Columns(&SETTING), |call, _| {
+        let (fields, rows) = (fields_of(&SETTING), pg_settings().rows(&call.context.to_owned()));
+        Ok(Box::new(rows.into_iter().map(move |row| Datum::record(fields.clone(), row))))
+    })
+    .stable();
     r.strict("current_setting", &[Text], Text, |call, a| {
         call.context.session.settings.show(text(&a[0])).and_then(name)
     })

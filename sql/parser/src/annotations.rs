@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    AccessExpr, Expr, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName, ObjectNamePart, Select,
-    Spanned,
+    AccessExpr, Expr, ForeignKeyConstraint, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName,
+    ObjectNamePart, Select, Spanned,
 };
 use sqlparser::tokenizer::Location;
 
@@ -48,6 +48,8 @@ pub struct Annotations {
     pub(crate) key_locks: BTreeSet<(Location, usize)>,
     /// By the first column of the key.
     pub(crate) included: BTreeMap<Location, Vec<Ident>>,
+    /// The columns behind ON DELETE SET NULL or SET DEFAULT, by the name of the referenced table.
+    pub(crate) set_on_delete: BTreeMap<Location, Vec<Ident>>,
     /// By the name of the WITH query.
     pub(crate) traversals: BTreeMap<Location, Traversal>,
     /// Of the statement, if it is a COPY.
@@ -127,6 +129,7 @@ impl Annotations {
         exclusions: BTreeMap::new(),
         key_locks: BTreeSet::new(),
         included: BTreeMap::new(),
+        set_on_delete: BTreeMap::new(),
         traversals: BTreeMap::new(),
         copy: CopyClauses { matches_header: false, quotes_all: false, condition: None },
         truncated_names: Vec::new(),
@@ -150,6 +153,11 @@ impl Annotations {
     /// The names behind the INCLUDE that follows the columns of a key.
     pub fn included(&self, columns: &[IndexColumn]) -> &[Ident] {
         place_of_key(columns).and_then(|place| self.included.get(&place)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The columns that a foreign key names behind ON DELETE SET NULL or SET DEFAULT.
+    pub fn set_on_delete(&self, key: &ForeignKeyConstraint) -> &[Ident] {
+        self.set_on_delete.get(&key.foreign_table.span().start).map_or(&[], Vec::as_slice)
     }
 
     /// SEARCH and CYCLE of the WITH query of this name, if it has either.

@@ -34,6 +34,8 @@ pub(crate) const END: &str = "";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
     Client,
+    /// A client with `standard_conforming_strings` off.
+    EscapingClient,
     /// Its names were folded and truncated by the rules of the build that kept it, and stay as they are.
     Catalog,
 }

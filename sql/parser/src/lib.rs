@@ -59,7 +59,10 @@ pub use lexer::TokenCount;
 pub use object_statement::{
     CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses,
 };
-pub use parse::{parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals};
+pub use parse::{
+    parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, qualified_names, string_literals,
+    with_standard_strings,
+};
 pub use routine_statement::{
     NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
     SettingChange, TypeSyntax,

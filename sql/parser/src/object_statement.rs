@@ -15,8 +15,14 @@ pub enum ObjectStatement {
     AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
     /// `CREATE DATABASE [IF NOT EXISTS] name option = value …`, without the options that are DEFAULT.
     CreateDatabase { if_not_exists: bool, name: Ident, options: Vec<(Ident, Expr)> },
+    /// `DROP DATABASE [IF EXISTS] name [WITH (FORCE)]`.
+    DropDatabase { name: Ident, if_exists: bool, force: bool },
     /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.
     SetOwner { kind: ObjectType, name: Ident, owner: Owner },
+    /// `ALTER {SCHEMA | DATABASE} name RENAME TO new`.
+    Rename { kind: ObjectType, name: Ident, new: Ident },
+    /// `ALTER INDEX [IF EXISTS] name RENAME TO new`.
+    RenameIndex { if_exists: bool, name: ObjectName, new: Ident },
     /// About roles, privileges and policies.
     Access(AccessStatement),
     /// About routines, triggers and extensions.

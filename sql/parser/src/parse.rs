@@ -49,6 +49,32 @@ pub fn parse_counted(
     })
 }
 
+/// A text in whose plain strings a backslash begins an escape, with those strings as `E'…'`. So whatever the catalog keeps of it means
+/// the same to every session.
+///
+/// # Errors
+/// 42601 for what is no token; 0A000 for `U&'…'`, whose end a client would look for elsewhere; as `admit`, for which see [`parse_counted`].
+pub fn with_standard_strings(
+    text: &str,
+    mut admit: impl FnMut(TokenCount) -> Result<(), SqlError>,
+) -> Result<String, SqlError> {
+    let (_, lexemes) = lexer::lex(text, Origin::EscapingClient, &mut admit)?;
+    let (mut standard, mut copied) = (String::new(), 0);
+    for bytes in (0..).map_while(|token| lexemes.bytes(token)) {
+        let string = text[bytes.clone()].trim_start_matches(['n', 'N']);
+        if string.starts_with("U&'") || string.starts_with("u&'") {
+            return Err(SqlError::unsupported(
+                "a string with Unicode escapes while standard_conforming_strings is off",
+            ));
+        }
+        if string.starts_with('\'') && string.contains('\\') {
+            standard.extend([&text[copied..bytes.start], " E", string]);
+            copied = bytes.end;
+        }
+    }
+    lexemes.error.map_or(Ok(standard + &text[copied..]), Err)
+}
+
 /// Parses one expression: a default or a check as the catalog keeps it.
 ///
 /// # Errors
@@ -93,6 +119,18 @@ pub fn string_literals(text: &str) -> Vec<String> {
     let tokens = lexer::lex(text, Origin::Client, &mut |_| Ok(())).map(|(tokens, _)| tokens).unwrap_or_default();
     let said = |token: TokenWithSpan| if let Token::SingleQuotedString(text) = token.token { Some(text) } else { None };
     tokens.into_iter().filter_map(said).collect()
+}
+
+/// Each `qualifier.name` in a text: the bytes of the qualifier, and both names.
+pub fn qualified_names(text: &str) -> Vec<(std::ops::Range<usize>, [ast::Ident; 2])> {
+    let (tokens, lexemes) = lexer::lex(text, Origin::Client, &mut |_| Ok(())).unwrap_or_default();
+    let qualified = |(at, three): (usize, &[TokenWithSpan])| match [0, 1, 2].map(|place| &three[place].token) {
+        [Token::Word(qualifier), Token::Period, Token::Word(name)] => {
+            Some((lexemes.bytes(at)?, [qualifier, name].map(|word| word.clone().into_ident(three[0].span))))
+        }
+        _ => None,
+    };
+    tokens.windows(3).enumerate().filter_map(qualified).collect()
 }
 
 /// The position, in characters from 1, of a location in a text.

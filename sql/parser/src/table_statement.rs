@@ -17,8 +17,8 @@ pub enum TableStatement {
     CreateView { new: NewRelation, query: KeptQuery, or_replace: bool },
     /// `CREATE MATERIALIZED VIEW new AS query [WITH [NO] DATA]`.
     CreateMaterialized { new: NewRelation, query: KeptQuery, with_data: bool },
-    /// `REFRESH MATERIALIZED VIEW name [WITH [NO] DATA]`.
-    Refresh { name: ObjectName, with_data: bool },
+    /// `REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]`.
+    Refresh { name: ObjectName, concurrently: bool, with_data: bool },
     /// `ALTER kind [IF EXISTS] name changes`.
     Alter { kind: ObjectType, if_exists: bool, name: ObjectName, changes: Vec<TableChange> },
 }
@@ -97,6 +97,13 @@ pub enum TableChange {
     AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident },
     /// `ALTER CONSTRAINT name`, and when it is to be checked.
     Deferrability(Ident, Option<ConstraintCharacteristics>),
+    /// What cannot make a difference here, such as SET UNLOGGED and SET STATISTICS.
+    Needless {
+        /// The column that it is about, if any.
+        column: Option<Ident>,
+        /// Why not, for the client.
+        reason: &'static str,
+    },
     /// `SET SCHEMA name`.
     SetSchema(Ident),
     /// `RESET (option, …)`.

@@ -20,6 +20,7 @@ mod savepoint;
 mod settings;
 mod signals;
 mod table_locks;
+mod table_use;
 mod transaction;
 mod turns;
 mod utility;
@@ -184,11 +185,12 @@ impl Session {
     /// As [`Session::parse`]; 57014, 53200.
     pub async fn parse_in_time(&self, sql: String, options: &ExecuteOptions) -> Result<Vec<Statement>, SqlError> {
         let hold = self.memory.hold(sql.len())?;
+        let has_escapes = self.has_escapes();
         if sql.len() <= LONG_TEXT_BYTES {
-            return parse_held(&sql, hold);
+            return parse_held(&sql, has_escapes, hold);
         }
         // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.
-        let parsed = self.shared.resources.apart.run(async move { parse_held(&sql, hold) });
+        let parsed = self.shared.resources.apart.run(async move { parse_held(&sql, has_escapes, hold) });
         self.deadline(options).hold(&options.cancel, Box::pin(parsed)).await
     }
 

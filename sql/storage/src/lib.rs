@@ -17,7 +17,10 @@
 mod key;
 mod value;
 
-pub use key::{KeyColumn, Term, decode_key, encode_key, is_key_type, key_keeps_value, terms_of, terms_of_key};
+pub use key::{
+    KeyColumn, Term, decode_key, encode_key, is_key_type, key_keeps_value, terms_of, terms_of_key, terms_of_pattern,
+    terms_of_query,
+};
 pub use value::{Encoded, RowCodec, StoredColumn, StoredValue};
 pub use value::{integer_datum, pack, unpack, unpack_into};
 

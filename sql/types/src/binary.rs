@@ -8,16 +8,17 @@ use sql_error::SqlError;
 use super::datetime::{
     MAX_DATE, MIN_DATE, POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS, round_micros, round_timestamp, timestamp,
 };
-use super::input::{fixed, insufficient, invalid, take_word, utf8};
+use super::input::{fixed, insufficient, invalid, take_word};
 use super::interval::{DAY, Qualifier};
 use super::text::{char_byte, char_text, fit_string, padding};
 use super::{
-    ArrayValue, Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings, UserKind, bits,
-    json, parse_text,
+    ArrayValue, Datum, Dimension, Encoding, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings,
+    UserKind, bits, json, parse_text,
 };
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
 pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
+    let encoding = settings.style.encoding;
     Ok(match ty {
         PgType::Bool => Datum::Bool(fixed::<1>(bytes)?[0] != 0),
         PgType::Int2 => Datum::Int2(i16::from_be_bytes(fixed(bytes)?)),
@@ -26,10 +27,10 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
         PgType::Float4 => Datum::Float4(f32::from_be_bytes(fixed(bytes)?)),
         PgType::Float8 => Datum::Float8(f64::from_be_bytes(fixed(bytes)?)),
         PgType::Numeric => Datum::Numeric(Numeric::decode_binary(bytes)?.with_typmod(typmod)?),
-        PgType::Text | PgType::Unknown => Datum::Text(utf8(bytes)?.to_owned()),
+        PgType::Text | PgType::Unknown => Datum::Text(encoding.decode(bytes)?.into_owned()),
         PgType::QChar => Datum::Text(char_text(fixed::<1>(bytes)?[0])),
-        PgType::Name => Datum::Text(super::text::truncate_name(utf8(bytes)?).to_owned()),
-        PgType::Varchar | PgType::Bpchar => Datum::Text(fit_string(utf8(bytes)?, ty, typmod, false)?),
+        PgType::Name => Datum::Text(super::text::truncate_name(&encoding.decode(bytes)?).to_owned()),
+        PgType::Varchar | PgType::Bpchar => Datum::Text(fit_string(&encoding.decode(bytes)?, ty, typmod, false)?),
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Date => Datum::Date(match i32::from_be_bytes(fixed(bytes)?) {
             infinite @ (i32::MAX | i32::MIN) => infinite,
@@ -55,15 +56,16 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
         PgType::Uuid => Datum::Uuid(fixed(bytes)?),
         PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty)?),
         PgType::Bit | PgType::Varbit => bits::fit(bits::from_bytes(bytes)?, ty, typmod, false)?,
+        PgType::TsVector | PgType::TsQuery if !encoding.is_verbatim() => return Err(only_verbatim(ty, encoding)),
         PgType::TsVector => Datum::TsVector(TsVector::from_bytes(bytes)?),
         ty if ty.is_special() => Special::receive(bytes, ty, typmod, settings)?.into(),
         PgType::Json => {
-            let text = utf8(bytes)?;
+            let text = &*encoding.decode(bytes)?;
             json::validate(text)?;
             Datum::Json(text.to_owned())
         }
         PgType::Jsonb => match bytes.split_first() {
-            Some((1, text)) => Datum::Jsonb(json::canonical(utf8(text)?)?),
+            Some((1, text)) => Datum::Jsonb(json::canonical(&encoding.decode(text)?)?),
             Some((version, _)) => {
                 return Err(SqlError::new("XX000", format!("unsupported jsonb version number {version}")));
             }
@@ -88,6 +90,10 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
     })
 }
 
+fn only_verbatim(ty: PgType, encoding: Encoding) -> SqlError {
+    SqlError::unsupported(format!("a {ty} in binary format and the encoding {}", encoding.name()))
+}
+
 fn from_postgres_epoch(micros: i64, typmod: i32) -> Result<i64, SqlError> {
     match micros {
         i64::MAX | i64::MIN => Ok(micros),
@@ -105,7 +111,13 @@ fn to_postgres_epoch(micros: i64) -> i64 {
 /// Appends a value that is not NULL in binary format, without a length prefix.
 ///
 /// A value of another variant than `ty` stores is 22P03: a bug above.
-pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) -> Result<(), SqlError> {
+pub fn encode_binary(
+    datum: &Datum,
+    ty: PgType,
+    typmod: i32,
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+) -> Result<(), SqlError> {
     match datum {
         Datum::Null => return Err(SqlError::internal("NULL has no binary format")),
         Datum::Bool(value) => out.push(u8::from(*value)),
@@ -115,14 +127,14 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Float4(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
         Datum::Numeric(value) => value.encode_binary(out),
-        Datum::Record(record) => user::encode_record(record, out)?,
-        Datum::Enum(value) => out.extend_from_slice(value.label.as_bytes()),
+        Datum::Record(record) => user::encode_record(record, encoding, out)?,
+        Datum::Enum(value) => out.extend_from_slice(&encoding.encode(&value.label)?),
         Datum::Text(value) if ty == PgType::Bpchar => {
-            out.extend_from_slice(value.as_bytes());
+            out.extend_from_slice(&encoding.encode(value)?);
             out.resize(out.len() + padding(value, typmod), b' ');
         }
         Datum::Text(value) if ty == PgType::QChar => out.push(char_byte(value)),
-        Datum::Text(value) | Datum::Json(value) => out.extend_from_slice(value.as_bytes()),
+        Datum::Text(value) | Datum::Json(value) => out.extend_from_slice(&encoding.encode(value)?),
         Datum::Bytea(value) => out.extend_from_slice(value),
         Datum::Date(days @ (i32::MAX | i32::MIN)) => out.extend_from_slice(&days.to_be_bytes()),
         Datum::Date(days) => out.extend_from_slice(&(days.saturating_sub(POSTGRES_EPOCH_DAYS)).to_be_bytes()),
@@ -138,14 +150,17 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         Datum::Uuid(bytes) => out.extend_from_slice(bytes),
         Datum::Network(value) => out.extend(value.to_bytes()),
         Datum::Bits(value) => out.extend(bits::to_bytes(value)),
+        _ if matches!(ty, PgType::TsVector | PgType::TsQuery) && !encoding.is_verbatim() => {
+            return Err(only_verbatim(ty, encoding));
+        }
         Datum::TsVector(value) => out.extend(value.to_bytes()),
-        Datum::Special(value) => out.extend(value.send()),
+        Datum::Special(value) => out.extend(value.send(encoding)?),
         Datum::Jsonb(value) => {
             out.push(1);
-            out.extend_from_slice(value.as_bytes());
+            out.extend_from_slice(&encoding.encode(value)?);
         }
         Datum::Oid(oid) => out.extend_from_slice(&oid.to_be_bytes()),
-        Datum::Array(array) => encode_array(array, ty, typmod, out)?,
+        Datum::Array(array) => encode_array(array, ty, typmod, encoding, out)?,
         Datum::Range(value) => range::encode(value, out)?,
     }
     Ok(())
@@ -155,7 +170,13 @@ pub fn encode_binary(datum: &Datum, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
 ///   int32 dimensions | int32 has NULLs | int32 element OID | per dimension: int32 length, int32 lower bound
 ///   per element: int32 length (-1 for NULL), bytes
 /// ```
-fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) -> Result<(), SqlError> {
+fn encode_array(
+    array: &ArrayValue,
+    ty: PgType,
+    typmod: i32,
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+) -> Result<(), SqlError> {
     let element = ty.element().unwrap_or(array.element);
     let dimensions = match array.dimensions() {
         none if none.is_empty() && ty.is_vector() => vec![Dimension { lower: 0, length: 0 }].into(),
@@ -173,7 +194,7 @@ fn encode_array(array: &ArrayValue, ty: PgType, typmod: i32, out: &mut Vec<u8>) 
         }
         let at = out.len();
         out.extend_from_slice(&[0; 4]);
-        encode_binary(value, array.element, typmod, out)?;
+        encode_binary(value, array.element, typmod, encoding, out)?;
         let length = (out.len() - at - 4) as i32;
         out[at..at + 4].copy_from_slice(&length.to_be_bytes());
     }
@@ -224,7 +245,11 @@ fn decode_array(
 
 /// A parameter as it comes from a client: by its format code, 0 for text and 1 for binary.
 pub fn decode(bytes: &[u8], binary: bool, ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
-    if binary { decode_binary(bytes, ty, typmod, settings) } else { parse_text(utf8(bytes)?, ty, typmod, settings) }
+    if binary {
+        decode_binary(bytes, ty, typmod, settings)
+    } else {
+        parse_text(&settings.style.encoding.decode(bytes)?, ty, typmod, settings)
+    }
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ mod cast;
 mod compare;
 pub mod datetime;
 mod datum;
+mod encoding;
 mod float;
 mod full_type;
 pub mod geometry;
@@ -45,7 +46,9 @@ mod sql_name;
 mod style;
 mod text;
 mod time_zone;
-mod tsvector;
+pub mod trigram;
+pub mod tsquery;
+pub mod tsvector;
 mod user;
 
 pub use arithmetic::{
@@ -58,6 +61,7 @@ pub use datum::row_bytes;
 pub use datum::{
     ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span, Special, TimeTz,
 };
+pub use encoding::Encoding;
 pub use float::format_general;
 pub use full_type::{Domain, Field, Type};
 pub use input::utf8;

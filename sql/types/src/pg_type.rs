@@ -106,6 +106,7 @@ pg_types! {
     Regproc, RegprocArray: "regproc", 24, 1008, 4, 'N';
     Text, TextArray: "text", 25, 1009, -1, 'S';
     Oid, OidArray: "oid", 26, 1028, 4, 'N';
+    Tid, TidArray: "tid", 27, 1010, 6, 'U';
     Xid, XidArray: "xid", 28, 1011, 4, 'U';
     OidVector, OidVectorArray: "oidvector", 30, 1013, -1, 'A';
     Json, JsonArray: "json", 114, 199, -1, 'U';
@@ -142,6 +143,9 @@ pg_types! {
     Bit, BitArray: "bit", 1560, 1561, -1, 'V';
     Varbit, VarbitArray: "varbit", 1562, 1563, -1, 'V';
     TsVector, TsVectorArray: "tsvector", 3614, 3643, -1, 'U';
+    TsQuery, TsQueryArray: "tsquery", 3615, 3645, -1, 'U';
+    Regconfig, RegconfigArray: "regconfig", 3734, 3735, 4, 'N';
+    Regoperator, RegoperatorArray: "regoperator", 2204, 2209, 4, 'N';
     Regprocedure, RegprocedureArray: "regprocedure", 2202, 2207, 4, 'N';
     TimeTz, TimeTzArray: "timetz", 1266, 1270, 12, 'D';
     Money, MoneyArray: "money", 790, 791, 8, 'N';
@@ -187,14 +191,17 @@ impl PgType {
                 | PgType::Regprocedure
                 | PgType::Regnamespace
                 | PgType::Regrole
+                | PgType::Regconfig
+                | PgType::Regoperator
                 | PgType::Xid
         )
     }
 
     /// Whether values are `Datum::Special`.
     pub const fn is_special(self) -> bool {
-        use PgType::{JsonPath, Lsn, MacAddr, MacAddr8, Money, TimeTz, Xml};
-        self.is_geometric() || matches!(self, TimeTz | Money | MacAddr | MacAddr8 | Lsn | Xml | JsonPath)
+        use PgType::{JsonPath, Lsn, MacAddr, MacAddr8, Money, Tid, TimeTz, TsQuery, Xml};
+        self.is_geometric()
+            || matches!(self, TimeTz | Money | MacAddr | MacAddr8 | Lsn | Tid | TsQuery | Xml | JsonPath)
     }
 
     /// Whether values are figures in the plane.

@@ -70,6 +70,14 @@ pub trait Names: Send + Sync {
     fn signature(&self, _oid: u32) -> Option<String> {
         None
     }
+    /// The OID of the operator of a symbol that the types of its two sides follow, in parentheses.
+    fn operator_oid(&self, _signature: &str) -> Option<u32> {
+        None
+    }
+    /// The same of an operator.
+    fn operator_signature(&self, _oid: u32) -> Option<String> {
+        None
+    }
     /// The name of a function.
     fn function_name(&self, _oid: u32) -> Option<String> {
         None

@@ -1,4 +1,4 @@
-//! The types that few tables have: timetz, money, macaddr, macaddr8, pg_lsn, xml, jsonpath, and the geometric ones.
+//! The types that few tables have: timetz, money, macaddr, macaddr8, pg_lsn, tid, tsquery, xml, jsonpath, and the geometric ones.
 //!
 //! They share one variant of [`crate::Datum`], so that what stores, sorts and sends values knows them only by these forms:
 //!
@@ -13,6 +13,7 @@
 
 mod mac_address;
 pub mod money;
+pub mod tid;
 pub mod xml;
 
 use sql_error::SqlError;
@@ -22,7 +23,8 @@ use crate::geometry::Figure;
 use crate::input::{fixed, insufficient, invalid, invalid_syntax, utf8};
 use crate::interval::DAY;
 use crate::time_zone::format_offset;
-use crate::{PgType, Special, TextStyle, TimeTz, TimeZone, TypeSettings, json_path};
+use crate::tsquery::TsQuery;
+use crate::{Encoding, PgType, Special, TextStyle, TimeTz, TimeZone, TypeSettings, json_path};
 
 /// The version of jsonpath's binary form, which is its first byte.
 const JSON_PATH_VERSION: u8 = 1;
@@ -65,6 +67,8 @@ impl Special {
                 let halves = text.split_once('/').and_then(|(high, low)| half(high).zip(half(low)));
                 Special::Lsn(halves.map(|(high, low)| high << 32 | low).ok_or_else(wrong)?)
             }
+            PgType::Tid => tid::parse(text).ok_or_else(wrong)?,
+            PgType::TsQuery => Special::TsQuery(text.parse()?),
             PgType::Xml => xml::check(text, settings.style.xml_is_document).map(|()| Special::Xml(text.to_owned()))?,
             PgType::JsonPath => json_path::parse(text).map(|_| Special::JsonPath(text.to_owned()))?,
             _ => Special::Figure(Figure::parse(text, ty)?),
@@ -79,6 +83,8 @@ impl Special {
             Special::MacAddr(octets) => mac_address::format(octets),
             Special::MacAddr8(octets) => mac_address::format(octets),
             Special::Lsn(place) => format!("{:X}/{:X}", place >> 32, *place as u32),
+            Special::Tid(bytes) => tid::format(bytes),
+            Special::TsQuery(query) => query.to_string(),
             Special::Xml(text) => xml::shown(text),
             Special::JsonPath(text) => json_path::parse(text).map_or_else(|_| text.clone(), |path| path.to_string()),
             Special::Figure(figure) => figure.to_text(style),
@@ -86,13 +92,19 @@ impl Special {
     }
 
     /// PostgreSQL's binary format.
-    pub fn send(&self) -> Vec<u8> {
-        let text = || self.to_text(TextStyle::default()).into_bytes();
-        match self {
-            Special::Xml(_) => text(),
-            Special::JsonPath(_) => [vec![JSON_PATH_VERSION], text()].concat(),
+    ///
+    /// # Errors
+    /// As [`Encoding::encode`].
+    pub fn send(&self, encoding: Encoding) -> Result<Vec<u8>, SqlError> {
+        let text = || encoding.encode(&self.to_text(TextStyle::default())).map(Vec::from);
+        Ok(match self {
+            Special::Xml(_) => text()?,
+            Special::JsonPath(_) => [vec![JSON_PATH_VERSION], text()?].concat(),
+            Special::Tid(bytes) if bytes.len() > tid::BYTES => {
+                return Err(SqlError::unsupported("a ctid of more than 48 bits in binary format"));
+            }
             _ => self.to_bytes(),
-        }
+        })
     }
 
     /// Reads that.
@@ -102,7 +114,7 @@ impl Special {
     pub fn receive(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Special, SqlError> {
         match (ty, bytes) {
             (PgType::Xml, text) | (PgType::JsonPath, [JSON_PATH_VERSION, text @ ..]) => {
-                Special::parse(utf8(text)?, ty, typmod, settings)
+                Special::parse(&settings.style.encoding.decode(text)?, ty, typmod, settings)
             }
             (PgType::JsonPath, _) => Err(invalid("unsupported jsonpath version number")),
             (PgType::MacAddr8, &[a, b, c, d, e, f]) => Ok(Special::MacAddr8([a, b, c, 0xff, 0xfe, d, e, f])),
@@ -120,6 +132,8 @@ impl Special {
             Special::Money(cents) => cents.to_be_bytes().into(),
             Special::MacAddr(octets) => octets.into(),
             Special::MacAddr8(octets) => octets.into(),
+            Special::Tid(bytes) => bytes.clone(),
+            Special::TsQuery(query) => query.to_bytes(),
             Special::Lsn(place) => place.to_be_bytes().into(),
             Special::Xml(text) | Special::JsonPath(text) => text.as_bytes().into(),
             Special::Figure(figure) => figure.to_bytes(),
@@ -144,6 +158,8 @@ impl Special {
             PgType::MacAddr => Special::MacAddr(fixed(bytes)?),
             PgType::MacAddr8 => Special::MacAddr8(fixed(bytes)?),
             PgType::Lsn => Special::Lsn(u64::from_be_bytes(fixed(bytes)?)),
+            PgType::Tid => tid::of_number(bytes),
+            PgType::TsQuery => Special::TsQuery(TsQuery::from_bytes(bytes)?),
             PgType::Xml => Special::Xml(utf8(bytes)?.to_owned()),
             PgType::JsonPath => Special::JsonPath(utf8(bytes)?.to_owned()),
             _ => Special::Figure(Figure::from_bytes(bytes, ty)?),
@@ -156,6 +172,7 @@ impl Special {
         let ordered = |number: i64| (number ^ i64::MIN).to_be_bytes();
         match self {
             Special::TimeTz(time) => [ordered(time.utc_micros()), ordered((-time.east_seconds).into())].concat(),
+            Special::Tid(bytes) => [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat(),
             Special::Money(cents) => ordered(*cents).into(),
             _ => self.to_bytes(),
         }
@@ -171,6 +188,7 @@ impl Special {
                 let micros = number(instant)?.checked_add(i64::from(east_seconds) * 1_000_000)?;
                 Some(Special::TimeTz(TimeTz { micros, east_seconds }))
             }
+            PgType::Tid => key.get(size_of::<u32>()..).map(tid::of_number),
             PgType::Money => number(key).map(Special::Money),
             _ => Special::from_bytes(key, ty).ok(),
         }

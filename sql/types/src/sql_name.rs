@@ -96,7 +96,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 
 /// PostgreSQL's types that are not here.
 const ABSENT: [&str; 9] =
-    ["aclitem", "cid", "cstring", "pg_snapshot", "refcursor", "regconfig", "tid", "tsquery", "xid8"];
+    ["aclitem", "cid", "cstring", "pg_snapshot", "refcursor", "regcollation", "regdictionary", "regoper", "xid8"];
 
 fn unknown_type(name: &str) -> SqlError {
     let lower = name.to_lowercase();

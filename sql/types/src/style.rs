@@ -1,8 +1,10 @@
-//! The settings that say how values are written as text: DateStyle, IntervalStyle, bytea_output, xmloption and extra_float_digits.
+//! The settings that say how values are written as text: DateStyle, IntervalStyle, bytea_output, xmloption, extra_float_digits and client_encoding.
 //!
 //! Whatever is stored as text is in the default style, so that it means the same to every session.
 //!
 //! Source: PostgreSQL 15 manual, 8.5.2, 8.5.5 and 20.11.2.
+
+use crate::Encoding;
 
 /// See the module. The default is PostgreSQL's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -13,6 +15,8 @@ pub struct TextStyle {
     pub order: DateOrder,
     /// How intervals are written.
     pub intervals: IntervalStyle,
+    /// What text is converted to on its way to the client.
+    pub encoding: Encoding,
     /// bytea is written with escapes, not in hexadecimal.
     pub escapes_bytea: bool,
     /// What is read as xml must be a document, not only content.

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use sql_error::SqlError;
 
 use super::input::invalid_syntax;
+use super::tsquery::Configuration;
 use super::{
     Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, float, format_type,
     interval, json,
@@ -250,6 +251,10 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
         PgType::Regproc => names
             .and_then(|names| names.function_oid(unquoted()))
             .ok_or_else(|| SqlError::new("42883", format!("function \"{trimmed}\" does not exist"))),
+        PgType::Regconfig => Configuration::named(trimmed).map(|found| found as u32),
+        PgType::Regoperator => names
+            .and_then(|names| names.operator_oid(trimmed))
+            .ok_or_else(|| SqlError::new("42883", format!("operator does not exist: {trimmed}"))),
         PgType::Regprocedure => names
             .and_then(|names| names.signature_oid(trimmed))
             .ok_or_else(|| SqlError::new("42883", format!("function \"{trimmed}\" does not exist"))),
@@ -266,6 +271,8 @@ fn format_oid(oid: u32, ty: PgType, settings: &TypeSettings) -> String {
         PgType::Regnamespace => names.and_then(|names| names.schema_name(oid)),
         PgType::Regrole => names.and_then(|names| names.role_name(oid)),
         PgType::Regproc => names.and_then(|names| names.function_name(oid)),
+        PgType::Regconfig => Configuration::of_oid(oid).map(|(_, name)| name.to_owned()),
+        PgType::Regoperator => names.and_then(|names| names.operator_signature(oid)),
         PgType::Regprocedure => names.and_then(|names| names.signature(oid)),
         _ => None,
     };

@@ -10,11 +10,11 @@
 //!
 //! Sources: PostgreSQL 15 manual, 8.5.3 and appendices B.4 and B.5.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use chrono::{NaiveDateTime, Offset, TimeZone as _};
-use chrono_tz::Tz;
+use chrono_tz::{OffsetComponents, TZ_VARIANTS, Tz};
 use sql_error::{SqlError, code};
 
 use super::Interval;
@@ -38,7 +38,7 @@ enum Rule {
     Moscow,
 }
 
-static ABBREVIATIONS: LazyLock<HashMap<&str, TimeZone>> = LazyLock::new(|| {
+static ABBREVIATIONS: LazyLock<BTreeMap<&str, TimeZone>> = LazyLock::new(|| {
     let entry = |line: &'static str| {
         let (name, meaning) = line.split_once('\t')?;
         let zone = match meaning.parse() {
@@ -135,6 +135,21 @@ impl TimeZone {
         let mut bytes = [0; ABBREVIATION_BYTES_MAX];
         bytes.iter_mut().zip(abbreviation.bytes()).for_each(|(place, byte)| *place = byte);
         TimeZone(Rule::Fixed(east_seconds, bytes))
+    }
+
+    /// Those of the tz database.
+    pub fn all_named() -> impl Iterator<Item = (&'static str, TimeZone)> {
+        TZ_VARIANTS.iter().map(|zone| (zone.name(), TimeZone(Rule::Named(*zone))))
+    }
+
+    /// Those that abbreviations stand for, which are in lower case.
+    pub fn all_abbreviated() -> impl Iterator<Item = (&'static str, TimeZone)> {
+        ABBREVIATIONS.iter().map(|(name, zone)| (*name, *zone))
+    }
+
+    /// Whether daylight saving time is in force at an instant.
+    pub fn is_dst_at_utc(&self, micros: i64) -> bool {
+        matches!(self.0, Rule::Named(zone) if !zone.offset_from_utc_datetime(&tabulated(micros)).dst_offset().is_zero())
     }
 
     /// Seconds east of UTC in force at an instant.

@@ -10,7 +10,7 @@
 //!
 //! Source: PostgreSQL 15 manual, 8.11.1 (tsvector).
 
-mod text;
+pub(crate) mod text;
 
 use std::collections::BTreeMap;
 
@@ -19,24 +19,27 @@ use sql_error::SqlError;
 use super::input::{invalid, take_word, utf8};
 
 /// Later positions count as this one.
-const POSITION_MAX: u16 = (1 << 14) - 1;
+pub const POSITION_MAX: u16 = (1 << 14) - 1;
 /// A lexeme keeps only so many positions.
 const POSITIONS_MAX: usize = 256;
-const LEXEME_BYTES_MAX: usize = 2046;
+/// No word is longer.
+pub const LEXEME_BYTES_MAX: usize = 2046;
 const VECTOR_BYTES_MAX: usize = (1 << 20) - 1;
 
 /// A value of tsvector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TsVector(Vec<Lexeme>);
 
-type Lexeme = (String, Vec<Position>);
+/// A word and where it stands, if that is known.
+pub type Lexeme = (String, Vec<Position>);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Position {
+/// Where a word stands, and how much it counts there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
     /// Up to [`POSITION_MAX`].
-    place: u16,
+    pub place: u16,
     /// 0 for D, which is not written, to 3 for A.
-    weight: u16,
+    pub weight: u16,
 }
 
 impl Position {
@@ -51,6 +54,11 @@ impl Position {
 
 impl TsVector {
     /// Its lexemes, in order.
+    pub fn lexemes(&self) -> &[Lexeme] {
+        &self.0
+    }
+
+    /// Their words.
     pub fn words(&self) -> impl ExactSizeIterator<Item = &str> {
         self.0.iter().map(|(word, _)| word.as_str())
     }
@@ -120,7 +128,10 @@ impl TsVector {
     }
 
     /// Establishes `lexemes_are_normal`. Of two weights at one place the higher stays.
-    fn normalized(lexemes: impl IntoIterator<Item = Lexeme>) -> Result<TsVector, SqlError> {
+    ///
+    /// # Errors
+    /// 54000 when it is too large.
+    pub fn normalized(lexemes: impl IntoIterator<Item = Lexeme>) -> Result<TsVector, SqlError> {
         let mut merged = BTreeMap::<String, Vec<Position>>::new();
         for (word, positions) in lexemes {
             if word.len() > LEXEME_BYTES_MAX {

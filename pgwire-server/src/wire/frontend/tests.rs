@@ -21,7 +21,7 @@ fn a_bind_with_a_null_and_a_value() {
         out.put_slice(b"abc");
         out.put_i16(0);
     });
-    let Ok(Frontend::Bind(bind)) = Frontend::decode(b'B', bytes) else { panic!("a bind was expected") };
+    let Ok(Frontend::Bind(bind)) = Frontend::decode(b'B', bytes, Encoding::UTF8) else { panic!("a bind was expected") };
     assert_eq!(bind.portal, "portal");
     assert_eq!(bind.statement, "statement");
     assert_eq!(bind.parameter_formats, [1]);
@@ -31,7 +31,10 @@ fn a_bind_with_a_null_and_a_value() {
 
 #[test]
 fn text_that_is_not_utf8_is_refused_not_replaced() {
-    assert!(matches!(Frontend::decode(b'Q', Bytes::from_static(b"select '\xff'\0")), Err(WireError::NotUtf8)));
+    assert!(matches!(
+        Frontend::decode(b'Q', Bytes::from_static(b"select '\xff'\0"), Encoding::UTF8),
+        Err(WireError::Encoding(_))
+    ));
 }
 
 #[test]
@@ -42,19 +45,19 @@ fn a_parameter_longer_than_its_message_is_refused() {
         out.put_i16(1);
         out.put_i32(i32::MAX);
     });
-    assert!(matches!(Frontend::decode(b'B', bytes), Err(WireError::Malformed(_))));
+    assert!(matches!(Frontend::decode(b'B', bytes, Encoding::UTF8), Err(WireError::Malformed(_))));
 }
 
 #[test]
 fn a_message_with_something_left_over_is_refused() {
-    assert!(matches!(Frontend::decode(b'S', Bytes::from_static(b"x")), Err(WireError::Malformed(_))));
+    assert!(matches!(Frontend::decode(b'S', Bytes::from_static(b"x"), Encoding::UTF8), Err(WireError::Malformed(_))));
 }
 
 proptest! {
     /// Whatever bytes arrive, the answer is a message or an error.
     #[test]
     fn garbage_never_panics(kind in any::<u8>(), bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-        let _ = Frontend::decode(kind, Bytes::from(bytes.clone()));
+        let _ = Frontend::decode(kind, Bytes::from(bytes.clone()), Encoding::UTF8);
         let _ = StartupPacket::decode(Bytes::from(bytes));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::Extension;
+use sql_catalog::{Extension, pg_catalog};
 use sql_error::{SqlError, code};
 use sql_functions::{Resolved, no_function};
 use sql_types::{CastContext, Datum, PgType, Type, cast_context};
@@ -66,7 +66,16 @@ const PARAMETERS: [(&str, &[Parameter]); 6] = {
         ),
         ("make_date", &[("year", None), ("month", None), ("day", None)]),
         ("jsonb_path_", &[("target", None), ("path", None), ("vars", Some("{}")), ("silent", None)]),
-        ("jsonb_set", &[("jsonb_in", None), ("path", None), ("replacement", None), ("create_if_missing", None)]),
+        (
+            "jsonb_set",
+            &[
+                ("jsonb_in", None),
+                ("path", None),
+                ("replacement", None),
+                ("create_if_missing", Some("true")),
+                ("null_value_treatment", None),
+            ],
+        ),
         ("jsonb_insert", &[("jsonb_in", None), ("path", None), ("replacement", None), ("insert_after", None)]),
         ("parse_ident", &[("str", None), ("strict", None)]),
     ]
@@ -176,6 +185,13 @@ impl Binder<'_> {
             }
             _ if let Some(advisory) = Advisory::named(name) => self.advisory(name, advisory, args),
             _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
+            (_, [left, right])
+                if !sql_functions::exists(name)
+                    && let Some((symbol, sides)) = operator_named(name, [left.ty.base, right.ty.base]) =>
+            {
+                let mut args = self.coerce_all(args, &sides)?;
+                self.operator(symbol, args.remove(0), args.remove(0))
+            }
             _ => self.call(name, args),
         }
     }
@@ -355,6 +371,14 @@ pub(super) fn positional(arg: &FunctionArg) -> Result<&Ast> {
         FunctionArg::Unnamed(_) => fail(code::SYNTAX_ERROR, "syntax error at or near \"*\""),
         _ => Err(SqlError::unsupported("an argument by name")),
     }
+}
+
+/// The operator that is also a function of this name, as `+` is `int4pl`, and the types that it takes such arguments as.
+fn operator_named(function: &str, given: [PgType; 2]) -> Option<(&'static str, [PgType; 2])> {
+    pg_catalog::operators().iter().filter(|operator| operator.function == function).find_map(|operator| {
+        let [left, right] = [0, 1].map(|side| pg_catalog::taken_as(given[side], operator.sides[side]));
+        Some((operator.symbol, [left?, right?]))
+    })
 }
 
 /// Whether arguments of these types are taken for those without a cast.

@@ -197,7 +197,7 @@ impl Binder<'_> {
                     found.map_err(|error| location.into_iter().fold(error, |error, at| self.placed(error, at)))?;
                 item.relation.into_iter().for_each(|id| self.refer_to_relation(name, id, alias.is_some()));
                 self.note_unqualified(name, item.relation.map(Abbreviation::Relation));
-                ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, sample))?, item), alias)
+                ((sample.iter().try_fold(rel, |rel, sample| self.sampled(rel, &item, sample))?, item), alias)
             }
             TableFactor::Function { name, alias, args, with_ordinality, .. } => {
                 if let Ok(function) = function_name(name)
@@ -264,7 +264,7 @@ impl Binder<'_> {
     }
 
     /// TABLESAMPLE. A table has no pages to choose among: by either method each row is chosen by itself.
-    fn sampled(&mut self, rel: Rel, sample: &ast::TableSampleKind) -> Result<Rel> {
+    fn sampled(&mut self, rel: Rel, item: &Item, sample: &ast::TableSampleKind) -> Result<Rel> {
         let (ast::TableSampleKind::AfterTableAlias(sample) | ast::TableSampleKind::BeforeTableAlias(sample)) = sample;
         let (Node::Scan(_), Some(quantity)) = (&rel.node, &sample.quantity) else {
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
@@ -277,7 +277,14 @@ impl Binder<'_> {
             Some(_) => return fail(code::INVALID_TABLESAMPLE_ARGUMENT, "sample percentage must be between 0 and 100"),
             None => return Err(SqlError::unsupported("TABLESAMPLE with a percentage that is no constant")),
         };
-        let drawn = self.call("random", Vec::new())?;
+        let drawn = match &sample.offset {
+            Some(seed) => {
+                let seed = self.bind_as(seed, PgType::Float8, "REPEATABLE")?;
+                let key = item.key.iter().map(|id| self.column(*id));
+                self.call(sql_functions::SAMPLE_OF, [seed].into_iter().chain(key).collect())?
+            }
+            None => self.call("random", Vec::new())?,
+        };
         Ok(rel.filter(vec![self.compare(Comparison::Less, drawn, share)?]))
     }
 

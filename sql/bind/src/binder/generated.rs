@@ -108,7 +108,7 @@ fn depends_on_session(expr: &Expr) -> bool {
     let is_textual = || types().any(|ty| ty.element().unwrap_or(ty).is_string());
     depends_on_time_zone(expr)
         || match &expr.op {
-            Op::Const(_) => expr.ty.base.is_oid() && expr.ty.base != PgType::Oid,
+            Op::Const(_) => expr.ty.base.is_oid() && !matches!(expr.ty.base, PgType::Oid | PgType::Regconfig),
             Op::Call(function) if function.name == "||" => is_textual() && types().any(has_unsteady_text),
             Op::Call(function) => function.volatility() != Volatility::Immutable || PRINTING.contains(&function.name),
             Op::Cast(_) => is_textual() && types().any(has_unsteady_text),

@@ -1,5 +1,6 @@
 //! Operators. Comparison and arithmetic are operations of their own; every other operator is a function that is named by its symbol.
 
+use sql_catalog::PG_TRGM;
 use sql_error::{SqlError, code};
 use sql_functions::{no_function, not_unique};
 use sql_parser::BETWEEN_SYMMETRIC;
@@ -66,6 +67,9 @@ impl Binder<'_> {
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);
         }
+        if matches!(symbol, "%" | "<->") && left.ty.base.is_string() && right.ty.base.is_string() {
+            return self.trigram_operator(symbol, left, right);
+        }
         let arithmetic = [Add, Subtract, Multiply, Divide, Modulo, Power].into_iter().find(|op| op.symbol() == symbol);
         if let Some(op) = arithmetic
             && let [of_left, of_right] = arithmetic_types(op, left.ty.base, right.ty.base)?
@@ -77,6 +81,20 @@ impl Binder<'_> {
         let negated = matches!(symbol, "!~" | "!~*" | "!~~" | "!~~*");
         let call = self.call(&symbol[usize::from(negated)..], vec![left, right])?;
         self.not_if(negated, call)
+    }
+
+    /// `%` or `<->` of strings, which are there where the database has `pg_trgm`.
+    fn trigram_operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
+        let types = [left.ty.base, right.ty.base];
+        let Some(extension) = self.context.catalog.extension(self.context.session.database_id, PG_TRGM) else {
+            return Err(if types == [PgType::Unknown; 2] {
+                not_unique(symbol, &types)
+            } else {
+                no_function(symbol, &types)
+            });
+        };
+        self.routines.insert(extension.id);
+        self.call(symbol, vec![left, right])
     }
 
     /// Both sides of a comparison, of types that compare, and whose keys are equal where the values are.

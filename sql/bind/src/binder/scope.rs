@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_catalog::{Table, pg_catalog};
 use sql_context::names::is_named;
 use sql_error::code;
+use sql_functions::{CTID_OF, XMIN_OF};
 use sql_parser::FrameExclusion;
 use sql_types::{Datum, PgType, Type};
 use sqlparser::ast;
@@ -200,13 +201,27 @@ impl Binder<'_> {
         }
     }
 
-    /// `tableoid`, which every table has beside its own columns.
+    /// `tableoid`, `ctid` or `xmin`, which every table has beside its own columns.
     fn system_column(&self, item: &Item, name: &str) -> Option<Output> {
-        let oid = item.relation.filter(|_| name == "tableoid")?;
+        let computed = |function: &str, args: Vec<Expr>| {
+            let function =
+                sql_functions::resolve(function, &Vec::from_iter(args.iter().map(|arg| arg.ty.clone()))).ok()?;
+            let ty = function.result.clone();
+            Some(Expr::new(Op::Call(Arc::new(function)), args, ty))
+        };
+        let oid = item.relation?;
+        let value = match name {
+            "tableoid" => Expr::constant(Datum::Oid(oid), PgType::Oid),
+            "ctid" if !item.key.is_empty() => computed(CTID_OF, item.key.iter().map(|id| self.column(*id)).collect())?,
+            "xmin" => computed(XMIN_OF, item.columns.iter().map(|column| column.expr.clone()).collect())?,
+            _ => return None,
+        };
         let is_view = self.context.catalog.table(oid).is_some_and(|table| table.is_plain_view())
             || pg_catalog::table_by_oid(oid).is_some_and(|table| table.kind == 'v');
-        let expr = self.if_present(item, Expr::constant(Datum::Oid(oid), PgType::Oid));
-        (!is_view).then(|| Output { name: name.to_owned(), expr })
+        // What a table computes and demands of its rows is of their own columns.
+        let is_allowed =
+            name == "tableoid" || self.scopes.iter().any(|scope| !matches!(scope.clause, Clause::Plain(_)));
+        (!is_view && is_allowed).then(|| Output { name: name.to_owned(), expr: self.if_present(item, value) })
     }
 
     /// What has this name in the FROM of the nearest query that has one.

@@ -67,11 +67,29 @@ pub enum SearchOperator {
     HasAnyKey,
     /// `?&`
     HasAllKeys,
+    /// LIKE
+    Like,
+    /// ILIKE
+    ILike,
+    /// `%`
+    Similar,
+    /// `@@` of a tsvector
+    Matches,
 }
 
 impl SearchOperator {
     /// Each of them.
-    pub const ALL: [Self; 5] = [Self::Contains, Self::Overlaps, Self::HasKey, Self::HasAnyKey, Self::HasAllKeys];
+    pub const ALL: [Self; 9] = [
+        Self::Contains,
+        Self::Overlaps,
+        Self::HasKey,
+        Self::HasAnyKey,
+        Self::HasAllKeys,
+        Self::Like,
+        Self::ILike,
+        Self::Similar,
+        Self::Matches,
+    ];
 
     /// As it is written.
     pub fn symbol(self) -> &'static str {
@@ -81,6 +99,10 @@ impl SearchOperator {
             Self::HasKey => "?",
             Self::HasAnyKey => "?|",
             Self::HasAllKeys => "?&",
+            Self::Like => "~~",
+            Self::ILike => "~~*",
+            Self::Similar => "%",
+            Self::Matches => "@@",
         }
     }
 }

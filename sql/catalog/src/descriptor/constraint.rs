@@ -33,6 +33,9 @@ pub struct ForeignKeyDescriptor {
     pub referenced_index: u32,
     /// What becomes of the rows that refer to one which is deleted.
     pub on_delete: ReferentialAction,
+    /// The columns that this sets, by ID, where it names some.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set_on_delete: Vec<u32>,
     /// What becomes of them when its key changes.
     pub on_update: ReferentialAction,
     /// MATCH FULL: either all columns are NULL, or none.

@@ -11,8 +11,10 @@ pub enum IndexMethod {
     Btree,
     /// Kept as [`IndexMethod::Btree`] is.
     Hash,
-    /// Inverted: an entry for each element of an array, or each scalar of a jsonb. It gives no order.
+    /// Inverted: an entry for each element of an array, each scalar of a jsonb, each lexeme of a tsvector, or each trigram of a text. It gives no order.
     Gin,
+    /// Of trigrams and lexemes only, and kept as [`IndexMethod::Gin`] is.
+    Gist,
 }
 
 impl IndexMethod {
@@ -22,7 +24,13 @@ impl IndexMethod {
             IndexMethod::Btree => "btree",
             IndexMethod::Hash => "hash",
             IndexMethod::Gin => "gin",
+            IndexMethod::Gist => "gist",
         }
+    }
+
+    /// Whether a row may have any number of entries.
+    pub fn is_inverted(self) -> bool {
+        matches!(self, IndexMethod::Gin | IndexMethod::Gist)
     }
 
     /// Its row of `pg_am`.
@@ -31,6 +39,7 @@ impl IndexMethod {
             IndexMethod::Btree => 403,
             IndexMethod::Hash => 405,
             IndexMethod::Gin => 2742,
+            IndexMethod::Gist => 783,
         }
     }
 }

@@ -214,14 +214,23 @@ pub struct Extension {
 pub const PLPGSQL: (Extension, u32) =
     (Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language", functions: "" }, 13_536);
 
+/// The name of the extension that brings trigrams.
+pub const PG_TRGM: &str = "pg_trgm";
+
 /// Those that CREATE EXTENSION takes besides.
-pub const EXTENSIONS: [Extension; 3] = [
+pub const EXTENSIONS: [Extension; 4] = [
     // What it is for, equality in an exclusion constraint, needs nothing here.
     Extension {
         name: "btree_gist",
         version: "1.7",
         comment: "support for indexing common datatypes in GiST",
         functions: "",
+    },
+    Extension {
+        name: PG_TRGM,
+        version: "1.6",
+        comment: "text similarity measurement and index searching based on trigrams",
+        functions: "similarity show_trgm show_limit set_limit word_similarity strict_word_similarity",
     },
     Extension {
         name: "pgcrypto",

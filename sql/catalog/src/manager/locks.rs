@@ -11,6 +11,7 @@
 //! `lock_timeout` counts the time in which somebody stands in the way: another lock, a transaction that uses the table. How long it
 //! takes the other nodes to hear of the lock does not count: nobody could set it low enough for the one and high enough for the other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use sql_error::{RetryScope, SqlError, code};
 use txn::{COMMIT_WINDOW, LockStrength, ScanRequest, Transaction, TxnOptions};
 
 use super::super::lease::Lease;
-use super::super::{Descriptor, Table, TableLock, keys, store};
+use super::super::{Descriptor, LockMode, Table, TableLock, TableUse, keys, store};
 use super::{CatalogManager, Pin};
 
 /// How long it rests between two looks at the leases of the others: a quarter of what it has waited so far, within these bounds.
@@ -32,7 +33,7 @@ fn pause_after(waited: Duration) -> Duration {
 }
 
 /// What became of one attempt to write a lock.
-enum Attempt {
+pub(super) enum Attempt {
     /// It stands, as of this version.
     Locked(u64),
     /// Somebody alive holds one.
@@ -83,13 +84,25 @@ impl CatalogManager {
         own: &Pin,
         lock_timeout: Option<Duration>,
     ) -> Result<(), SqlError> {
+        self.acquire(table, LockMode::AccessExclusive, own, lock_timeout, || self.try_lock(table.id, lock)).await
+    }
+
+    /// Makes attempts until a lock stands, and waits for those who use the table in a mode that conflicts with it.
+    pub(super) async fn acquire<F: Future<Output = Result<Attempt, SqlError>>>(
+        &self,
+        table: &Table,
+        mode: LockMode,
+        own: &Pin,
+        lock_timeout: Option<Duration>,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<(), SqlError> {
         let in_use = format!("relation \"{}\" is in use by other transactions", table.name);
         let mut patience = self.patience(lock_timeout, in_use, "Try again once they have ended.");
         let over = patience.over.clone();
         let bound = patience.limit + Duration::from_millis(self.settings.ddl_wait_ms);
         let waited = tokio::time::timeout(bound, async {
             let version = loop {
-                match self.try_lock(table.id, lock).await? {
+                match attempt().await? {
                     Attempt::Locked(version) => break version,
                     Attempt::Busy => patience.wait().await?,
                     Attempt::Gone => {
@@ -103,7 +116,7 @@ impl CatalogManager {
             self.announce();
             self.refresh().await?;
             let mut waited = Duration::ZERO;
-            while let Some(behind) = self.who_is_behind(version, table.id, own).await? {
+            while let Some(behind) = self.who_is_behind(version, (table.id, mode), own).await? {
                 match behind {
                     Behind::User => patience.wait().await?,
                     Behind::Node => rest(&mut waited).await,
@@ -141,7 +154,7 @@ impl CatalogManager {
         let page = transaction.scan(&ScanRequest::over(start, end)).await?;
         let now = transaction.read_timestamp();
         transaction.rollback().await;
-        let leases = page.rows.into_iter().map(|row| Ok((row.key, Lease::decode(&row.value)?)));
+        let leases = page.rows.into_iter().map(|row| Ok((row.key, store::decode(&row.value)?)));
         Ok((leases.collect::<Result<_, SqlError>>()?, now))
     }
 
@@ -157,7 +170,7 @@ impl CatalogManager {
     /// Removes locks where they still stand.
     pub async fn unlock_tables<'a>(&'a self, locks: &'a [(u32, TableLock)]) -> Result<(), SqlError> {
         self.retrying(|transaction| async move {
-            let mut changed = false;
+            let mut changed = BTreeSet::new();
             for (id, lock) in locks {
                 if let Some(Descriptor::Table(mut table)) = store::get(&transaction, *id).await?
                     && table.lock.as_ref() == Some(lock)
@@ -165,11 +178,11 @@ impl CatalogManager {
                     table.lock = None;
                     table.version += 1;
                     store::put(&transaction, &Descriptor::Table(table)).await?;
-                    changed = true;
+                    changed.insert(*id);
                 }
             }
-            if changed {
-                store::bump_version(&transaction).await?;
+            if !changed.is_empty() {
+                store::bump_version(&transaction, &changed).await?;
             }
             Ok(())
         })
@@ -184,14 +197,24 @@ impl CatalogManager {
     /// 55P03.
     pub async fn wait_unlocked(&self, table: &Table, lock_timeout: Option<Duration>) -> Result<(), SqlError> {
         let altered = format!("relation \"{}\" is being altered by another transaction", table.name);
-        let patience = self.patience(lock_timeout, altered, "Try again once it has ended.");
+        let stands = || self.current().table(table.id).is_some_and(|table| table.lock.is_some());
+        self.wait_while(stands, altered, lock_timeout, || self.break_dead_lock(table.id)).await
+    }
+
+    /// Waits while a lock stands by the catalog in force, and has it broken now and then if its holder is dead.
+    pub(super) async fn wait_while<F: Future<Output = Result<(), SqlError>>>(
+        &self,
+        stands: impl Fn() -> bool,
+        obstacle: String,
+        lock_timeout: Option<Duration>,
+        break_if_dead: impl Fn() -> F,
+    ) -> Result<(), SqlError> {
+        let patience = self.patience(lock_timeout, obstacle, "Try again once it has ended.");
         let waited = tokio::time::timeout(patience.limit, async {
-            let mut changes = self.changed.subscribe();
-            while self.current().table(table.id).is_some_and(|table| table.lock.is_some()) {
-                let step = Duration::from_millis(self.settings.catalog_poll_ms * 2);
-                if tokio::time::timeout(step, changes.changed()).await.is_err() {
-                    self.break_dead_lock(table.id).await?;
-                }
+            let (mut changes, step) =
+                (self.changed.subscribe(), Duration::from_millis(self.settings.catalog_poll_ms * 2));
+            while tokio::time::timeout(step, changes.wait_for(|_| !stands())).await.is_err() {
+                break_if_dead().await?;
             }
             Ok(())
         });
@@ -205,7 +228,7 @@ impl CatalogManager {
     }
 
     /// Runs a small transaction until it goes through.
-    async fn retrying<T, W>(&self, mut work: impl FnMut(Arc<Transaction>) -> W) -> Result<T, SqlError>
+    pub(super) async fn retrying<T, W>(&self, mut work: impl FnMut(Arc<Transaction>) -> W) -> Result<T, SqlError>
     where
         W: Future<Output = Result<T, SqlError>>,
     {
@@ -243,7 +266,7 @@ impl CatalogManager {
             table.lock = Some(own.clone());
             table.version += 1;
             store::put(&transaction, &Descriptor::Table(table)).await?;
-            Ok(Attempt::Locked(store::bump_version(&transaction).await?))
+            Ok(Attempt::Locked(store::bump_version(&transaction, &[table_id].into()).await?))
         })
         .await
     }
@@ -256,7 +279,7 @@ impl CatalogManager {
             {
                 table.version += 1;
                 store::put(&transaction, &Descriptor::Table(table)).await?;
-                store::bump_version(&transaction).await?;
+                store::bump_version(&transaction, &[table_id].into()).await?;
             }
             Ok(())
         })
@@ -265,11 +288,11 @@ impl CatalogManager {
     }
 
     /// Whether the holder of a lock may still be at work.
-    async fn is_alive(&self, transaction: &Transaction, lock: &TableLock) -> Result<bool, SqlError> {
+    pub(super) async fn is_alive(&self, transaction: &Transaction, lock: &TableLock) -> Result<bool, SqlError> {
         let Some(value) = transaction.get(keys::lease_key(lock.node), LockStrength::None).await? else {
             return Ok(false);
         };
-        let lease = Lease::decode(&value)?;
+        let lease: Lease = store::decode(&value)?;
         Ok(lease.incarnation == lock.incarnation && !self.has_run_out(&lease, transaction.read_timestamp()))
     }
 
@@ -278,17 +301,23 @@ impl CatalogManager {
         now.wall_ns > lease.expiration_ns + self.lease_margin_ns()
     }
 
-    /// Who may still use the table as it was before `version`.
-    async fn who_is_behind(&self, version: u64, table_id: u32, own: &Pin) -> Result<Option<Behind>, SqlError> {
+    /// Who may be in the way of a lock that stands since `version`.
+    async fn who_is_behind(
+        &self,
+        version: u64,
+        (table_id, mode): TableUse,
+        own: &Pin,
+    ) -> Result<Option<Behind>, SqlError> {
         if mutation::is(Mutant::AlterWaitsForNobody) {
             return Ok(None);
         }
+        let is_in_the_way = |(table, held): &TableUse| *table == table_id && held.conflicts_with(mode);
         let in_use_here = self
             .pins
             .lock()
             .open
             .iter()
-            .any(|(id, used)| *id != own.id && used.version < version && used.tables.contains(&table_id));
+            .any(|(id, used)| *id != own.id && used.version < version && used.tables.iter().any(is_in_the_way));
         if in_use_here {
             tracing::debug!(node = self.node, version, table_id, "a transaction of this node uses an older catalog");
             return Ok(Some(Behind::User));
@@ -298,7 +327,7 @@ impl CatalogManager {
             if now <= Timestamp::new(lease.incarnation, 0).plus(COMMIT_WINDOW) {
                 return Ok(Some(Behind::Node));
             }
-            if key != own_key && !self.has_run_out(&lease, now) && !lease.has_reached(version, &[table_id]) {
+            if key != own_key && !self.has_run_out(&lease, now) && !lease.has_reached(version, (table_id, mode)) {
                 tracing::debug!(node = self.node, version, table_id, ?lease, "another node uses an older catalog");
                 return Ok(Some(if lease.version >= version { Behind::User } else { Behind::Node }));
             }

@@ -10,7 +10,9 @@ use sql_context::SessionView;
 use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
 use sql_types::{Names, PgType};
 
-use super::rows::{built_in_type_id, function_id, function_inputs, function_name, function_taking};
+use super::rows::{
+    built_in_type_id, built_in_type_name, function_id, function_inputs, function_name, function_taking, operators,
+};
 use super::{SystemTable, layout};
 use crate::{
     Catalog, ColumnDescriptor, EnabledRoles, INFORMATION_SCHEMA_OID, IndexDescriptor, PG_CATALOG_OID, RelationRef,
@@ -165,6 +167,19 @@ impl Context {
         self.name_in_schema(relation.schema_id(), relation.name())
     }
 
+    /// The name and the OIDs of the types in `name(type, …)`; 0 for NONE.
+    fn read_signature<'s>(&self, signature: &'s str) -> Option<(&'s str, Vec<u32>)> {
+        let (name, types) = signature.trim().strip_suffix(')')?.split_once('(')?;
+        let oid = |ty: &str| match ty.eq_ignore_ascii_case("none") {
+            true => Some(0),
+            false => self.session.types.type_oid(ty).or_else(|| built_in_type_id(ty)),
+        };
+        Some((
+            name.trim(),
+            types.split(',').map(str::trim).filter(|ty| !ty.is_empty()).map(oid).collect::<Option<_>>()?,
+        ))
+    }
+
     /// A name behind that of a schema.
     pub fn name_in_schema(&self, schema_id: u32, name: &str) -> String {
         let schema = self.schema_name_of(schema_id).unwrap_or_default();
@@ -245,12 +260,7 @@ impl Names for Context {
     }
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
-        let (name, types) = signature.trim().strip_suffix(')')?.split_once('(')?;
-        let types = types
-            .split(',')
-            .filter(|ty| !ty.trim().is_empty())
-            .map(|ty| self.session.types.type_oid(ty.trim()).or_else(|| built_in_type_id(ty.trim())));
-        let built_in = || function_taking(name.trim(), &types.collect::<Option<Vec<_>>>()?);
+        let built_in = || self.read_signature(signature).and_then(|(name, types)| function_taking(name, &types));
         self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in)
     }
 
@@ -258,14 +268,34 @@ impl Names for Context {
         if let Some(routine) = self.catalog.routine(oid) {
             return Some(self.routine_signature(routine));
         }
-        let types = function_inputs(oid)?.into_iter().map(|oid| PgType::from_oid(oid).map(|ty| ty.to_string()));
-        Some(format!("{}({})", quote_identifier(function_name(oid)?), types.collect::<Option<Vec<_>>>()?.join(",")))
+        written_signature(&quote_identifier(function_name(oid)?), &function_inputs(oid)?)
+    }
+
+    fn operator_oid(&self, signature: &str) -> Option<u32> {
+        let (name, sides) = self.read_signature(signature)?;
+        let symbol = name.strip_prefix("pg_catalog.").unwrap_or(name);
+        operators().iter().find(|operator| operator.symbol == symbol && sides == operator.sides).map(|found| found.id)
+    }
+
+    fn operator_signature(&self, oid: u32) -> Option<String> {
+        let operator = operators().iter().find(|operator| operator.id == oid)?;
+        written_signature(operator.symbol, &operator.sides)
     }
 
     fn function_name(&self, oid: u32) -> Option<String> {
         let of_user = self.catalog.routine(oid).map(|routine| self.routine_display_name(routine));
         of_user.or_else(|| function_name(oid).map(quote_identifier))
     }
+}
+
+/// `name(type,…)` of what is built in.
+fn written_signature(name: &str, types: &[u32]) -> Option<String> {
+    let written = |oid: &u32| match PgType::from_oid(*oid) {
+        Some(ty) => Some(ty.to_string()),
+        None if *oid == 0 => Some("NONE".to_owned()),
+        None => built_in_type_name(*oid).map(quote_identifier),
+    };
+    Some(format!("{name}({})", types.iter().map(written).collect::<Option<Vec<_>>>()?.join(",")))
 }
 
 /// The OID of the schema a system table stands in.

@@ -97,7 +97,10 @@ impl Context {
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        let class = index.operator_class(part.column_id).map(|name| format!(" {name}")).unwrap_or_default();
+        let class = index
+            .operator_class(part.column_id)
+            .map(|name| format!(" {}", self.class_display_name(name)))
+            .unwrap_or_default();
         table.column_by_id(part.column_id).map(|column| self.index_column(column)).unwrap_or_default() + &class + order
     }
 
@@ -142,6 +145,8 @@ impl Context {
             ReferentialAction::NoAction => String::new(),
             action => format!(" ON {event} {}", action.spelling().0),
         };
+        let set =
+            (!key.set_on_delete.is_empty()).then(|| format!(" ({})", names(table, key.set_on_delete.iter().copied())));
         Some(format!(
             "FOREIGN KEY ({}) REFERENCES {}({}){}{}{}{}{}",
             names(table, key.columns.iter().copied()),
@@ -149,7 +154,7 @@ impl Context {
             names(referenced, key.referenced_columns.iter().copied()),
             if key.is_match_full { " MATCH FULL" } else { "" },
             action("UPDATE", key.on_update),
-            action("DELETE", key.on_delete),
+            action("DELETE", key.on_delete) + &set.unwrap_or_default(),
             key.deferrability.clause(),
             validity_clause(key.not_valid),
         ))

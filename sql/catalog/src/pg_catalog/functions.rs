@@ -2,6 +2,7 @@
 
 mod describe;
 mod lookup;
+mod object;
 mod privilege;
 mod size;
 
@@ -53,7 +54,9 @@ const fn strict(
 
 /// All of them.
 pub fn functions() -> impl Iterator<Item = &'static Definition> {
-    [lookup::FUNCTIONS, describe::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS].into_iter().flatten()
+    [lookup::FUNCTIONS, describe::FUNCTIONS, object::FUNCTIONS, privilege::FUNCTIONS, size::FUNCTIONS]
+        .into_iter()
+        .flatten()
 }
 
 /// An argument that is an OID, or the text of one.

@@ -17,16 +17,19 @@ mod relation;
 mod roles;
 mod routine;
 mod sequence;
+mod time_zones;
 mod user_types;
 
-pub(super) use attribute::{has_default, shown_default};
+pub(super) use attribute::{default_id, has_default, shown_default};
+pub use builtin::{Operator, operators};
 pub(super) use builtin::{
-    Signature, built_in_type_id, function_id, function_inputs, function_name, function_signature, function_taking,
+    Signature, built_in_type_id, built_in_type_name, function_id, function_inputs, function_name, function_signature,
+    function_taking,
 };
 pub use cluster::pg_stat_activity;
 pub(super) use comment::comment_on;
 pub use locks::pg_locks;
-pub use operator_class::OperatorClass;
+pub use operator_class::{OperatorClass, taken_as};
 pub use roles::acl_item_in;
 pub(super) use roles::acl_text;
 
@@ -62,6 +65,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_type" => user_types::pg_type,
         "pg_enum" => user_types::pg_enum,
         "pg_index" => index::pg_index,
+        "pg_opclass" => operator_class::pg_opclass,
+        "pg_opfamily" => operator_class::pg_opfamily,
         "pg_indexes" => index::pg_indexes,
         "pg_constraint" => constraint::pg_constraint,
         "pg_depend" => depend::pg_depend,
@@ -89,6 +94,11 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_settings" => cluster::pg_settings,
         "pg_prepared_statements" => cluster::pg_prepared_statements,
         "pg_cursors" => cluster::pg_cursors,
+        "pg_timezone_names" => time_zones::pg_timezone_names,
+        "pg_timezone_abbrevs" => time_zones::pg_timezone_abbrevs,
+        "pg_stat_user_indexes" | "pg_stat_all_indexes" | "pg_statio_user_indexes" | "pg_statio_all_indexes" => {
+            index::pg_stat_indexes
+        }
         "pg_stat_database" => cluster::pg_stat_database,
         "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_statio_user_tables" | "pg_statio_all_tables" => {
             relation::pg_stat_tables

@@ -42,7 +42,7 @@ fn table(id: u32, schema_id: u32, name: &str, columns: Vec<ColumnDescriptor>) ->
 
 /// Orders with everything a table can have, one without a key, one out of sight, one in another database.
 fn catalog() -> Catalog {
-    let mut catalog = Catalog::empty(1, clock::Timestamp::MIN);
+    let mut catalog = Catalog::empty(1);
     for (id, name, public) in [(5, "postgres", 2200), (4, "defaultdb", 2201)] {
         let database = DatabaseDescriptor::new(id, name, SUPERUSER_OID);
         catalog.insert(Descriptor::Schema(SchemaDescriptor { comment: None, ..database.public_schema(public) }));

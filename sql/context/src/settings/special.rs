@@ -1,13 +1,10 @@
 //! The settings that have rules of their own, beyond those of their types.
 
 use sql_error::{SqlError, code};
-use sql_types::{DateOrder, DateStyle, IntervalStyle, TextStyle, TimeZone};
+use sql_types::tsquery::Configuration;
+use sql_types::{DateOrder, DateStyle, Encoding, IntervalStyle, TextStyle, TimeZone};
 
 use super::{Definition, Settings};
-
-/// How the names of PostgreSQL's other encodings begin, in letters and digits alone.
-const OTHER_ENCODINGS: [&str; 12] =
-    ["BIG5", "EUC", "GB", "ISO8859", "JOHAB", "KOI8", "LATIN", "MULE", "SHIFTJIS", "SJIS", "UHC", "WIN"];
 
 /// Whether a setting only tells what the session knows. Statements of their own change that.
 pub(super) fn is_told(name: &str) -> bool {
@@ -27,13 +24,21 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
                 _ => IntervalStyle::Postgres,
             }
         }
+        "default_text_search_config" => {
+            let found = Configuration::named(&value).ok().and_then(|found| Configuration::of_oid(found as u32));
+            value = format!("pg_catalog.{}", found.ok_or_else(|| known.invalid(&value))?.1);
+        }
         "xmloption" => settings.style.xml_is_document = value == "document",
         "bytea_output" => settings.style.escapes_bytea = value == "escape",
         "extra_float_digits" => {
             settings.style.float_digits_less =
                 value.parse().ok().filter(|extra: &i8| *extra <= 0).map(i8::unsigned_abs);
         }
-        "client_encoding" => value = encoding(known, &value)?.to_owned(),
+        "client_encoding" => {
+            Encoding::named(&value).ok_or_else(|| known.invalid(&value))?;
+            settings.style.encoding = Encoding::supported(&value)?;
+            settings.style.encoding.name().clone_into(&mut value);
+        }
         "restrict_nonsystem_relation_kind" => {
             let is_kind = |word: &str| matches!(&*word.trim().to_ascii_lowercase(), "" | "view" | "foreign-table");
             if !value.split(',').all(is_kind) {
@@ -50,18 +55,6 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
         _ => {}
     }
     Ok(value)
-}
-
-/// Letters and digits alone make an encoding's name: drivers quote it, or write `utf-8`.
-fn encoding(known: &Definition, value: &str) -> Result<&'static str, SqlError> {
-    match &*value.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "") {
-        "UTF8" | "UNICODE" => Ok("UTF8"),
-        "SQLASCII" => Ok("SQL_ASCII"),
-        name if OTHER_ENCODINGS.iter().any(|start| name.starts_with(start)) => {
-            Err(known.unsupported(value).hint("Meridian speaks UTF8 only."))
-        }
-        _ => Err(known.invalid(value)),
-    }
 }
 
 /// A value of DateStyle names a style, an order, or both. What it does not name stays.

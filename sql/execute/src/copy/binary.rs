@@ -7,7 +7,7 @@
 use bytes::Buf;
 use sql_context::Column;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, encode_binary};
+use sql_types::{Datum, Encoding, encode_binary};
 
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
 
@@ -20,13 +20,18 @@ pub(super) fn header() -> Vec<u8> {
 pub(super) const TRAILER: &[u8] = &[0xff; 2];
 
 /// Appends a row.
-pub(super) fn put_row(row: &[Datum], columns: &[Column], out: &mut Vec<u8>) -> Result<(), SqlError> {
+pub(super) fn put_row(
+    row: &[Datum],
+    columns: &[Column],
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+) -> Result<(), SqlError> {
     out.extend((columns.len() as i16).to_be_bytes());
     for (value, column) in row.iter().zip(columns) {
         out.extend((-1i32).to_be_bytes());
         if !value.is_null() {
             let start = out.len();
-            encode_binary(value, column.ty, column.typmod, out)?;
+            encode_binary(value, column.ty, column.typmod, encoding, out)?;
             let length = (out.len() - start) as i32;
             out[start - 4..start].copy_from_slice(&length.to_be_bytes());
         }

@@ -12,7 +12,7 @@ use sql_context::{Deadline, Row};
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code, shortened};
 use sql_parser::parse_expression;
-use sql_types::{Datum, decode_binary, parse_text};
+use sql_types::{Datum, Encoding, decode_binary, parse_text};
 
 use super::binary::{BinaryCutter, Tuple};
 use super::fields::{Cutter, Field};
@@ -46,6 +46,8 @@ pub struct CopyIn {
     /// WHERE, over a whole row.
     condition: Option<Projection>,
     unchecked: Pending,
+    /// What the data is converted from before it is cut.
+    encoding: Option<Encoding>,
     cutter: AnyCutter,
     /// The first line names columns.
     header: bool,
@@ -137,6 +139,8 @@ impl CopyIn {
             columns: targets.len(),
             format: options.format,
             header: options.header,
+            encoding: Some(options.encoding.unwrap_or(running.view.types.style.encoding))
+                .filter(|encoding| !encoding.is_verbatim() && options.format != CopyFormat::Binary),
             condition: None,
             cutter: match options.format {
                 CopyFormat::Binary => AnyCutter::Binary(BinaryCutter::new(targets.len())),
@@ -195,7 +199,10 @@ impl CopyIn {
     ///
     /// # Errors
     /// What parsing or writing the rows meets.
-    pub async fn write(&mut self, data: Bytes) -> Result<(), SqlError> {
+    pub async fn write(&mut self, mut data: Bytes) -> Result<(), SqlError> {
+        if let Some(encoding) = self.encoding {
+            data = encoding.decode(&data)?.into_owned().into();
+        }
         // The buffer doubles when it grows.
         self.held.resize(2 * (self.cutter.kept_bytes() + data.len()))?;
         self.cutter.push(&data);

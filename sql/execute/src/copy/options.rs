@@ -5,6 +5,7 @@ use std::mem::discriminant;
 use sql_bind::normalize;
 use sql_error::{SqlError, code};
 use sql_parser::CopyClauses;
+use sql_types::Encoding;
 use sqlparser::ast::CopyOption;
 
 /// How COPY data is laid out.
@@ -23,6 +24,8 @@ pub enum CopyFormat {
 pub struct CopyOptions {
     /// How the data is laid out.
     pub format: CopyFormat,
+    /// That of text and CSV, if it is not the client's.
+    pub encoding: Option<Encoding>,
     /// What stands between two fields.
     pub delimiter: u8,
     /// What stands for NULL.
@@ -53,7 +56,7 @@ pub struct Forced {
 impl CopyOptions {
     /// Reads the options of a COPY that is TO the client, or from it.
     pub fn read(options: &[CopyOption], clauses: &CopyClauses, is_output: bool) -> Result<CopyOptions, SqlError> {
-        let mut format = CopyFormat::Text;
+        let (mut format, mut encoding) = (CopyFormat::Text, None);
         let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, false);
         for (at, option) in options.iter().enumerate() {
             if options[..at].iter().any(|earlier| discriminant(earlier) == discriminant(option)) {
@@ -78,8 +81,7 @@ impl CopyOptions {
                 | CopyOption::ForceQuote(_)
                 | CopyOption::ForceNotNull(_)
                 | CopyOption::ForceNull(_) => {}
-                CopyOption::Encoding(name) if matches!(&*name.to_uppercase(), "UTF8" | "UTF-8" | "UNICODE") => {}
-                other => return Err(SqlError::unsupported(format!("COPY … {other}"))),
+                CopyOption::Encoding(name) => encoding = Some(Encoding::supported(name)?),
             }
         }
         let for_text = [("DELIMITER", delimiter.is_some()), ("NULL", null.is_some()), ("HEADER", header)];
@@ -92,6 +94,7 @@ impl CopyOptions {
         let quote = one_byte(quote, '"', "quote")?;
         Ok(CopyOptions {
             format,
+            encoding,
             delimiter: one_byte(delimiter, if csv { ',' } else { '\t' }, "delimiter")?,
             null: null.unwrap_or_else(|| if csv { String::new() } else { "\\N".to_owned() }),
             header,

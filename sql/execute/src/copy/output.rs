@@ -62,7 +62,7 @@ impl CopyStream {
             let mut line = String::new();
             let names = columns.iter().map(|column| Some(column.name.clone()));
             put_line(names, &CopyOptions { forced: Vec::new(), ..options.clone() }, &mut line);
-            Bytes::from(line)
+            line
         });
         let (format, before) =
             (options.format, if options.format == CopyFormat::Binary { binary::header() } else { Vec::new() });
@@ -92,7 +92,7 @@ struct Output {
     columns: Arc<[Column]>,
     view: Arc<SessionView>,
     options: CopyOptions,
-    header: Option<Bytes>,
+    header: Option<String>,
     /// What the first message begins with.
     before: Vec<u8>,
     is_done: bool,
@@ -102,8 +102,10 @@ struct Output {
 impl Output {
     /// The next lines; `None` at the end.
     async fn next_chunk(&mut self) -> Result<Option<CopyChunk>, SqlError> {
+        let of_client = self.view.types.style.encoding;
+        let encoding = self.options.encoding.unwrap_or(of_client);
         if let Some(header) = self.header.take() {
-            return Ok(Some(CopyChunk { lines: vec![header], rows: 0 }));
+            return Ok(Some(CopyChunk { lines: vec![encoding.encode(&header)?.into_owned().into()], rows: 0 }));
         }
         let mut data = std::mem::take(&mut self.before);
         while self.batch.as_slice().is_empty() {
@@ -123,11 +125,11 @@ impl Output {
         while data.len() < CHUNK_BYTES {
             let Some(row) = self.batch.next() else { break };
             if self.options.format == CopyFormat::Binary {
-                binary::put_row(&row, &self.columns, &mut data)?;
+                binary::put_row(&row, &self.columns, of_client, &mut data)?;
             } else {
                 line.clear();
                 self.put_row(&row, &mut line);
-                data.extend_from_slice(line.as_bytes());
+                data.extend_from_slice(&encoding.encode(&line)?);
             }
             ends.push(data.len());
             self.slice.give_way().await;

@@ -7,6 +7,7 @@ use super::options::{CopyFormat, CopyOptions};
 fn options(format: CopyFormat) -> CopyOptions {
     let csv = format == CopyFormat::Csv;
     CopyOptions {
+        encoding: None,
         format,
         delimiter: if csv { b',' } else { b'\t' },
         null: if csv { String::new() } else { "\\N".into() },

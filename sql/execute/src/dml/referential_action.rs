@@ -49,8 +49,11 @@ pub(super) async fn act(
         return Ok(());
     }
     let deletes = action == ReferentialAction::Cascade && !removal.is_update;
-    let new_values = new_values(running, &foreign_key, action)?;
-    let assignments = (!deletes).then(|| Assignments::of_columns(&foreign_key.positions));
+    let named = if removal.is_update { &[][..] } else { &descriptor.set_on_delete };
+    let mut set = foreign_key.positions.clone();
+    set.retain(|position| named.is_empty() || named.contains(&table.columns[*position].id));
+    let new_values = new_values(running, &foreign_key, action, &set)?;
+    let assignments = (!deletes).then(|| Assignments::of_columns(&set));
     let change = RowChange::bind(table, assignments, running.functions())?;
     change.rules.begin(running, pending).await?;
     for rows in found.chunks(BATCH_ROWS) {
@@ -69,8 +72,13 @@ pub(super) async fn act(
     Ok(())
 }
 
-/// Makes the values of the referencing columns, of the new key.
-fn new_values(running: &Running, key: &ForeignKey<'_>, action: ReferentialAction) -> Result<Projection, SqlError> {
+/// Makes the values of the referencing columns at the positions in `set`, of the new key.
+fn new_values(
+    running: &Running,
+    key: &ForeignKey<'_>,
+    action: ReferentialAction,
+    set: &[usize],
+) -> Result<Projection, SqlError> {
     let mut binder = Binder::new(running.functions(), "", &[]);
     binder.add_table(key.referenced, "")?;
     let value = |(position, referenced): (&usize, &usize)| {
@@ -81,6 +89,12 @@ fn new_values(running: &Running, key: &ForeignKey<'_>, action: ReferentialAction
             _ => binder.assign(binder.column(*referenced), column),
         }
     };
-    let values = key.positions.iter().zip(&key.referenced_positions).map(value).collect::<Result<_, _>>()?;
+    let values = key
+        .positions
+        .iter()
+        .zip(&key.referenced_positions)
+        .filter(|(own, _)| set.contains(own))
+        .map(value)
+        .collect::<Result<_, _>>()?;
     Ok(Projection::new(key.referenced_positions.clone(), values, &binder.columns))
 }

@@ -6,11 +6,13 @@
 use futures::future::try_join_all;
 use sql_bind::tree::SearchOperator;
 use sql_catalog::{IndexDescriptor, Table};
-use sql_storage::{Term, terms_of, terms_of_key};
+use sql_functions::similarity_threshold;
+use sql_storage::{Term, terms_of, terms_of_key, terms_of_pattern, terms_of_query};
 use sql_types::Datum;
 use txn::{ReadKind, ScanRequest, Transaction};
 
 use super::Result;
+use crate::Running;
 use crate::codec::term_prefix;
 
 type Prefixes = Vec<Vec<u8>>;
@@ -22,7 +24,7 @@ const COUNTED_ENTRIES: [u64; 2] = [32, 2048];
 /// The prefixes of entries that lead to all rows for which `column operator value` holds, and to others. `None` where rows without any
 /// term are meant too, as by `@> '{}'`.
 pub(super) async fn search_terms(
-    transaction: &Transaction,
+    running: &Running,
     (table, index, column): (&Table, &IndexDescriptor, usize),
     operator: SearchOperator,
     value: &Datum,
@@ -35,7 +37,14 @@ pub(super) async fn search_terms(
     // A row has an entry under one of each.
     let mut required: Vec<Prefixes> = match operator {
         SearchOperator::Contains => terms_of(value).into_iter().map(|term| vec![prefix(term)]).collect(),
-        SearchOperator::Overlaps => vec![terms_of(value).into_iter().map(prefix).collect()],
+        SearchOperator::Like | SearchOperator::ILike => {
+            terms_of_pattern(value.as_str().unwrap_or_default()).into_iter().map(|term| vec![prefix(term)]).collect()
+        }
+        SearchOperator::Similar if similarity_threshold(&running.view)? == 0.0 => Vec::new(),
+        SearchOperator::Overlaps | SearchOperator::Similar => vec![terms_of(value).into_iter().map(prefix).collect()],
+        SearchOperator::Matches => {
+            terms_of_query(value).into_iter().map(|any| any.into_iter().map(prefix).collect()).collect()
+        }
         SearchOperator::HasKey => vec![of_key(value)],
         SearchOperator::HasAnyKey => vec![value.elements().iter().flat_map(of_key).collect()],
         SearchOperator::HasAllKeys => value.elements().iter().filter(|key| !key.is_null()).map(of_key).collect(),
@@ -44,7 +53,7 @@ pub(super) async fn search_terms(
         return Ok(None);
     }
     required.truncate(COMPARED_MAX);
-    let rarest = if required.len() == 1 { 0 } else { rarest(transaction, &required).await? };
+    let rarest = if required.len() == 1 { 0 } else { rarest(&running.transaction, &required).await? };
     Ok(Some(required.swap_remove(rarest)))
 }
 

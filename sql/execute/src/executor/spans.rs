@@ -66,7 +66,7 @@ impl<'p> Execution<'p> {
         let (index, settings) = (path.index_in(table), &self.running.view.types);
         if let [Bound::Search(column, operator, value)] = &path.bounds[..] {
             let value = self.eval(value).await?;
-            let searched = search_terms(&self.running.transaction, (table, index, *column), *operator, &value);
+            let searched = search_terms(self.running, (table, index, *column), *operator, &value);
             let Some(starts) = Box::pin(searched).await? else {
                 let start = table.keys(&table.primary).prefix();
                 spans.push(Span { index: None, end: Some(successor(&start)), start });

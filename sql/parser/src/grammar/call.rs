@@ -154,6 +154,13 @@ impl Grammar<'_, '_> {
                 grammar.expect("in")?;
                 Ok(Expr::Position { expr, r#in: Box::new(grammar.restricted_expression()?) })
             }),
+            "normalize" => self.parenthesized(|grammar| {
+                let (text, form) = (grammar.expression()?, grammar.behind(",", Self::normal_form)?);
+                Ok(call_of(
+                    Ident { quote_style: Some('"'), value: word.to_owned(), ..name },
+                    [text].into_iter().chain(form).collect(),
+                ))
+            }),
             "extract" => self.parenthesized(Self::extract),
             "overlay" => self.parenthesized(|grammar| grammar.overlay(name)),
             "substring" => self.parenthesized(|grammar| grammar.substring(name)),
@@ -161,6 +168,12 @@ impl Grammar<'_, '_> {
             "collation" => Err(SqlError::unsupported("COLLATION FOR")),
             other => Err(SqlError::unsupported(format!("the function {other}"))),
         }
+    }
+
+    /// The name of one of Unicode's normal forms, as a string.
+    pub(super) fn normal_form(&mut self) -> Result<Expr> {
+        let form = self.one_of(["nfc", "nfd", "nfkc", "nfkd"].map(|word| (word, word)))?;
+        Ok(Expr::value(Value::SingleQuotedString(form.to_uppercase())))
     }
 
     fn boxed(&mut self) -> Result<Box<Expr>> {

@@ -3,8 +3,8 @@
 use sql_error::{SqlError, code};
 use sqlparser::ast::{
     CheckConstraint, ConstraintCharacteristics, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
-    Ident, IndexColumn, KeyOrIndexDisplay, NullsDistinctOption, PrimaryKeyConstraint, ReferentialAction,
-    TableConstraint, UniqueConstraint,
+    Ident, IndexColumn, KeyOrIndexDisplay, NullsDistinctOption, ObjectName, PrimaryKeyConstraint, ReferentialAction,
+    Spanned, TableConstraint, UniqueConstraint,
 };
 use sqlparser::parser::Parser;
 
@@ -46,10 +46,11 @@ impl Grammar<'_, '_> {
         let (foreign_table, referred_columns) = (self.qualified_name()?, self.optional_tuple(Self::name)?);
         self.refuse("match partial", "MATCH PARTIAL")?;
         let match_kind = self.choose([("match full", Full), ("match simple", Simple)]);
-        let mut on_delete = self.behind("on delete", Self::referential_action)?;
+        let mut on_delete = self.behind("on delete", |grammar| grammar.action_on_delete(&foreign_table))?;
         let on_update = self.behind("on update", Self::referential_action)?;
+        self.refuse("(", "a list of columns behind an action other than ON DELETE SET NULL or SET DEFAULT")?;
         if on_delete.is_none() {
-            on_delete = self.behind("on delete", Self::referential_action)?;
+            on_delete = self.behind("on delete", |grammar| grammar.action_on_delete(&foreign_table))?;
         }
         Ok(ForeignKeyConstraint {
             characteristics: self.characteristics()?,
@@ -64,6 +65,16 @@ impl Grammar<'_, '_> {
         })
     }
 
+    /// An action, and for one that sets columns `[(column, …)]`.
+    fn action_on_delete(&mut self, referenced: &ObjectName) -> Result<ReferentialAction> {
+        let action = self.referential_action()?;
+        if matches!(action, ReferentialAction::SetNull | ReferentialAction::SetDefault) {
+            let columns = self.optional_tuple(Self::name)?;
+            self.dialect.annotations.borrow_mut().set_on_delete.insert(referenced.span().start, columns);
+        }
+        Ok(action)
+    }
+
     fn referential_action(&mut self) -> Result<ReferentialAction> {
         let action = self.choose([
             ("no action", ReferentialAction::NoAction),
@@ -72,7 +83,6 @@ impl Grammar<'_, '_> {
             ("set null", ReferentialAction::SetNull),
             ("set default", ReferentialAction::SetDefault),
         ]);
-        self.refuse("(", "SET NULL or SET DEFAULT of some columns of a foreign key")?;
         action.map_or_else(|| self.unexpected(), Ok)
     }
 

@@ -4,8 +4,8 @@
 use sql_context::names::Category;
 use sql_error::SqlError;
 use sqlparser::ast::{
-    AlterIndexOperation, BinaryOperator, CascadeOption, CreateIndex, DropBehavior, Expr, Ident, IndexColumn,
-    IndexOption, IndexType, ObjectType, SqlOption, Statement, Truncate, TruncateIdentityOption, TruncateTableTarget,
+    BinaryOperator, CascadeOption, CreateIndex, DropBehavior, Expr, Ident, IndexColumn, IndexOption, IndexType,
+    ObjectType, SqlOption, Statement, Truncate, TruncateIdentityOption, TruncateTableTarget,
 };
 
 use super::{Grammar, Result};
@@ -112,12 +112,12 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// `INDEX name RENAME TO name`, or what Meridian can do with an index's ranges.
+    /// `INDEX [IF EXISTS] name RENAME TO name`, or what Meridian can do with an index's ranges.
     pub(super) fn alter_index(&mut self) -> Result<StatementKind> {
         self.advance();
-        self.refuse_any("ALTER INDEX ", &["if exists", "all in tablespace"])?;
-        let name = self.qualified_name()?;
-        if self.at_change_of_ranges() {
+        self.refuse("all in tablespace", "ALTER INDEX ALL IN TABLESPACE")?;
+        let (if_exists, name) = (self.if_exists(), self.qualified_name()?);
+        if !if_exists && self.at_change_of_ranges() {
             return self.change_of_ranges(name);
         }
         self.refuse_any(
@@ -125,18 +125,17 @@ impl Grammar<'_, '_> {
             &["alter", "attach partition", "depends on", "no depends on", "reset", "set"],
         )?;
         self.expect("rename to")?;
-        let operation = AlterIndexOperation::RenameIndex { index_name: vec![self.name()?].into() };
-        Ok(StatementKind::Sql(Statement::AlterIndex { name, operation }))
+        Ok(StatementKind::Object(Box::new(ObjectStatement::RenameIndex { if_exists, name, new: self.name()? })))
     }
 
-    /// `{SCHEMA | DATABASE} name OWNER TO role`.
-    pub(super) fn set_owner(&mut self) -> Result<StatementKind> {
+    /// `{SCHEMA | DATABASE} name {OWNER TO role | RENAME TO name}`.
+    pub(super) fn alter_schema_or_database(&mut self) -> Result<ObjectStatement> {
         let kind = if self.advance() == "schema" { ObjectType::Schema } else { ObjectType::Database };
-        Ok(StatementKind::Object(Box::new(ObjectStatement::SetOwner {
-            kind,
-            name: self.name()?,
-            owner: self.owner()?,
-        })))
+        let name = self.name()?;
+        Ok(match self.behind("rename to", Self::name)? {
+            Some(new) => ObjectStatement::Rename { kind, name, new },
+            None => ObjectStatement::SetOwner { kind, name, owner: self.owner()? },
+        })
     }
 
     /// `SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role] [statement …]`.
@@ -173,6 +172,17 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Object(Box::new(ObjectStatement::CreateDatabase { if_not_exists, name, options })))
     }
 
+    /// `DATABASE [IF EXISTS] name [[WITH] (FORCE)]`.
+    pub(super) fn drop_database(&mut self) -> Result<ObjectStatement> {
+        self.advance();
+        let (if_exists, name) = (self.if_exists(), self.name()?);
+        let force = self.take("with") || self.at("(");
+        if force {
+            self.tuple(|grammar| grammar.expect("force"))?;
+        }
+        Ok(ObjectStatement::DropDatabase { name, if_exists, force })
+    }
+
     /// The kind of object behind DROP, if it is one that can be dropped.
     pub(super) fn dropped_kind(&mut self) -> Option<ObjectType> {
         self.choose([
@@ -181,7 +191,6 @@ impl Grammar<'_, '_> {
             ("index", ObjectType::Index),
             ("sequence", ObjectType::Sequence),
             ("schema", ObjectType::Schema),
-            ("database", ObjectType::Database),
             ("view", ObjectType::View),
             ("materialized view", ObjectType::MaterializedView),
         ])
@@ -190,9 +199,6 @@ impl Grammar<'_, '_> {
     /// `[IF EXISTS] name, … [CASCADE | RESTRICT]`.
     pub(super) fn drop_objects(&mut self, object_type: ObjectType) -> Result<Statement> {
         let (if_exists, names) = (self.if_exists(), self.list(Self::qualified_name)?);
-        if object_type == ObjectType::Database && (self.at("with") || self.at("(")) {
-            return Err(SqlError::unsupported("DROP DATABASE with options"));
-        }
         let behavior = self.drop_behavior();
         let (cascade, restrict) = (behavior == Some(DropBehavior::Cascade), behavior == Some(DropBehavior::Restrict));
         Ok(Statement::Drop {

@@ -130,6 +130,7 @@ impl Grammar<'_, '_> {
             "@@" => UnaryOperator::DoubleAt,
             "?-" => UnaryOperator::QuestionDash,
             "?|" => UnaryOperator::QuestionPipe,
+            "!!" => UnaryOperator::PGPrefixFactorial,
             "|/" => UnaryOperator::PGSquareRoot,
             "||/" => UnaryOperator::PGCubeRoot,
             _ => {
@@ -252,7 +253,16 @@ impl Grammar<'_, '_> {
             }
             ("document", _) => return Err(SqlError::unsupported("IS DOCUMENT")),
             _ if place == Place::Restricted => return self.unexpected(),
-            ("normalized" | "nfc" | "nfd" | "nfkc" | "nfkd", _) => return Err(SqlError::unsupported("IS NORMALIZED")),
+            ("normalized" | "nfc" | "nfd" | "nfkc" | "nfkd", _) => {
+                let form = (!self.at("normalized")).then(|| self.normal_form()).transpose()?;
+                self.expect("normalized")?;
+                let test = super::call::call_of("is_normalized".into(), [*left].into_iter().chain(form).collect());
+                return Ok(if negated {
+                    Expr::Nested(Box::new(Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) }))
+                } else {
+                    test
+                });
+            }
             ("null", false) => Expr::IsNull,
             ("null", true) => Expr::IsNotNull,
             ("true", false) => Expr::IsTrue,

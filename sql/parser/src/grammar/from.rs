@@ -172,7 +172,7 @@ impl Grammar<'_, '_> {
         self.as_of().map(|_| Some(alias(true, name, columns)))
     }
 
-    /// `{SYSTEM | BERNOULLI} (percent)`.
+    /// `{SYSTEM | BERNOULLI} (percent) [REPEATABLE (seed)]`.
     fn sample(&mut self) -> Result<TableSampleKind> {
         let name = self.choose([("system", TableSampleMethod::System), ("bernoulli", TableSampleMethod::Bernoulli)]);
         if name.is_none() {
@@ -180,14 +180,15 @@ impl Grammar<'_, '_> {
             return Err(SqlError::new(code::UNDEFINED_OBJECT, message));
         }
         let value = self.parenthesized(Self::expression)?;
-        self.refuse("repeatable", "TABLESAMPLE … REPEATABLE")?;
+        // sqlparser's `seed` takes only a literal, and PostgreSQL has no offset here.
+        let offset = self.behind("repeatable", |grammar| grammar.parenthesized(Self::expression))?;
         Ok(TableSampleKind::AfterTableAlias(Box::new(TableSample {
             modifier: TableSampleModifier::TableSample,
             name,
             quantity: Some(TableSampleQuantity { parenthesized: true, value, unit: None }),
             seed: None,
             bucket: None,
-            offset: None,
+            offset,
         })))
     }
 }

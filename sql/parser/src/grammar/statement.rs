@@ -135,7 +135,9 @@ impl Grammar<'_, '_> {
             "index" => self.alter_index(),
             "type" | "domain" => self.alter_type(),
             "sequence" => self.alter_sequence(),
-            "schema" | "database" if self.peek_nth(2) == "owner" => self.set_owner(),
+            "schema" | "database" if matches!(self.peek_nth(2), "owner" | "rename") => {
+                self.alter_schema_or_database().map(object)
+            }
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             "database" if matches!(self.peek_nth(2), "set" | "reset") => self.configure_database().map(access),
@@ -152,6 +154,7 @@ impl Grammar<'_, '_> {
         match self.dropped_kind() {
             Some(kind) => self.drop_objects(kind).map(StatementKind::Sql),
             None => match self.peek() {
+                "database" => self.drop_database().map(object),
                 "type" | "domain" => self.drop_types(),
                 "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),
                 "function" | "procedure" | "routine" | "extension" => self.drop_routines().map(routine),

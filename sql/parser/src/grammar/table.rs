@@ -16,7 +16,7 @@ const LIKE_OPTIONS: [&str; 9] =
     ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
-const ABSENT_CHANGES: [&str; 17] = [
+const ABSENT_CHANGES: [&str; 14] = [
     "attach partition",
     "cluster on",
     "detach partition",
@@ -30,15 +30,19 @@ const ABSENT_CHANGES: [&str; 17] = [
     "replica identity nothing",
     "replica identity using index",
     "set access method",
-    "set logged",
     "set tablespace",
-    "set unlogged",
-    "set without",
 ];
 
 /// The same of a column.
-const ABSENT_COLUMN_CHANGES: [&str; 6] =
-    ["drop expression", "options", "reset", "set compression", "set statistics", "set storage"];
+const ABSENT_COLUMN_CHANGES: [&str; 5] = ["drop expression", "options", "reset", "set compression", "set storage"];
+
+/// The changes of a table that make no difference, and why.
+const NEEDLESS_CHANGES: [(&str, &str); 4] = [
+    ("set logged", "all tables are logged"),
+    ("set unlogged", "all tables are logged"),
+    ("set without oids", "no table has OIDs"),
+    ("set without cluster", "rows are kept in the order of their primary key"),
+];
 
 impl Grammar<'_, '_> {
     /// `TABLE [IF NOT EXISTS] name {(element, …) option … | [(column, …)] option … AS query}`.
@@ -180,6 +184,9 @@ impl Grammar<'_, '_> {
         let changes = self.list(|grammar| {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {
+                _ if let Some(reason) = grammar.choose(NEEDLESS_CHANGES) => {
+                    Ok(TableChange::Needless { column: None, reason })
+                }
                 _ if grammar.take("add") => grammar.addition(),
                 _ if grammar.take("alter constraint") => {
                     Ok(TableChange::Deferrability(grammar.name()?, grammar.characteristics()?))
@@ -288,6 +295,11 @@ impl Grammar<'_, '_> {
     fn change_of_column(&mut self) -> Result<TableChange> {
         self.take("column");
         let column_name = self.name()?;
+        if self.take("set statistics") {
+            self.take("-");
+            self.integer()?;
+            return Ok(TableChange::Needless { column: Some(column_name), reason: "the planner uses no statistics" });
+        }
         Ok(match self.identity_change()? {
             Some(change) => TableChange::Identity(column_name, change),
             None => TableChange::Sql(Operation::AlterColumn { column_name, op: self.column_change()? }),

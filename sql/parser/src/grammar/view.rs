@@ -50,9 +50,12 @@ impl Grammar<'_, '_> {
     /// `REFRESH MATERIALIZED VIEW name [WITH [NO] DATA]`.
     pub(super) fn refresh(&mut self) -> Result<StatementKind> {
         self.expect("refresh materialized view")?;
-        self.refuse("concurrently", "REFRESH MATERIALIZED VIEW CONCURRENTLY")?;
+        let concurrently = self.take("concurrently");
         let (name, with_data) = (self.qualified_name()?, self.with_data()?);
-        Ok(StatementKind::Table(Box::new(TableStatement::Refresh { name, with_data })))
+        if concurrently && !with_data {
+            return Err(SqlError::syntax("CONCURRENTLY and WITH NO DATA options cannot be used together"));
+        }
+        Ok(StatementKind::Table(Box::new(TableStatement::Refresh { name, concurrently, with_data })))
     }
 
     /// `[MATERIALIZED] VIEW [IF EXISTS] name change, …`.

@@ -3,7 +3,7 @@
 use sql_error::{SqlError, code};
 use sqlparser::tokenizer::Token;
 
-use super::{Lexer, OTHER_VALUE, STRING, is_of_word, placed, starts_word};
+use super::{Lexer, OTHER_VALUE, Origin, STRING, is_of_word, placed, starts_word};
 
 const INVALID_PAIR: &str = "invalid Unicode surrogate pair";
 const INVALID_VALUE: &str = "invalid Unicode escape value";
@@ -13,7 +13,9 @@ impl Lexer<'_> {
     pub(super) fn quoted(&mut self) -> Result<(), SqlError> {
         let kind = self.pass(|byte| !matches!(byte, b'\'' | b'"')).bytes().next().map(|kind| kind.to_ascii_lowercase());
         let is_name = self.rest().starts_with('"');
-        let mut value = self.between_quotes(if is_name { "\"" } else { "'" }, kind == Some(b'e'))?;
+        let is_plain = !is_name && matches!(kind, None | Some(b'n'));
+        let has_escapes = kind == Some(b'e') || (is_plain && self.origin == Origin::EscapingClient);
+        let mut value = self.between_quotes(if is_name { "\"" } else { "'" }, has_escapes)?;
         if is_name && value.is_empty() {
             return Err(self.wrong("zero-length delimited identifier"));
         }

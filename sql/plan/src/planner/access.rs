@@ -3,7 +3,7 @@
 //! ```text
 //!   a = $1 + 1    a IN (…)    a = ANY ($1)    a IN (SELECT …)    a IS NULL      fix a column
 //!   a < $1    (a, b) > ($1, $2)    a LIKE 'abc%'                                bound the next
-//!   a @> $1    a && $1    a ? $1    a ?| $1    a ?& $1                          search an inverted index
+//!   a @> $1    a && $1    a ? $1    a ?| $1    a ?& $1    a LIKE $1    a % $1   search an inverted index
 //!   … OR …                                                                      a path for each side
 //! ```
 //!
@@ -67,11 +67,14 @@ fn search(scan: &Scan, index: usize, conditions: &[&Expr]) -> Option<Path> {
         let (Op::Call(function), [left, right]) = (&condition.op, &condition.args[..]) else { return None };
         let (symbol, key, value) = match function.name {
             "<@" => ("@>", right, left),
-            "&&" if is_value(scan, left) => ("&&", right, left),
+            symbol @ ("&&" | "%" | "@@") if is_value(scan, left) => (symbol, right, left),
             other => (other, left, right),
         };
         let operator = SearchOperator::ALL.into_iter().find(|operator| operator.symbol() == symbol)?;
-        let column = scan.table.indexes[index].columns.iter().position(|part| scan.is_column(part.column_id, key))?;
+        if operator == SearchOperator::Matches && key.ty.base != PgType::TsVector {
+            return None;
+        }
+        let column = scan.table.indexes[index].columns.iter().position(|part| as_key(scan, part, key).is_some())?;
         is_value(scan, value).then(|| Bound::Search(column, operator, value.clone()))
     })?;
     Some(Path { index: Some(index), equal: Vec::new(), bounds: vec![bound] })

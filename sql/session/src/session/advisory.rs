@@ -21,8 +21,16 @@ impl Session {
     /// migration tools take turns. So one that has done nothing else so far is moved to the present, at any level.
     pub(super) async fn after_advisory_locks(&mut self, before: AdvisoryMark) -> Result<(), SqlError> {
         self.advisory_locks.take_warnings().into_iter().for_each(|warning| self.warning(warning));
+        if !self.open.explicit || self.advisory_locks.mark() == before {
+            return Ok(());
+        }
+        self.move_to_present().await
+    }
+
+    /// Gives a transaction that has used no table yet a new snapshot, and the newest catalog.
+    pub(super) async fn move_to_present(&mut self) -> Result<(), SqlError> {
         let is_fresh = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_none() && handle.pin.is_unused());
-        if !is_fresh || !self.open.explicit || self.open.as_of.is_some() || self.advisory_locks.mark() == before {
+        if !is_fresh || self.open.as_of.is_some() {
             return Ok(());
         }
         self.shared.manager.refresh().await?;

@@ -47,7 +47,7 @@ impl Session {
                 |view: &str| SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot copy to view \"{view}\""));
             (written_table(table_name, false, &mut binder, refusal)?.table().clone(), Vec::from_iter(binder.tables))
         };
-        self.use_tables(&used).await?;
+        self.use_tables(&used, &[]).await?;
         let targets = targets(&table, columns)?;
         let names: Vec<&str> = targets.iter().map(|at| &*table.columns[*at].name).collect();
         let options = options.for_columns(&names, written, clauses)?;

@@ -27,6 +27,7 @@ mod lock_table;
 mod ownership;
 mod partition;
 mod policy;
+mod rename_schema;
 mod role;
 mod routine;
 mod schema;
@@ -67,7 +68,6 @@ impl Session {
             ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
             ast::Statement::Drop { .. } => self.drop_objects(sql).await,
             ast::Statement::Truncate(truncate) => self.truncate(truncate).await,
-            ast::Statement::AlterIndex { .. } => self.alter_index(sql).await,
             ast::Statement::Copy { .. } => self.copy(statement, sql).await,
             _ => Err(SqlError::unsupported(statement.verbs())),
         }
@@ -91,7 +91,8 @@ impl Session {
             TableStatement::CreateMaterialized { new, query, with_data } => {
                 self.create_materialized_view(statement, new, query, *with_data).await
             }
-            TableStatement::Refresh { name, with_data } => self.refresh(name, *with_data).await,
+            TableStatement::Refresh { name, concurrently: true, .. } => self.refresh_concurrently(name).await,
+            TableStatement::Refresh { name, with_data, .. } => self.refresh(name, *with_data).await,
             TableStatement::Alter { kind, if_exists, name, changes } => {
                 self.alter_table(statement, (*kind, name), *if_exists, changes).await
             }
@@ -112,10 +113,20 @@ impl Session {
             ObjectStatement::CreateDatabase { if_not_exists, name, options } => {
                 self.create_database(normalize(name), *if_not_exists, options).await
             }
+            ObjectStatement::DropDatabase { name, if_exists, force } => {
+                self.drop_database(&normalize(name), *if_exists, *force).await
+            }
             ObjectStatement::SetOwner { kind: ast::ObjectType::Schema, name, owner } => {
                 self.set_schema_owner(name, owner).await
             }
             ObjectStatement::SetOwner { name, owner, .. } => self.set_database_owner(name, owner).await,
+            ObjectStatement::Rename { kind: ast::ObjectType::Schema, name, new } => {
+                Box::pin(self.rename_schema(name, normalize(new))).await
+            }
+            ObjectStatement::Rename { name, new, .. } => self.rename_database(name, normalize(new)).await,
+            ObjectStatement::RenameIndex { if_exists, name, new } => {
+                self.rename_index(name, *if_exists, normalize(new)).await
+            }
             ObjectStatement::Access(about) => Box::pin(self.run_access_statement(statement, about)).await,
             ObjectStatement::Routine(about) => Box::pin(self.run_routine_statement(statement, about)).await,
             ObjectStatement::DropPart { part, if_exists } => self.drop_named_part(part, *if_exists).await,

@@ -369,7 +369,7 @@ impl Session {
         }
         self.handle().await?;
         let planned = self.current_plan(prepared).await?;
-        self.use_tables(&planned.tables).await?;
+        self.use_planned(&planned).await?;
         Ok(planned)
     }
 
@@ -424,7 +424,7 @@ impl Session {
     pub(crate) async fn query_rows(&mut self, statement: &Statement) -> Result<(Arc<[Column]>, RowStream), SqlError> {
         let planned = self.plan(statement, &[]).await?;
         self.handle().await?;
-        self.use_tables(&planned.tables).await?;
+        self.use_planned(&planned).await?;
         match self.run(&planned, statement, &Arc::from([])).await? {
             Outcome::Rows { columns, rows, .. } => Ok((columns, rows)),
             _ => Err(SqlError::unsupported("a statement that returns no rows in this place")),

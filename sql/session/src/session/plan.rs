@@ -5,10 +5,11 @@ mod cursor;
 use std::sync::Arc;
 
 use sql_bind::{Binder, ProcedureCall, Query, Variables, find_relation, find_table, name_parts};
+use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
-use sql_execute::dml::foreign_key::related_tables;
+use sql_execute::dml::foreign_key::{changed_along, related_tables};
 use sql_execute::dml::modification::{Modification, WithSteps};
 use sql_functions::FunctionContext;
 use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
@@ -52,6 +53,8 @@ pub(crate) struct Planned {
     pub columns: Option<Arc<[Column]>>,
     /// The tables it uses, by ID.
     pub tables: Vec<u32>,
+    /// Those whose rows it may lock or change, each with the mode for that.
+    pub row_modes: Vec<TableUse>,
     /// The catalog it was bound to; 0 for a catalog that is not committed.
     pub catalog_version: u64,
     /// The session's settings it was bound to.
@@ -126,6 +129,7 @@ impl Planned {
                 || (!changed.is_empty() && binder.tables.iter().any(fires))
                 || matches!(**statement.kind, StatementKind::Do { .. });
             Ok(Planned {
+                row_modes: row_modes(&changed, &binder),
                 plan,
                 with,
                 query_writes,
@@ -147,6 +151,14 @@ impl Planned {
             })
         })
     }
+}
+
+/// See [`Planned::row_modes`].
+fn row_modes(changed: &[u32], binder: &Binder<'_>) -> Vec<TableUse> {
+    let locked = binder.tables.iter().filter(|_| binder.locks_rows.is_some()).map(|id| (*id, LockMode::RowShare));
+    let along = changed_along(binder.context.catalog, changed);
+    let written = along.into_iter().filter(|id| changed.contains(id) || binder.tables.contains(id));
+    locked.chain(written.map(|id| (id, LockMode::RowExclusive))).collect()
 }
 
 /// See [`Planned::changed`].

@@ -43,11 +43,17 @@ impl Session {
                     settings_version,
                 )
             };
-            let missing = matches!(&result, Err(error) if is_missing(error));
+            // A node that has not yet heard of an acknowledged change of a table still has that table as locked.
+            let may_be_stale = match &result {
+                Ok(planned) => {
+                    planned.tables.iter().filter_map(|id| catalog.table(*id)).any(|table| table.lock.is_some())
+                }
+                Err(error) => is_missing(error) || catalog.tables().any(|table| table.lock.is_some()),
+            };
             // The past has what it had: a newer catalog is not the one to plan by.
             let is_fixed = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some())
                 || self.open.as_of.as_ref().is_some_and(|as_of| !as_of.is_bounded());
-            if !missing || refreshed || is_fixed {
+            if !may_be_stale || refreshed || is_fixed {
                 let mut planned = result?;
                 if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
                     // What it was bound to may be rolled back, and must not pass for the version that it was made from.
@@ -55,7 +61,7 @@ impl Session {
                 }
                 return Ok(Arc::new(planned));
             }
-            // Another node may have created what is missing a moment ago.
+            // Another node may have created or altered it a moment ago.
             refreshed = true;
             self.shared.manager.refresh().await?;
             if self.shared.manager.version() == catalog.version {

@@ -54,7 +54,7 @@ impl Prepared {
                 return Ok(value.clone());
             }
             let (ty, mut bytes) = (view.types.user_types.resolve(&(*ty).into())?.base, Vec::new());
-            encode_binary(value, ty, -1, &mut bytes)?;
+            encode_binary(value, ty, -1, view.types.style.encoding, &mut bytes)?;
             decode_binary(&bytes, ty, -1, &view.types)
         };
         params.iter().zip(&self.params).map(reread).collect::<Result<_, _>>().map(Some)

@@ -164,9 +164,24 @@ impl Session {
         self.calls.copied = Some(table);
     }
 
+    /// Whether a backslash begins an escape in the client's plain strings.
+    pub(super) fn has_escapes(&self) -> bool {
+        self.settings.base().settings.changed("standard_conforming_strings").is_some()
+    }
+
+    /// A body is read with standard strings. Refuses one by which the client means something else.
+    pub(super) fn check_strings(&self, body: &str) -> Result<(), SqlError> {
+        if self.has_escapes() && sql_parser::with_standard_strings(body, |_| Ok(()))? != body {
+            let what = "a backslash in a plain string of a routine while standard_conforming_strings is off";
+            return Err(SqlError::unsupported(what).hint("Write that string as E'…'."));
+        }
+        Ok(())
+    }
+
     /// DO.
     pub(super) fn run_do<'a>(&'a mut self, text: &'a str) -> Boxed<'a, ()> {
         Box::pin(async move {
+            self.check_strings(text)?;
             let body = Body::parse(Language::Plpgsql, text, &self.memory)?;
             self.descend()?;
             let done = self.run_inline(&body).await;

@@ -1,8 +1,8 @@
-//! The tables that a transaction has locked to change them.
+//! The tables that a transaction has locked, to change them or by LOCK TABLE.
 //!
 //! ```text
 //!   ask ─▶ TableLocks ─┬─ release ─▶ unlocked, or being unlocked beside the caller
-//!                      ├─ forget  ─▶ the commit took the locks away
+//!                      ├─ forget  ─▶ the commit took the locks out of the descriptors
 //!                      └─ dropped (cancelled, timed out, its client or its task gone) ─▶ being unlocked
 //! ```
 //!
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Tasks;
-use sql_catalog::{CatalogManager, Pin, Table, TableLock};
+use sql_catalog::{CatalogManager, ExplicitLock, LockMode, Pin, Table, TableLock, TableUse};
 use sql_error::SqlError;
 
 use crate::shared::Shared;
@@ -29,7 +29,9 @@ const UNLOCK_PAUSE: Duration = Duration::from_secs(1);
 /// Locks on tables. Whoever lets go of them unlocks the tables.
 #[derive(Default)]
 pub(crate) struct TableLocks {
+    /// Those in descriptors.
     held: Vec<(u32, TableLock)>,
+    explicit: Vec<ExplicitLock>,
     unlocker: Option<Unlocker>,
 }
 
@@ -40,11 +42,56 @@ struct Unlocker {
     tasks: Tasks,
 }
 
+impl Unlocker {
+    fn of(shared: &Shared) -> Option<Unlocker> {
+        Some(Unlocker { manager: shared.manager.clone(), tasks: shared.tasks.clone() })
+    }
+
+    async fn unlock(&self, held: &[(u32, TableLock)], explicit: &[ExplicitLock]) -> Result<(), SqlError> {
+        if !held.is_empty() {
+            self.manager.unlock_tables(held).await?;
+        }
+        if !explicit.is_empty() {
+            let holders: Vec<TableLock> = explicit.iter().map(|lock| lock.holder.clone()).collect();
+            self.manager.release_explicit_locks(&holders).await?;
+        }
+        Ok(())
+    }
+}
+
 impl TableLocks {
     /// A lock on a table that is going to be asked for.
     pub fn ask(shared: &Shared, table: u32) -> TableLocks {
-        let unlocker = Unlocker { manager: shared.manager.clone(), tasks: shared.tasks.clone() };
-        TableLocks { held: vec![(table, shared.new_lock())], unlocker: Some(unlocker) }
+        TableLocks { held: vec![(table, shared.new_lock())], explicit: Vec::new(), unlocker: Unlocker::of(shared) }
+    }
+
+    /// Takes an explicit lock, unless it is held; as [`CatalogManager::lock_explicitly`].
+    pub async fn lock_explicitly(
+        &mut self,
+        shared: &Shared,
+        (table, mode): (&Table, LockMode),
+        own: &Pin,
+        lock_timeout: Option<Duration>,
+    ) -> Result<(), SqlError> {
+        if self.contains(table.id) || self.explicit.iter().any(|held| held.table == table.id && held.mode == mode) {
+            return Ok(());
+        }
+        let lock = ExplicitLock { table: table.id, mode, holder: shared.new_lock() };
+        let asked = TableLocks { held: Vec::new(), explicit: vec![lock.clone()], unlocker: Unlocker::of(shared) };
+        let is_in_the_way = |other: &ExplicitLock| self.must_wait_for(other, own.noted(), &[(table.id, mode)]);
+        let taken = shared.manager.lock_explicitly(table, &lock, &is_in_the_way, own, lock_timeout).await;
+        match taken {
+            Ok(()) => self.join(asked),
+            Err(_) => asked.release().await,
+        }
+        taken
+    }
+
+    /// Whether a transaction that has these locks, and has used tables so, must wait for a lock before it gets what it wants. It does
+    /// not wait for one that is itself waiting for it.
+    pub fn must_wait_for(&self, lock: &ExplicitLock, used: &[TableUse], wanted: &[TableUse]) -> bool {
+        let conflicts = |uses: &[TableUse]| uses.iter().any(|one| lock.conflicts_with(*one));
+        conflicts(wanted) && !conflicts(used) && !self.contains(lock.table) && !self.explicit.contains(lock)
     }
 
     /// Takes the lock that is to be asked for; as [`CatalogManager::lock_table`].
@@ -58,10 +105,11 @@ impl TableLocks {
     /// Takes over the locks of another.
     pub fn join(&mut self, mut more: TableLocks) {
         self.held.append(&mut more.held);
+        self.explicit.append(&mut more.explicit);
         self.unlocker = self.unlocker.take().or(more.unlocker.take());
     }
 
-    /// The tables, in the order in which they were locked.
+    /// The tables that are locked to be changed, in the order in which they were locked.
     pub fn tables(&self) -> impl Iterator<Item = u32> {
         self.held.iter().map(|(table, _)| *table)
     }
@@ -71,7 +119,7 @@ impl TableLocks {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.held.is_empty() && self.explicit.is_empty()
     }
 
     pub fn contains(&self, table: u32) -> bool {
@@ -83,18 +131,18 @@ impl TableLocks {
         self.held.iter().any(|(held, own)| *held == table && own == lock)
     }
 
-    /// The locks stand no more: a commit has taken them away.
-    pub fn forget(mut self) {
+    /// The locks in descriptors stand no more: a commit has taken them away.
+    pub fn forget(&mut self) {
         self.held.clear();
     }
 
     /// Unlocks the tables; beside the caller if that takes more than one attempt, or a moment.
     pub async fn release(mut self) {
         if let Some(unlocker) = &self.unlocker
-            && !self.held.is_empty()
+            && !self.is_empty()
         {
-            match tokio::time::timeout(RELEASE_PATIENCE, Box::pin(unlocker.manager.unlock_tables(&self.held))).await {
-                Ok(Ok(())) => self.held.clear(),
+            match tokio::time::timeout(RELEASE_PATIENCE, Box::pin(unlocker.unlock(&self.held, &self.explicit))).await {
+                Ok(Ok(())) => self.unlocker = None,
                 Ok(Err(error)) => tracing::warn!(%error, "tables are not unlocked yet"),
                 Err(_) => tracing::warn!("tables are not unlocked yet: the catalog does not answer"),
             }
@@ -104,14 +152,11 @@ impl TableLocks {
 
 impl Drop for TableLocks {
     fn drop(&mut self) {
-        let held = std::mem::take(&mut self.held);
-        let Some(Unlocker { manager, tasks }) = self.unlocker.take() else { return };
-        if held.is_empty() {
-            return;
-        }
+        let Some(unlocker) = self.unlocker.take().filter(|_| !self.is_empty()) else { return };
+        let (held, explicit) = (std::mem::take(&mut self.held), std::mem::take(&mut self.explicit));
         // Nobody else may remove the lock of a node that lives: it has to go, however long that takes.
-        tasks.spawn("unlock tables", async move {
-            while let Err(error) = manager.unlock_tables(&held).await {
+        unlocker.tasks.clone().spawn("unlock tables", async move {
+            while let Err(error) = unlocker.unlock(&held, &explicit).await {
                 tracing::debug!(%error, "tables are not unlocked yet");
                 tokio::time::sleep(UNLOCK_PAUSE).await;
             }

@@ -12,15 +12,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, Table, dropped};
+use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, dropped};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
 use sql_error::stack::{contained_as, contained_async};
-use sql_error::{RetryScope, SqlError, code};
+use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::outbox::Outbox;
 use sql_types::Datum;
-use txn::{CommitOutcome, Database, Timestamp, Transaction, TxnOptions};
+use txn::{CommitOutcome, Timestamp, Transaction, TxnOptions};
 
 use super::Session;
 use super::as_of::AsOf;
@@ -47,7 +47,7 @@ pub(crate) struct Open {
     pub statements: u64,
     /// Times it was tried before; raises its priority.
     pub attempts: u32,
-    /// Existing tables that are locked, to be altered.
+    /// Existing tables that are locked, to be altered or by LOCK TABLE.
     pub locked: TableLocks,
     /// The savepoints that stand, the newest last. There are none without a transaction proper.
     pub savepoints: Vec<Savepoint>,
@@ -163,56 +163,6 @@ impl Session {
         Ok(handle)
     }
 
-    /// Notes that the transaction uses tables.
-    ///
-    /// # Errors
-    /// 40001 to be retried when one has changed since the transaction began; 55P03 when one stays locked.
-    pub(crate) async fn use_tables(&mut self, tables: &[u32]) -> Result<(), SqlError> {
-        match self.try_use_tables(tables).await? {
-            Some(table) => Err(Box::pin(self.restart_behind(&table)).await?),
-            None => Ok(()),
-        }
-    }
-
-    /// The same without waiting. Answers a table that is locked, or has changed since the transaction began: then none is noted.
-    pub(crate) async fn try_use_tables(&mut self, tables: &[u32]) -> Result<Option<Arc<Table>>, SqlError> {
-        let Some(handle) = &mut self.open.handle else { return Ok(None) };
-        // Whoever alters a table waits for the transactions that use it already.
-        let new = tables.iter().filter(|id| handle.pin.note(**id)).copied().collect::<Vec<_>>();
-        if new.is_empty() {
-            return Ok(None);
-        }
-        let current = self.shared.manager.current();
-        let altered = if handle.transaction.is_historical() {
-            Box::pin(still_there(&self.shared.database, &handle.catalog, &current, &new)).await?
-        } else if Arc::ptr_eq(&current, &handle.catalog) && new.iter().all(|id| is_unlocked(&handle.catalog, *id)) {
-            None
-        } else {
-            let known = new.iter().filter(|id| !self.open.locked.contains(**id));
-            let is_altered = |known: &&Arc<Table>| {
-                known.lock.is_some() || current.table(known.id).is_none_or(|now| now.version != known.version)
-            };
-            known.filter_map(|id| handle.catalog.table(*id)).find(is_altered).cloned()
-        };
-        if altered.is_some() {
-            // The transaction may go on from a savepoint, and must then be stopped again.
-            new.iter().for_each(|id| handle.pin.forget(*id));
-        }
-        Ok(altered)
-    }
-
-    /// The error that has the transaction begin anew once nobody alters the table any more.
-    async fn restart_behind(&mut self, table: &Table) -> Result<SqlError, SqlError> {
-        // Whoever waits must not be waited for.
-        if !self.open.explicit || self.open.statements == 0 {
-            if let Some(handle) = self.open.handle.take() {
-                handle.transaction.rollback().await;
-            }
-            Box::pin(self.shared.manager.wait_unlocked(table, self.settings.timeouts().lock)).await?;
-        }
-        Ok(altered_since_begin(table))
-    }
-
     /// Counts what the transaction's writes hold. Where there is no room for them here, the ranges take them.
     pub(super) async fn hold_writes(&mut self) -> Result<(), SqlError> {
         let Some(handle) = &mut self.open.handle else { return Ok(()) };
@@ -265,7 +215,7 @@ impl Session {
     /// The rest of [`Session::commit_open`], once all that was put off until then is done.
     pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         self.deferred.clear();
-        let Open { failed, handle, locked, abandoned, .. } = std::mem::take(&mut self.open);
+        let Open { failed, handle, mut locked, abandoned, .. } = std::mem::take(&mut self.open);
         self.settings.end_transaction(!failed, &mut self.parameter_changes);
         let Some(mut handle) = handle else { return Ok(None) };
         let ddl = handle.ddl.take();
@@ -283,9 +233,8 @@ impl Session {
             Ok(()) => {
                 if ddl.is_some() {
                     locked.forget();
-                } else {
-                    locked.release().await;
                 }
+                locked.release().await;
                 Box::pin(self.publish_catalog(ddl.as_ref().is_some_and(|ddl| ddl.is_awaited))).await;
                 self.clear(ddl.map(DdlState::unused).unwrap_or_default());
             }
@@ -393,120 +342,10 @@ impl Session {
             }
         });
     }
-}
 
-/// Whether what a transaction of the past is to read is still there: the rows of a table that was dropped, truncated or rewritten
-/// are cleared once their time is over. Gives a table that is being altered at the moment, for which to wait;
-/// whoever wants to alter one from here on waits for the transaction.
-async fn still_there(
-    database: &Database,
-    past: &Catalog,
-    current: &Catalog,
-    tables: &[u32],
-) -> Result<Option<Arc<Table>>, SqlError> {
-    for table in tables.iter().filter_map(|id| past.table(*id)) {
-        let now = current.table(table.id);
-        let has = |index_id| now.is_some_and(|now| now.all_indexes().any(|index| index.index_id == index_id));
-        if !has(table.primary.index_id) {
-            if dropped::is_kept(database, table.id, table.primary.index_id).await? {
-                continue;
-            }
-            let message = format!("the rows that relation \"{}\" had at that time are gone", table.name);
-            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .detail("It was dropped, truncated or rewritten since, longer ago than its gc.ttlseconds."));
-        }
-        // One that has lost an index is planned for anew, without it.
-        if now.is_some_and(|now| now.lock.is_some()) || !table.all_indexes().all(|index| has(index.index_id)) {
-            return Ok(Some(table.clone()));
-        }
-    }
-    Ok(None)
-}
-
-fn is_unlocked(catalog: &Catalog, id: u32) -> bool {
-    catalog.table(id).is_none_or(|table| table.lock.is_none())
-}
-
-/// The error that has a transaction begin anew, with the table as it is now.
-pub(super) fn altered_since_begin(table: &Table) -> SqlError {
-    let message = format!("restart transaction: relation \"{}\" was altered since it began", table.name);
-    let error = SqlError::new(code::SERIALIZATION_FAILURE, message);
-    error.hint("Roll back, and try the transaction again.").retrying(RetryScope::Transaction)
-}
-
-impl Session {
     /// The open transaction proper. REQUIRES: it has begun.
     pub(crate) fn open_handle(&mut self) -> &mut Handle {
         self.open.handle.as_mut().expect("the statement in hand has begun the transaction")
-    }
-
-    /// Locks an existing table against everybody else, so that this transaction can alter it.
-    pub(crate) async fn lock_for_ddl(&mut self, table: &Table) -> Result<(), SqlError> {
-        self.lock_for_ddl_within(table, self.settings.timeouts().lock).await
-    }
-
-    /// The same, waiting so long for those who use the table or have it locked.
-    pub(super) async fn lock_for_ddl_within(
-        &mut self,
-        table: &Table,
-        patience: Option<Duration>,
-    ) -> Result<(), SqlError> {
-        self.calls.refuse_if_in_use(table)?;
-        let is_first = self.open.statements == 0 && !self.calls.is_within();
-        let handle = self.open.handle.as_mut().expect("the statement in hand has begun the transaction");
-        if handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(&table.id)) {
-            return Ok(());
-        }
-        if handle
-            .catalog()
-            .schema_by_id(table.schema_id)
-            .is_some_and(|schema| schema.name == handle.view.temporary_schema)
-        {
-            // Nobody else can use it.
-            return self.begin_ddl().await;
-        }
-        if self.open.locked.contains(table.id) {
-            return self.take_in_locked(table.id).await;
-        }
-        let is_new = handle.pin.note(table.id);
-        let lock = TableLocks::ask(&self.shared, table.id);
-        if let Err(error) = lock.take(table, &handle.pin, patience).await {
-            if is_new {
-                handle.pin.forget(table.id);
-            }
-            // The lock may stand all the same: the answer to writing it was lost, or what should have removed it failed.
-            lock.release().await;
-            return Err(error);
-        }
-        self.open.locked.join(lock);
-        if is_first && handle.ddl.is_none() {
-            // Nothing was done yet: a snapshot above the lock saves going over it again.
-            let old = self.open.handle.take();
-            self.discard(old).await;
-            self.handle().await?;
-        }
-        self.take_in_locked(table.id).await
-    }
-
-    /// Reads a locked table as it is now.
-    ///
-    /// # Errors
-    /// 40001 when the lock was lost.
-    pub(super) async fn take_in_locked(&mut self, table: u32) -> Result<(), SqlError> {
-        self.begin_ddl().await?;
-        let (handle, locked) = (self.open.handle.as_mut(), &self.open.locked);
-        let handle = handle.expect("the statement in hand has begun the transaction");
-        let ddl = handle.ddl.as_mut().ok_or_else(|| SqlError::internal("the catalog is changed unprepared"))?;
-        // It may be set later than the transaction began.
-        handle.transaction.set_lock_timeout(self.settings.timeouts().lock);
-        let Some(lock) = ddl.writer.take_in(&handle.transaction, table).await? else { return Ok(()) };
-        if lock.is_some_and(|lock| locked.holds(table, &lock)) {
-            return Ok(());
-        }
-        let message = "restart transaction: the lock on a relation that it changes was lost";
-        Err(SqlError::new(code::SERIALIZATION_FAILURE, message)
-            .detail("The other nodes did not hear from this one for so long that they thought it dead.")
-            .hint("Roll back, and try the transaction again."))
     }
 }
 

@@ -248,7 +248,7 @@ impl Session {
     async fn run_nested(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Outcome, SqlError> {
         let planned = self.plan(&prepared.statement, &prepared.given).await?;
         self.handle().await?;
-        self.use_tables(&planned.tables).await?;
+        self.use_planned(&planned).await?;
         self.run(&planned, &prepared.statement, &params.into()).await
     }
 }

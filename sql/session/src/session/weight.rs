@@ -16,21 +16,23 @@ const KEPT_BYTES: usize = 192;
 /// What a statement takes besides.
 const STATEMENT_BYTES: usize = 1 << 10;
 
-/// The statements of a text, which share a hold for what they take.
+/// The statements of a text, which share a hold for what they take. It `has_escapes` where `standard_conforming_strings` is off.
 ///
 /// # Errors
 /// As [`sql_parser::parse`]; 53200.
-pub(super) fn parse_held(text: &str, mut hold: Hold) -> Result<Vec<Statement>, SqlError> {
+pub(super) fn parse_held(text: &str, has_escapes: bool, mut hold: Hold) -> Result<Vec<Statement>, SqlError> {
     let bytes = |copies: usize, token_bytes: usize, count: TokenCount| {
         copies * text.len() + count.tokens * token_bytes + (1 + count.semicolons) * STATEMENT_BYTES
     };
     // The text is there whole, by statements, and in literals.
     let mut all = TokenCount::default();
     hold.resize(bytes(3, PARSING_BYTES, all))?;
-    let mut statements = sql_parser::parse_counted(text, |count| {
+    let mut admit = |count| {
         all = count;
         hold.resize(bytes(3, PARSING_BYTES, count))
-    })?;
+    };
+    let standard = has_escapes.then(|| sql_parser::with_standard_strings(text, &mut admit)).transpose()?;
+    let mut statements = sql_parser::parse_counted(standard.as_deref().unwrap_or(text), admit)?;
     hold.resize(bytes(2, KEPT_BYTES, all))?;
     let hold = Arc::new(hold);
     statements.iter_mut().for_each(|statement| statement.hold = Some(hold.clone()));
@@ -48,11 +50,12 @@ mod tests {
         let memory = ClientMemory::new(&Pool::new(8 << 20));
         let list = ", 1".repeat(20_000);
         for start in ["1", "1 /* it's */", "1 -- it's\n", "$$'$$", r"E'\''"] {
-            let refused = parse_held(&format!("SELECT 1 IN ({start}{list})"), memory.nothing()).expect_err(start);
+            let refused =
+                parse_held(&format!("SELECT 1 IN ({start}{list})"), false, memory.nothing()).expect_err(start);
             assert_eq!((refused.code, memory.held_bytes()), ("53200", 0), "{start}");
         }
         let text = format!("SELECT '{list}'");
-        let statements = parse_held(&text, memory.nothing()).expect("a string is one token");
+        let statements = parse_held(&text, false, memory.nothing()).expect("a string is one token");
         assert_eq!(memory.held_bytes(), 2 * text.len() + 2 * KEPT_BYTES + STATEMENT_BYTES);
         drop(statements);
         assert_eq!(memory.held_bytes(), 0);

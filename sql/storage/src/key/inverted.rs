@@ -1,7 +1,8 @@
-//! The terms of an inverted index: what an array or a jsonb is filed under, and which of them a search has to look at.
+//! The terms of an inverted index: what an array, a jsonb, a tsvector or a text is filed under, and which of them a search has to look at.
 //!
 //! ```text
 //!   {1, 2, NULL}                    1      2
+//!   'cat'                           its trigrams
 //!   {"a": {"b": [1, 2]}, "c": {}}   a.b=1  a.b=2  key a  key c        arrays are no part of a path
 //! ```
 //!
@@ -14,7 +15,9 @@ use std::collections::BTreeSet;
 
 use kv::encoding;
 use serde_json::Value;
-use sql_types::Datum;
+use sql_types::trigram::{self, Trigrams};
+use sql_types::tsquery::{Kind, Node, Operator};
+use sql_types::{Datum, Special};
 
 use super::{jsonb, put_value};
 
@@ -28,9 +31,14 @@ const TOP_KEY: u8 = 1;
 /// Bytes that no other term begins with.
 pub type Term = Vec<u8>;
 
-/// The terms of an array or a jsonb; NULL has none.
+/// The terms of an array, a jsonb, a tsvector or a text; NULL has none.
 pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
-    let Datum::Jsonb(text) = value else { return value.elements().iter().filter_map(of_element).collect() };
+    let text = match value {
+        Datum::Jsonb(text) => text,
+        Datum::Text(text) => return of_trigrams(&trigram::of_text(text)),
+        Datum::TsVector(vector) => return vector.words().map(|word| term(word.as_bytes())).collect(),
+        array => return array.elements().iter().filter_map(of_element).collect(),
+    };
     let value = serde_json::from_str(text).unwrap_or(Value::Array(Vec::new()));
     let keys = value.as_object().into_iter().flat_map(|object| object.keys());
     keys.map(|key| of_top_key(key)).chain(of_scalars(&value)).collect()
@@ -39,6 +47,41 @@ pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
 /// The terms of which a jsonb has one if the operator `?` finds this key in it.
 pub fn terms_of_key(key: &str) -> [Term; 2] {
     [of_top_key(key), of_scalar(Vec::new(), &Value::from(key))]
+}
+
+/// Terms that every text has which is LIKE or ILIKE a pattern.
+pub fn terms_of_pattern(pattern: &str) -> BTreeSet<Term> {
+    of_trigrams(&trigram::of_pattern(pattern))
+}
+
+/// Lists of terms, or of how terms begin. A tsvector that matches a tsquery has one of each list.
+pub fn terms_of_query(query: &Datum) -> Vec<Vec<Term>> {
+    match query {
+        Datum::Special(special) if let Special::TsQuery(query) = &**special => {
+            query.0.as_ref().map_or(vec![Vec::new()], required_by)
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn required_by(node: &Node) -> Vec<Vec<Term>> {
+    match &node.kind {
+        Kind::Term(wanted) if wanted.is_prefix => {
+            let [one, other] = [b"a", b"b"].map(|next| term(&[wanted.word.as_bytes(), next].concat()));
+            vec![vec![one.into_iter().zip(other).map_while(|(one, other)| (one == other).then_some(one)).collect()]]
+        }
+        Kind::Term(wanted) => vec![vec![term(wanted.word.as_bytes())]],
+        Kind::Not(_) => Vec::new(),
+        Kind::Pair(Operator::Or, both) => {
+            let [one, other] = both.each_ref().map(|part| required_by(part).pop());
+            Vec::from_iter(one.zip(other).map(|(one, other)| [one, other].concat()))
+        }
+        Kind::Pair(_, both) => both.iter().flat_map(required_by).collect(),
+    }
+}
+
+fn of_trigrams(trigrams: &Trigrams) -> BTreeSet<Term> {
+    trigrams.iter().map(|trigram| term(String::from_iter(trigram).as_bytes())).collect()
 }
 
 fn of_element(element: &Datum) -> Option<Term> {

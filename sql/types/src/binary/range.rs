@@ -67,7 +67,7 @@ fn encode_span(span: &Span, subtype: PgType, out: &mut Vec<u8>) -> Result<(), Sq
     ];
     out.push(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum());
     let mut bounds = [&span.lower, &span.upper].into_iter().filter_map(Cut::value);
-    bounds.try_for_each(|bound| put_sized(out, |out| encode_binary(bound, subtype, -1, out)))
+    bounds.try_for_each(|bound| put_sized(out, |out| encode_binary(bound, subtype, -1, crate::Encoding::UTF8, out)))
 }
 
 fn put_sized(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>) -> Result<(), SqlError>) -> Result<(), SqlError> {

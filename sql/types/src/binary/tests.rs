@@ -10,7 +10,7 @@ fn binary_is_postgres_binary_both_ways() {
         let (ty, typmod) = type_named(&line[0]);
         let datum = parse_text(&line[1], ty, typmod, &settings).expect("what PostgreSQL reads");
         let mut bytes = Vec::new();
-        encode_binary(&datum, ty, typmod, &mut bytes).expect("a value of the type");
+        encode_binary(&datum, ty, typmod, crate::Encoding::UTF8, &mut bytes).expect("a value of the type");
         let hexadecimal: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         if hexadecimal != line[2] {
             differences.push(format!("{} {:?}: expected {}, found {hexadecimal}", line[0], line[1], line[2]));

@@ -4,27 +4,27 @@ use std::sync::Arc;
 
 use sql_error::{SqlError, code};
 
-use super::{decode_binary, encode_binary, invalid, take_word, utf8};
-use crate::{Datum, Field, PgType, RecordValue, TypeSettings, UserType, parse_text};
+use super::{decode_binary, encode_binary, invalid, take_word};
+use crate::{Datum, Encoding, Field, PgType, RecordValue, TypeSettings, UserType, parse_text};
 
 /// Reads the binary format of a type that a user has made. That of an enum is its label.
 pub(super) fn decode(bytes: &[u8], ty: PgType, settings: &TypeSettings) -> Result<Datum, SqlError> {
     match settings.user_types.get(ty)? {
-        UserType::Enum(_) => parse_text(utf8(bytes)?, ty, -1, settings),
+        UserType::Enum(_) => parse_text(&settings.style.encoding.decode(bytes)?, ty, -1, settings),
         UserType::Composite(fields) => decode_record(bytes, fields, settings),
         UserType::Domain(over) => decode_binary(bytes, over.declared(), over.typmod, settings),
     }
 }
 
 /// The number of fields, then for each its type, its length and its bytes.
-pub(super) fn encode_record(record: &RecordValue, out: &mut Vec<u8>) -> Result<(), SqlError> {
+pub(super) fn encode_record(record: &RecordValue, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), SqlError> {
     out.extend((record.values.len() as u32).to_be_bytes());
     for (Field { ty, .. }, value) in record.fields.iter().zip(&record.values) {
         let mut bytes = Vec::new();
         let length = if value.is_null() {
             -1
         } else {
-            encode_binary(value, ty.on_the_wire(), ty.typmod, &mut bytes).map(|()| bytes.len() as i32)?
+            encode_binary(value, ty.on_the_wire(), ty.typmod, encoding, &mut bytes).map(|()| bytes.len() as i32)?
         };
         out.extend(ty.declared().oid().to_be_bytes().into_iter().chain(length.to_be_bytes()).chain(bytes));
     }

@@ -3,6 +3,7 @@
 use super::Datum;
 use crate::PgType;
 use crate::geometry::Figure;
+use crate::tsquery::{Node, TsQuery};
 
 /// A value of one of the types that few tables have. Its forms are in [`crate::special`].
 #[derive(Clone, Debug, PartialEq)]
@@ -17,6 +18,10 @@ pub enum Special {
     MacAddr8([u8; 8]),
     /// pg_lsn.
     Lsn(u64),
+    /// tid: see [`crate::special::tid`].
+    Tid(Vec<u8>),
+    /// tsquery.
+    TsQuery(TsQuery),
     /// xml: well-formed content, as it was given.
     Xml(String),
     /// jsonpath: a text that parses, as it was given.
@@ -49,6 +54,8 @@ impl Special {
             Special::MacAddr(_) => PgType::MacAddr,
             Special::MacAddr8(_) => PgType::MacAddr8,
             Special::Lsn(_) => PgType::Lsn,
+            Special::Tid(_) => PgType::Tid,
+            Special::TsQuery(_) => PgType::TsQuery,
             Special::Xml(_) => PgType::Xml,
             Special::JsonPath(_) => PgType::JsonPath,
             Special::Figure(figure) => figure.ty(),
@@ -61,6 +68,8 @@ impl Special {
             + match self {
                 Special::Xml(text) | Special::JsonPath(text) => text.len(),
                 Special::Figure(figure) => size_of_val(figure.points()),
+                Special::Tid(bytes) => bytes.len(),
+                Special::TsQuery(query) => query.terms().map(|term| 2 * size_of::<Node>() + term.word.len()).sum(),
                 _ => 0,
             }
     }

@@ -8,7 +8,7 @@ use sql_error::SqlError;
 
 use super::{POSITION_MAX, Position, TsVector};
 
-type Input<'t> = Peekable<Chars<'t>>;
+pub(crate) type Input<'t> = Peekable<Chars<'t>>;
 
 impl FromStr for TsVector {
     type Err = SqlError;
@@ -21,7 +21,7 @@ impl FromStr for TsVector {
             if input.peek().is_none() {
                 return TsVector::normalized(lexemes);
             }
-            let lexeme = word(&mut input).and_then(|word| Some((word, positions(&mut input)?)));
+            let lexeme = word(&mut input, "").and_then(|word| Some((word, positions(&mut input)?)));
             let (word, positions) = lexeme.ok_or_else(|| wrong("syntax error"))?;
             if positions.iter().any(|position| position.place == 0) {
                 return Err(wrong("wrong position info"));
@@ -34,7 +34,7 @@ impl FromStr for TsVector {
 impl fmt::Display for TsVector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (word, positions)) in self.0.iter().enumerate() {
-            write!(f, "{}'{}'", if index == 0 { "" } else { " " }, word.replace('\\', "\\\\").replace('\'', "''"))?;
+            write!(f, "{}{}", if index == 0 { "" } else { " " }, quoted(word))?;
             for (index, Position { place, weight }) in positions.iter().enumerate() {
                 f.write_char(if index == 0 { ':' } else { ',' })?;
                 write!(f, "{place}{}", ["", "C", "B", "A"][usize::from(*weight)])?;
@@ -44,14 +44,23 @@ impl fmt::Display for TsVector {
     }
 }
 
-fn is_blank(character: char) -> bool {
+pub(crate) fn quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+pub(crate) fn is_blank(character: char) -> bool {
     character.is_ascii() && character.is_whitespace()
 }
 
-fn word(input: &mut Input<'_>) -> Option<String> {
+/// One without quotes ends also before any of `operators`.
+pub(crate) fn word(input: &mut Input<'_>, operators: &str) -> Option<String> {
     let (is_quoted, mut word) = (input.next_if_eq(&'\'').is_some(), String::new());
     loop {
-        if !is_quoted && input.peek().is_none_or(|next| is_blank(*next) || (*next == ':' && !word.is_empty())) {
+        if !is_quoted
+            && input
+                .peek()
+                .is_none_or(|next| is_blank(*next) || operators.contains(*next) || (*next == ':' && !word.is_empty()))
+        {
             return Some(word);
         }
         match input.next()? {

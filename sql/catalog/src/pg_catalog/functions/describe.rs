@@ -1,11 +1,12 @@
 //! Objects written down: definitions, signatures, comments.
 
+use sql_context::names::quote_identifier;
 use sql_types::{Datum, PgType};
 
 use super::{Compute, Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::{Relation, index_columns};
-use crate::pg_catalog::rows::{Signature, comment_on, function_signature};
+use crate::pg_catalog::rows::{Signature, built_in_type_name, comment_on, function_signature};
 use crate::{IndexMethod, RoutineDescriptor, TablePart};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -61,6 +62,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     // There are no rules, partitions or extended statistics, and all bodies of functions are texts.
     strict("pg_get_ruledef", PgType::Text, (1, 2), super::null),
     strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
+    strict("pg_partition_root", PgType::Regclass, (1, 1), super::null),
     strict("pg_get_partkeydef", PgType::Text, (1, 1), super::null),
     strict("pg_get_partition_constraintdef", PgType::Text, (1, 1), super::null),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), super::null),
@@ -108,7 +110,7 @@ fn format_type(context: &Context, arguments: &[Datum]) -> Datum {
             (Some(PgType::Bit), Some(..0)) => "\"bit\"".to_owned(),
             (Some(PgType::BitArray), Some(..0)) => "\"bit\"[]".to_owned(),
             (Some(ty), typmod) => context.type_name(ty, typmod.unwrap_or(-1)),
-            (None, _) => "???".to_owned(),
+            (None, _) => built_in_type_name(oid).map_or_else(|| "???".to_owned(), quote_identifier),
         },
     })
 }

@@ -1,7 +1,7 @@
 //! From names to OIDs and back, and what the search path shows.
 
 use sql_context::names::quote_identifier;
-use sql_types::{Datum, Names, PgType};
+use sql_types::{Datum, Encoding, Names, PgType};
 
 use super::{Definition, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
@@ -53,6 +53,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("to_regprocedure", PgType::Regprocedure, (1, 1), |context, arguments| {
         arguments[0].as_str().and_then(|name| context.signature_oid(name)).map_or(Datum::Null, Datum::Oid)
     }),
+    strict("to_regoperator", PgType::Regoperator, (1, 1), |context, arguments| {
+        arguments[0].as_str().and_then(|name| context.operator_oid(name)).map_or(Datum::Null, Datum::Oid)
+    }),
+    // Scans are not counted, as the same NULL in `pg_stat_all_tables` says.
+    strict("pg_stat_get_numscans", PgType::Int8, (1, 1), super::null),
     strict("getdatabaseencoding", PgType::Name, (0, 0), |_, _| Datum::from("UTF8")),
     strict("pg_get_userbyid", PgType::Name, (1, 1), |context, arguments| {
         Datum::Text(context.catalog.role_name(oid_argument(arguments, 0).unwrap_or(0)))
@@ -69,15 +74,13 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     strict("quote_ident", PgType::Text, (1, 1), |_, arguments| optional(arguments[0].as_str().map(quote_identifier))),
     strict("pg_encoding_to_char", PgType::Name, (1, 1), |_, arguments| {
-        Datum::from(match arguments[0].as_i64() {
-            Some(6) => "UTF8",
-            Some(0) => "SQL_ASCII",
-            _ => "",
-        })
+        Datum::from(arguments[0].as_i64().and_then(Encoding::numbered).map_or("", Encoding::name))
     }),
     strict("pg_char_to_encoding", PgType::Int4, (1, 1), |_, arguments| {
-        let name = arguments[0].as_str().unwrap_or_default().to_lowercase();
-        Datum::Int4(if matches!(name.as_str(), "utf8" | "utf-8" | "unicode") { 6 } else { -1 })
+        Datum::Int4(arguments[0].as_str().and_then(Encoding::named).map_or(-1, Encoding::number))
+    }),
+    strict("pg_client_encoding", PgType::Name, (0, 0), |context, _| {
+        Datum::from(context.session.types.style.encoding.name())
     }),
     strict("pg_is_in_recovery", PgType::Bool, (0, 0), |_, _| Datum::Bool(false)),
     strict("pg_is_wal_replay_paused", PgType::Bool, (0, 0), |_, _| Datum::Bool(false)),

@@ -236,6 +236,6 @@ pub(in crate::pg_catalog) fn shown_default(context: &Context, ty: PgType, defaul
 }
 
 /// The OID of a column's default: made of the table's and the column's, apart from all OIDs given to objects.
-pub(super) fn default_id(table_id: u32, column_id: u32) -> u32 {
+pub(in super::super) fn default_id(table_id: u32, column_id: u32) -> u32 {
     0x8000_0000 | (table_id.wrapping_mul(1 << 11) & 0x7fff_f800) | (column_id & 0x7ff)
 }

@@ -1,7 +1,7 @@
 //! What is built in and the same everywhere: types, functions, casts, operator classes, as PostgreSQL 15 has them.
 //!
-//! `<table>.tsv` holds a table's rows in COPY's text format, restricted to the types and functions there are, and the pseudo-types
-//! that these name.
+//! `<table>.tsv` holds a table's rows in COPY's text format, in the order of their OIDs, restricted to the types, functions and operators
+//! there are, and to what these name. `jepsen/clients/catalog.py` writes them from PostgreSQL's, and checks that they are true.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -11,16 +11,21 @@ use sql_types::{TypeSettings, parse_text};
 
 use super::super::{SystemTable, layout};
 
-const FILES: [(&str, &str); 10] = [
+const FILES: [(&str, &str); 15] = [
+    ("pg_aggregate", include_str!("pg_aggregate.tsv")),
     ("pg_am", include_str!("pg_am.tsv")),
+    ("pg_amop", include_str!("pg_amop.tsv")),
     ("pg_cast", include_str!("pg_cast.tsv")),
     ("pg_collation", include_str!("pg_collation.tsv")),
     ("pg_language", include_str!("pg_language.tsv")),
     ("pg_opclass", include_str!("pg_opclass.tsv")),
+    ("pg_operator", include_str!("pg_operator.tsv")),
     ("pg_opfamily", include_str!("pg_opfamily.tsv")),
     ("pg_proc", include_str!("pg_proc.tsv")),
     ("pg_range", include_str!("pg_range.tsv")),
     ("pg_tablespace", include_str!("pg_tablespace.tsv")),
+    ("pg_ts_config", include_str!("pg_ts_config.tsv")),
+    ("pg_ts_parser", include_str!("pg_ts_parser.tsv")),
     ("pg_type", include_str!("pg_type.tsv")),
 ];
 
@@ -62,7 +67,7 @@ pub(in super::super) fn function_signature(oid: u32) -> Option<&'static Signatur
 
 /// The name of the function with that OID.
 pub(in super::super) fn function_name(oid: u32) -> Option<&'static str> {
-    ROWS.get("pg_proc")?.iter().find(|row| row[0].as_i64() == Some(i64::from(oid)))?[1].as_str()
+    row_of("pg_proc", oid)?[1].as_str()
 }
 
 /// The OID of the function of that name, possibly qualified; none if there is not exactly one.
@@ -78,7 +83,7 @@ pub(in super::super) fn function_id(name: &str) -> Option<u32> {
 
 /// The OIDs of the types that the function with that OID takes.
 pub(in super::super) fn function_inputs(oid: u32) -> Option<Vec<u32>> {
-    ROWS.get("pg_proc")?.iter().find(|row| row[0].as_i64() == Some(i64::from(oid))).map(inputs)
+    row_of("pg_proc", oid).map(inputs)
 }
 
 /// The OID of the function of that name, possibly qualified, that takes these types.
@@ -92,6 +97,49 @@ pub(in super::super) fn function_taking(name: &str, types: &[u32]) -> Option<u32
 pub(in super::super) fn built_in_type_id(name: &str) -> Option<u32> {
     let found = ROWS.get("pg_type")?.iter().find(|row| row[1].as_str() == Some(name))?;
     u32::try_from(found[0].as_i64()?).ok()
+}
+
+/// The name of a type or a pseudo-type, as `pg_type` has it.
+pub(in super::super) fn built_in_type_name(oid: u32) -> Option<&'static str> {
+    row_of("pg_type", oid)?[1].as_str()
+}
+
+/// A row of `pg_operator`.
+#[derive(Debug)]
+pub struct Operator {
+    /// Its OID.
+    pub id: u32,
+    /// How it is written.
+    pub symbol: &'static str,
+    /// The OIDs of the types of its sides; 0 for the left one of a prefix operator.
+    pub sides: [u32; 2],
+    /// The name of the function that does the same.
+    pub function: &'static str,
+}
+
+/// All operators that are built in.
+pub fn operators() -> &'static [Operator] {
+    /// The places of `oprleft`, `oprright` and `oprcode`.
+    const PLACES: [usize; 3] = [7, 8, 12];
+    static ALL: LazyLock<Vec<Operator>> = LazyLock::new(|| {
+        let read = |row: &'static Row| {
+            let oid = |place: usize| u32::try_from(row[place].as_i64()?).ok();
+            let [left, right, function] = PLACES.map(oid);
+            Some(Operator {
+                id: oid(0)?,
+                symbol: row[1].as_str()?,
+                sides: [left?, right?],
+                function: function_name(function?)?,
+            })
+        };
+        ROWS["pg_operator"].iter().filter_map(read).collect()
+    });
+    &ALL
+}
+
+fn row_of(table: &str, oid: u32) -> Option<&'static Row> {
+    let rows = ROWS.get(table)?;
+    rows.binary_search_by_key(&Some(i64::from(oid)), |row| row[0].as_i64()).ok().map(|place| &rows[place])
 }
 
 fn inputs(function: &Row) -> Vec<u32> {

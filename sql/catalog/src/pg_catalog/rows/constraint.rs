@@ -9,7 +9,7 @@ use super::{Rows, TRUE, char, int2, oid, optional, text};
 use crate::Deferrability;
 
 /// The columns of `pg_constraint` that there is something to say in.
-const TOLD: [&str; 18] = [
+const TOLD: [&str; 19] = [
     "oid",
     "conname",
     "connamespace",
@@ -27,6 +27,7 @@ const TOLD: [&str; 18] = [
     "connoinherit",
     "conkey",
     "confkey",
+    "confdelsetcols",
     "conbin",
 ];
 
@@ -76,6 +77,9 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
                 Datum::Bool(kind != 'c'),
                 key,
                 foreign.map_or(Datum::Null, |key| of_ids(&key.referenced_columns)),
+                foreign
+                    .filter(|key| !key.set_on_delete.is_empty())
+                    .map_or(Datum::Null, |key| of_ids(&key.set_on_delete)),
                 optional(check.map(|check| &*check.expression)),
             ]);
         }

@@ -5,13 +5,14 @@ use sql_context::Row;
 use super::super::context::{attribute_number, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable};
 use super::attribute::default_id;
+use super::operator_class::OF_TRIGRAMS;
 use super::{Rows, char, class_id, int4, oid};
 use crate::{RoutineType, Table, TablePart};
 
 /// The system table that has an object, its OID, and the number of a column or 0.
 type Object = (&'static str, u32, u32);
 
-/// Notes that one object depends on another: `n` as any may, `a` so that it goes with it, `i` as a part of it.
+/// Notes that one object depends on another: `n` as any may, `a` so that it goes with it, `i` as a part of it, `e` of an extension.
 type Note<'a> = &'a mut dyn FnMut(Object, Object, char);
 
 pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -49,7 +50,20 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
     context.extensions().for_each(|own| note(("pg_extension", own.id, 0), ("pg_namespace", own.schema_id, 0), 'n'));
+    for (id, name, _) in OF_TRIGRAMS {
+        if let Some(own) = context.extension_of_class(name) {
+            ["pg_opclass", "pg_opfamily"]
+                .into_iter()
+                .for_each(|class| note((class, id, 0), ("pg_extension", own.id, 0), 'e'));
+        }
+    }
     for user in context.tables() {
+        for index in &user.indexes {
+            context
+                .extension_of_index(index)
+                .iter()
+                .for_each(|on| note(("pg_class", index.id, 0), ("pg_extension", *on, 0), 'n'));
+        }
         note(("pg_class", user.id, 0), ("pg_namespace", user.schema_id, 0), 'n');
         of_columns(user, context, note);
         of_constraints(user, note);

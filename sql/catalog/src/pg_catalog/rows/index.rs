@@ -89,3 +89,15 @@ pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
     }
     rows.finish()
 }
+
+/// Which indexes there are. Their uses are not counted, and so are NULL.
+pub(super) fn pg_stat_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["relid", "indexrelid", "schemaname", "relname", "indexrelname"]);
+    for user in context.tables() {
+        let schema = optional(context.schema_name_of(user.schema_id));
+        for index in shown_indexes(user) {
+            rows.push([oid(user.id), oid(index.id), schema.clone(), text(&*user.name), text(&*index.name)]);
+        }
+    }
+    rows.finish()
+}

@@ -4,6 +4,7 @@ mod columns;
 mod constraints;
 mod privileges;
 mod routines;
+mod usage;
 mod user_types;
 
 use std::sync::Arc;
@@ -27,6 +28,12 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "user_defined_types" => user_types::user_defined_types,
         "attributes" => user_types::attributes,
         "views" => views,
+        "view_table_usage" | "view_column_usage" => usage::view_usage,
+        "view_routine_usage" => usage::view_routine_usage,
+        "column_udt_usage" => usage::column_udt_usage,
+        "column_column_usage" => usage::column_column_usage,
+        "triggered_update_columns" => usage::triggered_update_columns,
+        "usage_privileges" | "role_usage_grants" => privileges::usage_privileges,
         "schemata" => schemata,
         "sequences" => sequences,
         "table_constraints" => constraints::table_constraints,
@@ -37,7 +44,7 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "check_constraints" => constraints::check_constraints,
         "information_schema_catalog_name" => catalog_name,
         "enabled_roles" => privileges::enabled_roles,
-        "applicable_roles" => privileges::applicable_roles,
+        "applicable_roles" | "administrable_role_authorizations" => privileges::applicable_roles,
         "table_privileges" | "role_table_grants" => privileges::table_privileges,
         "column_privileges" | "role_column_grants" => privileges::column_privileges,
         "routine_privileges" | "role_routine_grants" => privileges::routine_privileges,

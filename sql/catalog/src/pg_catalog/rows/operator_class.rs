@@ -2,17 +2,35 @@
 
 use std::sync::LazyLock;
 
+use sql_context::Row;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType};
+use sql_types::{CastContext, Datum, PgType, cast_context};
 
-use super::{TRUE, builtin};
-use crate::IndexMethod;
+use super::super::{Context, SystemTable};
+use super::{Rows, TRUE, builtin, oid, text};
+use crate::{ExtensionDescriptor, IndexDescriptor, IndexMethod, PG_TRGM};
 
 /// The OIDs of pseudo-types.
 const ANY_ARRAY: u32 = 2277;
 const ANY_ENUM: u32 = 3500;
 const ANY_RANGE: u32 = 3831;
 const ANY_MULTIRANGE: u32 = 4537;
+
+/// Those that `pg_trgm` brings, under OIDs that PostgreSQL leaves free.
+pub(super) const OF_TRIGRAMS: [(u32, &str, IndexMethod); 2] =
+    [(9_001, "gin_trgm_ops", IndexMethod::Gin), (9_002, "gist_trgm_ops", IndexMethod::Gist)];
+
+/// What a value of one type becomes without a cast where the type or the pseudo-type of an OID is declared, if it fits there.
+pub fn taken_as(given: PgType, declared: u32) -> Option<PgType> {
+    let fits = match (declared, PgType::from_oid(declared)) {
+        (ANY_ARRAY, _) => given.is_array(),
+        (ANY_RANGE, _) => given.range() == Some(given),
+        (ANY_MULTIRANGE, _) => given.multirange() == Some(given),
+        (_, Some(PgType::AnyElement)) => true,
+        (_, ty) => return ty.filter(|ty| cast_context(given, *ty) == Some(CastContext::Implicit)),
+    };
+    (fits || given == PgType::Unknown).then_some(given)
+}
 
 /// A row of `pg_opclass`.
 #[derive(Debug)]
@@ -38,10 +56,73 @@ static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {
         method: number(&row[at("opcmethod")]),
         input: number(&row[at("opcintype")]),
     };
-    builtin::rows(table).iter().map(class).collect()
+    let of_trigrams = OF_TRIGRAMS.map(|(id, name, method)| OperatorClass {
+        id,
+        name: name.to_owned(),
+        is_default: false,
+        method: method.oid(),
+        input: PgType::Text.oid(),
+    });
+    builtin::rows(table).iter().map(class).chain(of_trigrams).collect()
 });
 
+pub(super) fn pg_opclass(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows =
+        Rows::new(table, ["oid", "opcmethod", "opcname", "opcnamespace", "opcowner", "opcfamily", "opcintype"]);
+    for (id, name, method) in OF_TRIGRAMS {
+        if let Some(extension) = context.extension_of_class(name) {
+            rows.push([
+                oid(id),
+                oid(method.oid()),
+                text(name),
+                oid(extension.schema_id),
+                oid(extension.owner),
+                oid(id),
+                oid(PgType::Text.oid()),
+            ]);
+        }
+    }
+    builtin::rows(table).into_iter().chain(rows.finish()).collect()
+}
+
+/// Each class of `pg_trgm` is a family by itself, under the same OID.
+pub(super) fn pg_opfamily(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["oid", "opfmethod", "opfname", "opfnamespace", "opfowner"]);
+    for (id, name, method) in OF_TRIGRAMS {
+        if let Some(extension) = context.extension_of_class(name) {
+            rows.push([oid(id), oid(method.oid()), text(name), oid(extension.schema_id), oid(extension.owner)]);
+        }
+    }
+    builtin::rows(table).into_iter().chain(rows.finish()).collect()
+}
+
+impl Context {
+    /// The extension of the database that has brought the operator class of this name.
+    pub fn extension_of_class(&self, name: &str) -> Option<&ExtensionDescriptor> {
+        OperatorClass::is_of_trigrams(name)
+            .then(|| self.catalog.extension(self.session.database_id, PG_TRGM))?
+            .map(|found| &**found)
+    }
+
+    /// The OID of the extension whose operator class an index has.
+    pub fn extension_of_index(&self, index: &IndexDescriptor) -> Option<u32> {
+        index.operator_classes.iter().find_map(|(_, name)| Some(self.extension_of_class(name)?.id))
+    }
+
+    /// The name of an operator class, with its schema where the search path needs that.
+    pub(in crate::pg_catalog) fn class_display_name(&self, name: &str) -> String {
+        let hidden =
+            self.extension_of_class(name).filter(|extension| !self.searched_schemas().contains(&extension.schema_id));
+        hidden.map_or_else(|| name.to_owned(), |extension| self.name_in_schema(extension.schema_id, name))
+    }
+}
+
 impl OperatorClass {
+    /// Whether the class of this name is there only with `pg_trgm`.
+    pub fn is_of_trigrams(name: &str) -> bool {
+        OF_TRIGRAMS.iter().any(|(_, own, _)| *own == name)
+    }
+
     /// The class of this name for a column of a type, or else the type's default one.
     ///
     /// # Errors

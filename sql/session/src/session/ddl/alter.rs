@@ -52,6 +52,11 @@ impl Session {
         {
             return self.alter_sequence(name, if_exists, &change).await.and(done(tag));
         }
+        if let (ObjectType::Table, Some(SequenceChange::Rename(new))) = (kind, as_sequence_change(changes))
+            && let Ok((Some(RelationRef::Index { .. }), _)) = resolve(&catalog, &view, name)
+        {
+            return self.rename_index(name, if_exists, normalize(&new)).await.and(done(tag));
+        }
         let found = match self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await {
             Err(error) if if_exists && error.code == code::UNDEFINED_TABLE => {
                 self.notice(format!("relation \"{}\" does not exist, skipping", parts.join(".")));
@@ -90,6 +95,11 @@ impl Session {
                 }
                 TableChange::Deferrability(name, when) => {
                     self.set_deferrability(&table, &normalize(name), *when).await?
+                }
+                TableChange::Needless { column, reason } => {
+                    column.iter().try_for_each(|name| find_column(&table, &normalize(name)).map(drop))?;
+                    self.notice(format!("there is nothing to change: {reason}"));
+                    table
                 }
                 TableChange::SetSchema(schema) => self.set_schema(&table, schema).await?,
                 TableChange::Sql(operation) => self.alter_once(statement, table, operation).await?,

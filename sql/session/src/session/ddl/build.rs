@@ -40,7 +40,7 @@ pub(super) struct TableBuilder<'a> {
     /// To be added once the table is written, as they may refer to it.
     pub foreign_keys: Vec<ast::ForeignKeyConstraint>,
     context: Context,
-    statement: &'a Statement,
+    pub statement: &'a Statement,
     manager: Arc<CatalogManager>,
     /// Names given to indexes and sequences so far.
     taken: Vec<String>,
@@ -115,7 +115,16 @@ impl TableBuilder<'_> {
     /// Adds a column with its constraints.
     pub async fn add_column(&mut self, definition: &ast::ColumnDef) -> Result<(), SqlError> {
         let name = name_of_column(&definition.name)?;
-        if let Some(ty) = serial_type(&definition.data_type) {
+        let gives_value = |one: &&ast::ColumnOptionDef| {
+            matches!(one.option, ColumnOption::Default(_) | ColumnOption::Generated { .. })
+        };
+        let serial = serial_type(&definition.data_type);
+        if definition.options.iter().filter(gives_value).count() + usize::from(serial.is_some()) > 1 {
+            let message =
+                format!("more than one default, identity or generation expression specified for column \"{name}\"");
+            return Err(SqlError::syntax(message));
+        }
+        if let Some(ty) = serial {
             self.add_plain_column(&name, &ty.into())?.nullable = false;
             let sequence = self.add_sequence(&name, None, ty, &[]).await?;
             let sequence = self.context.name_in_schema(self.table.schema_id, &sequence).replace('\'', "''");
@@ -128,12 +137,6 @@ impl TableBuilder<'_> {
         }
         for option in &definition.options {
             self.add_option(&name, option).await?;
-        }
-        let column = self.column_mut(&name)?;
-        if column.generated.is_some() && (column.default.is_some() || column.identity.is_some()) {
-            return Err(SqlError::syntax(format!(
-                "both default and generation expression specified for column \"{name}\""
-            )));
         }
         Ok(())
     }
@@ -453,10 +456,17 @@ fn check_key_type(
     class: Option<&str>,
     context: &Context,
 ) -> Result<(), SqlError> {
-    if is_pseudo_type(column.ty) || (method == IndexMethod::Gin && column.ty == PgType::TsVector) {
+    let of_trigrams = class.filter(|name| OperatorClass::is_of_trigrams(name));
+    if let Some(name) = of_trigrams.filter(|name| context.extension_of_class(name).is_none()) {
+        let message = format!("operator class \"{name}\" does not exist for access method \"{}\"", method.name());
+        return Err(SqlError::new(code::UNDEFINED_OBJECT, message).hint("CREATE EXTENSION pg_trgm brings it."));
+    }
+    if is_pseudo_type(column.ty)
+        || (method == IndexMethod::Gist && of_trigrams.is_none() && column.ty != PgType::TsVector)
+    {
         return Err(SqlError::unsupported(format!("a {} index on {}", method.name(), column.ty.typname())));
     }
-    if method == IndexMethod::Gin || class.is_some() {
+    if method.is_inverted() || class.is_some() {
         OperatorClass::find(method, column.ty, class)?;
     }
     if !column.full_type().is_comparable() {

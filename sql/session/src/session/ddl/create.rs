@@ -44,7 +44,7 @@ impl Session {
         };
         let given: Vec<_> = params.iter().flat_map(|params| params.iter()).map(Datum::natural_type).collect();
         let planned = self.plan(&statement.inner(ast::Statement::Query(Box::new(query.clone()))), &given).await?;
-        self.use_tables(&planned.tables).await?;
+        self.use_planned(&planned).await?;
         let (Plan::Rows(source), Some(columns)) = (&planned.plan, &planned.columns) else {
             return Err(SqlError::internal("a query gives no rows"));
         };
@@ -106,7 +106,7 @@ impl Session {
         let mut table = self.put_table(builder.table).await?;
         self.begin_indexes(&table).await?;
         for key in &builder.foreign_keys {
-            table = self.put_foreign_key(&table, key, false).await?;
+            table = self.put_foreign_key(builder.statement, &table, key, false).await?;
         }
         Ok(table)
     }

@@ -30,6 +30,8 @@ enum Part {
     Default(u32),
     /// A generated column, or one of an index, by ID.
     Column(u32),
+    /// By OID.
+    Index(u32),
     /// A trigger or a policy.
     Named(TablePart),
 }
@@ -74,7 +76,7 @@ pub(super) fn readers(catalog: &Catalog, table: &Table, column_id: Option<u32>, 
     all
 }
 
-/// What calls the routine of this OID, or a function of the extension.
+/// What calls the routine of this OID, or uses a function or an operator class of the extension.
 fn of_function(context: &Context, id: u32, on: &str) -> Vec<Dependent> {
     let (catalog, is_named) = (&context.catalog, |text: &String| context.functions_in(text).any(|(own, ..)| own == id));
     let mut all = definitions(catalog, on, |_, definition| definition.routines.contains(&id));
@@ -91,6 +93,9 @@ fn of_function(context: &Context, id: u32, on: &str) -> Vec<Dependent> {
                 words: [format!("{what} table {}", table.name), on.to_owned()],
             })
         };
+        for index in table.indexes.iter().filter(|index| context.extension_of_index(index) == Some(id)) {
+            add(Part::Index(index.id), format!("index {} on", index.name));
+        }
         for column in &table.columns {
             column
                 .default
@@ -307,6 +312,7 @@ impl Session {
         let mut descriptor = table.descriptor().clone();
         match part {
             Part::Column(id) => return Box::pin(self.drop_column(table, *id, true)).await.map(drop),
+            Part::Index(id) => self.remove_index(&mut descriptor, *id),
             Part::Named(named) => descriptor.remove_part(*named),
             Part::Constraint(id) => {
                 descriptor.foreign_keys.retain(|key| key.id != *id);

@@ -1,13 +1,21 @@
 //! DROP.
 
+use std::time::Duration;
+
 use sql_bind::name_parts;
-use sql_catalog::{CatalogPart, Descriptor, RelationRef, RoleDescriptor};
+use sql_catalog::peer_message::Signal;
+use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, RelationRef, RoleDescriptor};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{self, ObjectName, ObjectType};
 
+use super::kept::functions;
 use super::ownership::objects_in;
 use super::{dependents, resolve};
 use crate::session::{Outcome, Session, done};
+
+/// How long the other sessions of a database get to end before it is dropped or renamed, as in PostgreSQL; and how often they are looked for.
+const SESSIONS_PATIENCE: Duration = Duration::from_secs(5);
+const SESSIONS_PAUSE: Duration = Duration::from_millis(20);
 
 impl Session {
     pub(super) async fn drop_objects(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
@@ -26,14 +34,12 @@ impl Session {
                 ObjectType::Index => self.drop_index(name, *cascade).await?,
                 ObjectType::Sequence => self.drop_sequence(name, *cascade).await?,
                 ObjectType::Schema => self.drop_schema(name, *cascade).await?,
-                ObjectType::Database => self.drop_database(name).await?,
                 other => return Err(SqlError::unsupported(format!("DROP {other}"))),
             };
             if !dropped {
                 let kind = object_type.to_string().to_lowercase();
                 let (code, message) = match object_type {
                     ObjectType::Schema => (code::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")),
-                    ObjectType::Database => (code::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")),
                     ObjectType::Index => (code::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist")),
                     _ => (code::UNDEFINED_TABLE, format!("{kind} \"{name}\" does not exist")),
                 };
@@ -157,13 +163,25 @@ impl Session {
         self.delete_descriptor(schema_id).await
     }
 
-    async fn drop_database(&mut self, name: &ObjectName) -> Result<bool, SqlError> {
+    pub(super) async fn drop_database(
+        &mut self,
+        name: &str,
+        if_exists: bool,
+        force: bool,
+    ) -> Result<Outcome, SqlError> {
         self.begin_ddl_of(CatalogPart::Databases).await?;
-        let Ok(database) = self.database_named(&name_parts(name)?.pop().unwrap_or_default()) else { return Ok(false) };
+        let database = match self.database_named(name) {
+            Err(error) if if_exists => {
+                self.notice(format!("{}, skipping", error.message));
+                return done("DROP DATABASE");
+            }
+            found => found?,
+        };
         self.roles().require_ownership(database.securable())?;
         if database.id == self.activity.database_id {
             return Err(SqlError::new(code::OBJECT_IN_USE, "cannot drop the currently open database"));
         }
+        self.wait_until_unused(&database, force).await?;
         self.begin_ddl_of(CatalogPart::Database(database.id)).await?;
         // Nothing outside depends on what is in it.
         for id in Vec::from_iter(objects_in(&self.catalog(), database.id)) {
@@ -181,8 +199,40 @@ impl Session {
             role.settings.retain(|(id, ..)| *id != database.id);
             self.put_descriptor(Descriptor::Role(role)).await?;
         }
-        self.delete_descriptor(database.id).await?;
-        Ok(true)
+        self.delete_descriptor(database.id).await.and(done("DROP DATABASE"))
+    }
+
+    /// Returns once no node that answers has a session in a database. With `force` they are ended.
+    ///
+    /// # Errors
+    /// 55006 if some stay; 42501 for one that the user may not end.
+    pub(super) async fn wait_until_unused(
+        &mut self,
+        database: &DatabaseDescriptor,
+        force: bool,
+    ) -> Result<(), SqlError> {
+        let (context, begun) = (self.context(), tokio::time::Instant::now());
+        let peers = &self.shared.resources.peers;
+        loop {
+            let mut sessions = peers.sessions(&self.activity).await;
+            sessions.retain(|session| session.database_id == database.id);
+            if sessions.is_empty() {
+                return Ok(());
+            }
+            if begun.elapsed() >= SESSIONS_PATIENCE {
+                let message = format!("database \"{}\" is being accessed by other users", database.name);
+                return Err(SqlError::new(code::OBJECT_IN_USE, message));
+            }
+            if force {
+                for session in &sessions {
+                    peers.check_signal(functions(&context), session.backend_pid, Signal::Terminate).await?;
+                }
+                for session in &sessions {
+                    peers.signal(session.backend_pid, Signal::Terminate).await?;
+                }
+            }
+            tokio::time::sleep(SESSIONS_PAUSE).await;
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use sql_catalog::{
     ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, Privileges, ReferentialAction, Table, TableDescriptor,
 };
 use sql_error::{SqlError, code};
+use sql_parser::Statement;
 use sql_types::{PgType, common_type};
 use sqlparser::ast::{self, Ident};
 
@@ -20,11 +21,12 @@ impl Session {
     /// Gives a locked table a foreign key, and verifies its rows unless that is NOT VALID.
     pub(super) async fn add_foreign_key(
         &mut self,
+        statement: &Statement,
         table: &Table,
         key: &ast::ForeignKeyConstraint,
         not_valid: bool,
     ) -> Result<Arc<Table>, SqlError> {
-        let table = self.put_foreign_key(table, key, not_valid).await?;
+        let table = self.put_foreign_key(statement, table, key, not_valid).await?;
         if let Some(added) = table.foreign_keys.last().filter(|_| !not_valid) {
             self.verify_foreign_key(&table, added).await?;
         }
@@ -34,6 +36,7 @@ impl Session {
     /// The same without a look at the rows.
     pub(super) async fn put_foreign_key(
         &mut self,
+        statement: &Statement,
         table: &Table,
         key: &ast::ForeignKeyConstraint,
         not_valid: bool,
@@ -51,6 +54,11 @@ impl Session {
         if columns.len() != referenced_columns.len() {
             return Err(invalid("number of referencing and referenced columns for foreign key disagree"));
         }
+        let set_on_delete = column_ids(table, statement.annotations.set_on_delete(key))?;
+        if set_on_delete.iter().any(|id| !columns.contains(id)) {
+            let message = "a column referenced in ON DELETE SET action must be part of foreign key";
+            return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message));
+        }
         let names: Vec<String> = key.columns.iter().map(normalize).collect();
         let added = ForeignKeyDescriptor {
             name: constraint_name(table, key.name.as_ref().map(normalize), &names.join("_"), "fkey")?,
@@ -60,6 +68,7 @@ impl Session {
             referenced_columns,
             referenced_index: index.id,
             on_delete: action(key.on_delete),
+            set_on_delete,
             on_update: action(key.on_update),
             is_match_full: key.match_kind == Some(ast::ConstraintReferenceMatchKind::Full),
             deferrability: deferrability(key.characteristics)?,

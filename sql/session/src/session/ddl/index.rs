@@ -6,7 +6,7 @@ use sql_bind::name_parts;
 use sql_catalog::{Privileges, RelationRef, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
-use sqlparser::ast::{self, AlterIndexOperation};
+use sqlparser::ast;
 
 use super::index_definition::IndexDefinition;
 use super::{exists_already, resolve};
@@ -63,19 +63,23 @@ impl Session {
         }
     }
 
-    pub(super) async fn alter_index(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::AlterIndex { name, operation } = sql else {
-            return Err(SqlError::internal("not ALTER INDEX"));
-        };
-        let AlterIndexOperation::RenameIndex { index_name } = operation;
+    pub(super) async fn rename_index(
+        &mut self,
+        name: &ast::ObjectName,
+        if_exists: bool,
+        new_name: String,
+    ) -> Result<Outcome, SqlError> {
         self.begin_ddl().await?;
         let (_, catalog, view) = self.ddl();
         let (found, full) = resolve(&catalog, &view, name)?;
+        if if_exists && found.is_none() {
+            self.notice(format!("relation \"{full}\" does not exist, skipping"));
+            return done("ALTER INDEX");
+        }
         let Some(RelationRef::Index { table, index }) = found else {
             return Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{full}\" does not exist")));
         };
         let table = self.table_to_change_by_id(table).await?;
-        let new_name = name_parts(index_name)?.pop().unwrap_or_default();
         if catalog.relation(table.schema_id, &new_name).is_some() {
             return Err(exists_already(&new_name));
         }

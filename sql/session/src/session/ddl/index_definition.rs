@@ -181,6 +181,7 @@ fn method(create: &ast::CreateIndex) -> Result<IndexMethod, SqlError> {
         None | Some("btree") => return Ok(IndexMethod::Btree),
         Some("hash") => IndexMethod::Hash,
         Some("gin") => IndexMethod::Gin,
+        Some("gist") => IndexMethod::Gist,
         Some(other) => return Err(SqlError::unsupported(format!("an index USING {other}"))),
     };
     let mut orders = create.columns.iter().map(|element| &element.column.options);
@@ -189,7 +190,7 @@ fn method(create: &ast::CreateIndex) -> Result<IndexMethod, SqlError> {
         _ if !create.include.is_empty() => "included columns",
         _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
         IndexMethod::Hash if create.columns.len() > 1 => "multicolumn indexes",
-        IndexMethod::Gin if !create.index_options.is_empty() => "hash sharding",
+        IndexMethod::Gin | IndexMethod::Gist if !create.index_options.is_empty() => "hash sharding",
         _ => return Ok(method),
     };
     let message = format!("access method \"{}\" does not support {lacking}", method.name());

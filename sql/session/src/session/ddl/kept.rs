@@ -54,14 +54,14 @@ impl Session {
 
 /// A table that is not written yet, to bind expressions to.
 pub(super) fn draft(table: &TableDescriptor) -> Arc<Table> {
-    Arc::new(Table::new(table.clone(), clock::Timestamp::MIN))
+    Arc::new(Table::new(table.clone()))
 }
 
 /// The same without its virtual columns, whose own expressions may not bind.
 pub(super) fn bare_draft(table: &TableDescriptor) -> Arc<Table> {
     let mut table = table.clone();
     table.columns.retain(|column| !column.is_virtual());
-    Arc::new(Table::new(table, clock::Timestamp::MIN))
+    Arc::new(Table::new(table))
 }
 
 /// What a binder is given.

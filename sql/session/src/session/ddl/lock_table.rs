@@ -1,73 +1,117 @@
-//! LOCK TABLE. There are two ways to hold a table, where PostgreSQL has eight.
-//!
-//! | mode | held as by | others |
-//! |---|---|---|
-//! | ACCESS SHARE, ROW SHARE, ROW EXCLUSIVE | a statement that uses it | may not alter it, nor lock it in a stronger mode |
-//! | the stronger ones | ALTER TABLE | may not use it at all, not even to read |
-//!
-//! A stronger mode takes its turn among the definitions of its database, as ALTER TABLE does. So with NOWAIT it also fails while
-//! another transaction changes a definition there, or holds another table in such a mode.
+//! LOCK TABLE, in PostgreSQL's eight [modes](LockMode).
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use sql_bind::{find_table, name_parts};
-use sql_catalog::Privileges;
+use sql_bind::{find_relation, name_parts};
+use sql_catalog::{LockMode, Privileges, Table};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Lock, LockTableMode};
 
-use crate::session::transaction::altered_since_begin;
+use crate::session::table_use::{Obstacle, altered_since_begin};
 use crate::session::{Outcome, Session, done};
-
-/// How long NOWAIT waits for its turn among the definitions: one that has just ended may not have released its locks yet.
-const CATALOG_PATIENCE: Option<Duration> = Some(Duration::from_millis(250));
 
 impl Session {
     pub(crate) async fn lock_tables(&mut self, lock: &Lock) -> Result<Outcome, SqlError> {
-        use LockTableMode::{AccessShare, RowExclusive, RowShare};
         self.require_block("LOCK TABLE")?;
-        let is_weak = matches!(lock.lock_mode, Some(AccessShare | RowShare | RowExclusive));
+        let mode = mode_of(lock);
         for target in &lock.tables {
             let parts = name_parts(&target.name)?;
-            let table = self.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
-            let letters = match lock.lock_mode {
-                Some(AccessShare) => "r",
-                Some(RowExclusive) => "awdD",
-                _ => "wdD",
+            let mut locked = None;
+            // Whoever it has waited for may have dropped the table, or given its name to another.
+            let table = loop {
+                let table = self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
+                self.roles().require(table.securable(), needed_for(mode))?;
+                if mode.is_weak() || locked.replace(table.id) == Some(table.id) {
+                    break table;
+                }
+                self.lock_strongly(&table, mode, lock.nowait).await?;
             };
-            self.roles().require(table.securable(), Privileges::of_letters(letters))?;
-            match (is_weak, lock.nowait) {
-                (true, nowait) => self.lock_weakly(&parts, nowait).await?,
-                (false, false) => self.locked_table(table.id).await.map(|_| ())?,
-                (false, true) => match self.try_lock_strongly(&parts).await {
-                    Err(error) if error.code == code::LOCK_NOT_AVAILABLE => return Err(not_available(&parts)),
-                    locked => locked?,
-                },
+            for table in self.with_bases(table, mode)? {
+                if !mode.is_weak() && locked != Some(table.id) {
+                    self.lock_strongly(&table, mode, lock.nowait).await?;
+                }
+                self.lock_weakly(&table, if mode.is_weak() { mode } else { LockMode::AccessShare }, lock.nowait)
+                    .await?;
             }
         }
         done("LOCK TABLE")
     }
 
-    async fn lock_weakly(&mut self, parts: &[String], nowait: bool) -> Result<(), SqlError> {
-        let (_, catalog, view) = self.ddl();
-        let id = find_table(&catalog, &view, parts)?.id;
-        if !nowait {
-            return self.use_tables(&[id]).await;
+    /// A table; or a view with all that it reads, which whoever reads for the view must be allowed to lock.
+    fn with_bases(&mut self, table: Arc<Table>, mode: LockMode) -> Result<Vec<Arc<Table>>, SqlError> {
+        let (catalog, mut all, mut next) = (self.catalog(), vec![table], 0);
+        while let Some(view) = all.get(next).cloned() {
+            next += 1;
+            let reads = view.view.iter().filter(|_| view.is_plain_view()).flat_map(|query| &query.reads);
+            for base in reads.filter_map(|read| catalog.table(read.table)) {
+                let reader = if view.has_option("security_invoker") { self.view().user().id } else { view.owner };
+                catalog.enabled_roles(reader, self.activity.database_id).require(base.securable(), needed_for(mode))?;
+                if all.iter().all(|known| known.id != base.id) {
+                    all.push(base.clone());
+                }
+            }
         }
-        let Some(table) = self.try_use_tables(&[id]).await? else { return Ok(()) };
-        Err(if self.shared.manager.is_locked(id).await? { not_available(parts) } else { altered_since_begin(&table) })
+        Ok(all)
     }
 
-    async fn try_lock_strongly(&mut self, parts: &[String]) -> Result<(), SqlError> {
-        self.handle().await?.transaction.set_lock_timeout(CATALOG_PATIENCE);
-        let table = self.find_to_change(|catalog, view| find_table(catalog, view, parts)).await?;
-        // Its turn comes first: a table that it had locked without getting its turn would stay locked past a savepoint.
-        self.begin_ddl().await?;
-        self.lock_for_ddl_within(&table, Some(Duration::ZERO)).await?;
-        let gone = || SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", table.name));
-        self.table_by_id(table.id).map(|_| ()).ok_or_else(gone)
+    async fn lock_weakly(&mut self, table: &Table, mode: LockMode, nowait: bool) -> Result<(), SqlError> {
+        let (tables, modes) = ([table.id], [(table.id, mode)]);
+        if !nowait {
+            return self.use_tables(&tables, &modes).await;
+        }
+        if !self.shared.manager.current().explicit_locks.is_empty() {
+            // This node may not have heard yet that one was released.
+            self.shared.manager.release_explicit_locks(&[]).await?;
+        }
+        match self.try_use_tables(&tables, &modes).await? {
+            None => Ok(()),
+            Some(Obstacle::Altered(_)) if !self.shared.manager.is_locked(table.id).await? => {
+                Err(altered_since_begin(table))
+            }
+            Some(_) => Err(not_available(table)),
+        }
+    }
+
+    /// Takes an explicit lock. As in PostgreSQL, a snapshot that nothing has been read at is taken only afterwards.
+    pub(super) async fn lock_strongly(&mut self, table: &Table, mode: LockMode, nowait: bool) -> Result<(), SqlError> {
+        let patience = if nowait { Some(Duration::ZERO) } else { self.settings.timeouts().lock };
+        let handle = self.open.handle.as_ref().expect("the statement in hand has begun the transaction");
+        match self.open.locked.lock_explicitly(&self.shared, (table, mode), &handle.pin, patience).await {
+            Err(error) if nowait && error.code == code::LOCK_NOT_AVAILABLE => return Err(not_available(table)),
+            locked => locked?,
+        }
+        if self.calls.is_within() {
+            // A routine reads at its caller's snapshot, which is moved if what that has read still holds.
+            return Ok(handle.transaction.refresh_to_now().await?);
+        }
+        handle.transaction.renew_unused_snapshot();
+        self.move_to_present().await
     }
 }
 
-fn not_available(parts: &[String]) -> SqlError {
-    SqlError::new(code::LOCK_NOT_AVAILABLE, format!("could not obtain lock on relation \"{}\"", parts.join(".")))
+/// Any one of these will do.
+fn needed_for(mode: LockMode) -> Privileges {
+    Privileges::of_letters(match mode {
+        LockMode::AccessShare => "r",
+        LockMode::RowExclusive => "awdD",
+        _ => "wdD",
+    })
+}
+
+fn mode_of(lock: &Lock) -> LockMode {
+    match lock.lock_mode {
+        Some(LockTableMode::AccessShare) => LockMode::AccessShare,
+        Some(LockTableMode::RowShare) => LockMode::RowShare,
+        Some(LockTableMode::RowExclusive) => LockMode::RowExclusive,
+        Some(LockTableMode::ShareUpdateExclusive) => LockMode::ShareUpdateExclusive,
+        Some(LockTableMode::Share) => LockMode::Share,
+        Some(LockTableMode::ShareRowExclusive) => LockMode::ShareRowExclusive,
+        Some(LockTableMode::Exclusive) => LockMode::Exclusive,
+        Some(LockTableMode::AccessExclusive) | None => LockMode::AccessExclusive,
+    }
+}
+
+fn not_available(table: &Table) -> SqlError {
+    SqlError::new(code::LOCK_NOT_AVAILABLE, format!("could not obtain lock on relation \"{}\"", table.name))
 }

@@ -86,7 +86,7 @@ impl Session {
             match option {
                 RoutineOption::Setting(change) => self.change_settings(&mut routine.settings, change)?,
                 _ if is_repeated => return Err(SqlError::syntax("conflicting or redundant options")),
-                RoutineOption::Body(body) => routine.body.clone_from(body),
+                RoutineOption::Body(body) => self.check_strings(body).map(|()| routine.body.clone_from(body))?,
                 RoutineOption::Language(_) => {}
                 RoutineOption::SecurityDefiner(is_definer) => routine.is_security_definer = *is_definer,
                 _ if routine.is_procedure => return Err(invalid("invalid attribute in procedure definition")),

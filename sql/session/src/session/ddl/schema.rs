@@ -25,20 +25,28 @@ impl Session {
         let owner = owner.map_or(Ok(view.user().id), |owner| self.own_role(owner))?;
         let name = name.map_or_else(|| catalog.role_name(owner), normalize);
         self.require_on_database(Privileges::CREATE)?;
-        if name.starts_with("pg_") || name == "information_schema" {
-            return Err(SqlError::new(code::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
-                .detail("The prefix \"pg_\" is reserved for system schemas."));
-        }
-        if catalog.schema(view.database_id, &name).is_some() {
-            if if_not_exists {
-                self.notice(format!("schema \"{name}\" already exists, skipping"));
+        match self.check_schema_name(&name) {
+            Err(error) if if_not_exists && error.code == code::DUPLICATE_SCHEMA => {
+                self.notice(format!("{}, skipping", error.message));
                 return Ok(None);
             }
-            return Err(SqlError::new(code::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists")));
+            checked => checked?,
         }
         let id = self.shared.manager.allocate_id().await?;
         let schema = SchemaDescriptor::new(id, view.database_id, &name, owner);
         self.put_descriptor(Descriptor::Schema(schema.clone())).await.map(|_| Some(schema))
+    }
+
+    /// Refuses a name that a schema cannot get.
+    pub(super) fn check_schema_name(&self, name: &str) -> Result<(), SqlError> {
+        if name.starts_with("pg_") || name == "information_schema" {
+            return Err(SqlError::new(code::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
+                .detail("The prefix \"pg_\" is reserved for system schemas."));
+        }
+        match self.catalog().schema(self.activity.database_id, name) {
+            Some(_) => Err(SqlError::new(code::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists"))),
+            None => Ok(()),
+        }
     }
 
     /// Executes the statements within CREATE SCHEMA, as the schema's owner and with the schema first on the search path.
@@ -134,6 +142,23 @@ impl Session {
             return Err(SqlError::denied("permission denied to change owner of database"));
         }
         self.put_with_owner(Descriptor::Database(database), owner).await.and(done("ALTER DATABASE"))
+    }
+
+    pub(super) async fn rename_database(&mut self, old: &ast::Ident, name: String) -> Result<Outcome, SqlError> {
+        let database = self.database_to_change(old).await?;
+        if !self.has_attribute(|role| role.creates_databases) {
+            return Err(SqlError::denied("permission denied to rename database"));
+        }
+        if self.catalog().database(&name).is_some() {
+            return Err(SqlError::new(code::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
+        }
+        if database.id == self.activity.database_id {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "current database cannot be renamed"));
+        }
+        self.wait_until_unused(&database, false).await?;
+        self.put_descriptor(Descriptor::Database(DatabaseDescriptor { name, ..database }))
+            .await
+            .and(done("ALTER DATABASE"))
     }
 
     pub(super) async fn create_database(

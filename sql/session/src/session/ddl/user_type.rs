@@ -29,7 +29,7 @@ use sql_parser::TypeStatement;
 use sql_types::{PgType, Type};
 use sqlparser::ast::ObjectName;
 
-pub(super) use expressions::note_dependencies;
+pub(super) use expressions::{note_dependencies, texts, verify};
 
 use super::{exists_already, place};
 use crate::session::{Outcome, Session, done};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use sql_bind::{Binder, Output, Query, name_parts};
-use sql_catalog::{RelationRef, Table, TableDescriptor, ViewDefinition};
+use sql_bind::{Binder, Output, Query, find_table, name_parts};
+use sql_catalog::{IndexDescriptor, LockMode, RelationRef, Table, TableDescriptor, ViewDefinition};
 use sql_error::stack::KEPT_LEVELS_MAX;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -16,6 +16,7 @@ use sqlparser::ast::ObjectName;
 use super::build::TableBuilder;
 use super::create::{add_columns_of_query, relation_options};
 use super::kept::functions;
+use super::verify::Pages;
 use crate::session::{Outcome, Session, done};
 
 impl Session {
@@ -85,16 +86,38 @@ impl Session {
 
     pub(super) async fn refresh(&mut self, name: &ObjectName, with_data: bool) -> Result<Outcome, SqlError> {
         let mut table = self.table_to_change(&name_parts(name)?).await?.descriptor().clone();
-        let Some(view) = &mut table.view else {
-            let message = format!("\"{}\" is not a materialized view", table.name);
-            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-        };
+        let Some(view) = &mut table.view else { return Err(not_materialized(&table.name)) };
         view.is_populated = with_data;
         let table = self.put_emptied(table).await?;
         if with_data {
             self.populate(table).await?;
         }
         done("REFRESH MATERIALIZED VIEW")
+    }
+
+    /// Replaces the rows as DELETE and INSERT would, so that others read the old ones until the commit.
+    pub(super) async fn refresh_concurrently(&mut self, name: &ObjectName) -> Result<Outcome, SqlError> {
+        let parts = name_parts(name)?;
+        let table = self.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+        self.roles().require_ownership(table.securable())?;
+        self.lock_strongly(&table, LockMode::Exclusive, false).await?;
+        // As it is after the wait.
+        let table = self.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
+        self.roles().require_ownership(table.securable())?;
+        check_concurrent_refresh(&table)?;
+        self.use_tables(&[table.id], &[(table.id, LockMode::RowExclusive)]).await?;
+        let running = self.running(Arc::from([]));
+        // At an older snapshot it would leave the rows of the last refresh beside its own.
+        running.transaction.refresh_to_now().await?;
+        for index in table.all_indexes() {
+            let mut pages = Pages::new(&running, &table, index);
+            while let Some(page) = pages.next().await? {
+                for entry in page {
+                    running.transaction.delete(entry.key).await?;
+                }
+            }
+        }
+        self.populate(table).await.and(done("REFRESH MATERIALIZED VIEW"))
     }
 
     /// Gives a materialized view the rows of its query, acting as its owner. Returns how many.
@@ -118,7 +141,7 @@ impl Session {
             let outputs = outputs.into_iter().map(|output| output.expr).collect();
             (QueryPlan::new(rel, outputs, binder.columns), Vec::from_iter(binder.tables), binder.calls_routines)
         };
-        self.use_tables(&used).await?;
+        self.use_tables(&used, &[]).await?;
         used.push(table.id);
         running.routines = calls_routines.then(Arc::default);
         let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
@@ -181,6 +204,27 @@ impl Session {
         }
         Ok(())
     }
+}
+
+fn not_materialized(name: &str) -> SqlError {
+    SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("\"{name}\" is not a materialized view"))
+}
+
+/// Refuses what PostgreSQL cannot refresh concurrently.
+fn check_concurrent_refresh(table: &Table) -> Result<(), SqlError> {
+    if !table.view.as_ref().ok_or_else(|| not_materialized(&table.name))?.is_populated {
+        let message = "CONCURRENTLY cannot be used when the materialized view is not populated";
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+    let is_plain = |id: u32| table.column_by_id(id).is_some_and(|column| !column.is_virtual());
+    let is_key =
+        |index: &IndexDescriptor| index.unique && index.predicate.is_none() && index.column_ids().all(is_plain);
+    if table.indexes.iter().any(is_key) {
+        return Ok(());
+    }
+    let message = format!("cannot refresh materialized view \"{}\" concurrently", table.name);
+    Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .hint("Create a unique index with no WHERE clause on one or more columns of the materialized view."))
 }
 
 /// Refuses a view WITH CHECK OPTION whose rows would go nowhere.

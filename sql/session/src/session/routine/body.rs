@@ -171,7 +171,7 @@ impl Session {
             writes.is_some() || (matches!(planned.plan, Plan::Utility) && planned.may_change_rows(statement)),
         );
         self.handle().await?;
-        self.use_tables(&planned.tables).await?;
+        self.use_planned(planned).await?;
         let params = planned.used_variables.iter().map(|at| frame.value(*at).clone()).collect();
         let nested = is_volatile.then(|| self.open_handle().transaction.nest());
         let outcome = contained_async(planned.levels, Box::pin(self.run(planned, statement, &params))).await;

@@ -92,7 +92,7 @@ impl Session {
         let mut report =
             Report { options, nodes: Vec::new(), summary: vec![("Planning Time", Property::Time(self.since(begun)))] };
         self.handle().await?;
-        self.use_tables(&planned.tables).await?;
+        self.use_planned(&planned).await?;
         let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
         let (rounds_before, cost_before) = (running.transaction.rounds(), running.transaction.cost());
         if options.analyze {

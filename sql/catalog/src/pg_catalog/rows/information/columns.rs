@@ -10,7 +10,7 @@ use super::{
 use crate::pg_catalog::rows::{has_default, optional, shown_default};
 use crate::{ColumnDescriptor, Command, Identity, WritePath};
 
-const NAMES: [&str; 32] = [
+const NAMES: [&str; 33] = [
     "table_catalog",
     "table_schema",
     "table_name",
@@ -40,6 +40,7 @@ const NAMES: [&str; 32] = [
     "identity_increment",
     "identity_maximum",
     "identity_minimum",
+    "identity_cycle",
     "is_generated",
     "generation_expression",
     "is_updatable",
@@ -122,6 +123,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         bound(|sequence| sequence.increment),
         bound(|sequence| sequence.max),
         bound(|sequence| sequence.min),
+        yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
         text(if column.generated.is_some() { "ALWAYS" } else { "NEVER" }),
         optional(column.generated.as_ref().map(|expression| context.shown_expression(expression))),
         yes_or_no(place.updatable),

@@ -12,7 +12,7 @@ pub(super) fn enabled_roles(table: &SystemTable, context: &Context) -> Vec<Row> 
 pub(super) fn applicable_roles(table: &SystemTable, context: &Context) -> Vec<Row> {
     let (mut rows, roles) = (Rows::new(table, ["grantee", "role_name", "is_grantable"]), context.roles());
     for member in context.catalog.roles().filter(|role| roles.has(role.id)) {
-        for of in &member.memberships {
+        for of in member.memberships.iter().filter(|of| of.is_admin || table.name == "applicable_roles") {
             rows.push([text(&*member.name), text(context.catalog.role_name(of.role)), yes_or_no(of.is_admin)]);
         }
     }
@@ -110,4 +110,26 @@ pub(super) fn routine_privileges(table: &SystemTable, context: &Context) -> Vec<
         }
     }
     rows.finish()
+}
+
+pub(super) fn usage_privileges(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let sequences = context.sequences().map(|sequence| ("SEQUENCE", sequence.schema_id, sequence.securable()));
+    let domains = context.types().filter(|ty| ty.domain().is_some()).map(|ty| ("DOMAIN", ty.schema_id, ty.securable()));
+    let mut rows = Vec::new();
+    for (kind, schema_id, object) in sequences.chain(domains) {
+        let name = text(object.name);
+        for [by, to, what, passes] in grants(table, context, object, Privileges::USAGE) {
+            rows.push(vec![
+                by,
+                to,
+                catalog(context),
+                schema(context, schema_id),
+                name.clone(),
+                text(kind),
+                what,
+                passes,
+            ]);
+        }
+    }
+    rows
 }

@@ -64,7 +64,7 @@ impl Session {
             new
         };
         for key in &builder.foreign_keys {
-            new = self.add_foreign_key(&new, key, false).await?;
+            new = self.add_foreign_key(statement, &new, key, false).await?;
         }
         Ok(new)
     }

@@ -26,7 +26,7 @@ impl Session {
     ) -> Result<Arc<Table>, SqlError> {
         let mut builder = self.builder(table, statement);
         match constraint {
-            TableConstraint::ForeignKey(key) => self.add_foreign_key(table, key, not_valid).await,
+            TableConstraint::ForeignKey(key) => self.add_foreign_key(statement, table, key, not_valid).await,
             TableConstraint::Check(_) => {
                 builder.add_constraint(constraint).await?;
                 builder.verify()?;
@@ -132,7 +132,7 @@ impl Session {
         let new = self.put_table(descriptor).await?;
         match new.foreign_keys.iter().find(|key| key.id == id) {
             Some(key) => {
-                self.use_tables(&[key.referenced_table]).await?;
+                self.use_tables(&[key.referenced_table], &[]).await?;
                 self.verify_foreign_key(&new, key).await?;
             }
             None => self.verify_rows(&new).await?,

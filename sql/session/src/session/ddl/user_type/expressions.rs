@@ -79,7 +79,7 @@ fn qualify_functions(text: &mut String, context: &Context) -> Result<(), SqlErro
 }
 
 /// The expressions of a table, a domain or a routine.
-pub(super) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
+pub(in crate::session::ddl) fn texts(object: &mut Descriptor) -> Vec<&mut String> {
     match object {
         Descriptor::Table(table) => {
             let columns = table.columns.iter_mut();
@@ -139,7 +139,10 @@ pub(super) fn respell_literal(text: &str, old: &str, place: usize, new: &str) ->
 }
 
 /// Binds all expressions of a table, a view or a domain, so that a wrong one shows now.
-pub(super) fn verify(object: &Descriptor, names @ Context { catalog, session }: &Context) -> Result<(), SqlError> {
+pub(in crate::session::ddl) fn verify(
+    object: &Descriptor,
+    names @ Context { catalog, session }: &Context,
+) -> Result<(), SqlError> {
     let context = FunctionContext { catalog, session };
     match object {
         Descriptor::Table(table) => {

@@ -1,0 +1,71 @@
+//! The modes in which a transaction holds a table.
+//!
+//! The three weakest are what statements take. They do not conflict with each other, so their node only notes them in memory
+//! ([`crate::Pin`]). A stronger one is an [`ExplicitLock`], of which all nodes must hear before it is granted.
+//!
+//! Source: PostgreSQL 15 manual, 13.3.1; its fast-path locking makes the same division.
+
+use serde::{Deserialize, Serialize};
+
+use crate::TableLock;
+
+/// From the weakest to the strongest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LockMode {
+    /// Of every statement that uses the table.
+    #[default]
+    AccessShare,
+    /// Of one that locks rows.
+    RowShare,
+    /// Of one that changes rows.
+    RowExclusive,
+    /// Keeps out only itself and what is stronger.
+    ShareUpdateExclusive,
+    /// Keeps writers out.
+    Share,
+    /// The same, for one holder at a time.
+    ShareRowExclusive,
+    /// Lets only readers in.
+    Exclusive,
+    /// Lets nobody in.
+    AccessExclusive,
+}
+
+impl LockMode {
+    /// Whether two transactions cannot hold a table in these modes at once.
+    pub fn conflicts_with(self, other: LockMode) -> bool {
+        use LockMode::*;
+        match (self.min(other), self.max(other)) {
+            (AccessShare, stronger) => stronger == AccessExclusive,
+            (RowShare, stronger) => stronger >= Exclusive,
+            (RowExclusive, stronger) => stronger >= Share,
+            both => both != (Share, Share),
+        }
+    }
+
+    /// Whether it is one of those that statements take.
+    pub fn is_weak(self) -> bool {
+        self <= LockMode::RowExclusive
+    }
+}
+
+/// A table, by its ID, in a mode.
+pub type TableUse = (u32, LockMode);
+
+/// What LOCK TABLE holds or waits for, in a mode that is not weak.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExplicitLock {
+    /// The table's ID.
+    pub table: u32,
+    /// Its mode.
+    pub mode: LockMode,
+    /// Whose it is.
+    pub holder: TableLock,
+}
+
+impl ExplicitLock {
+    /// Whether another transaction cannot have this at the same time.
+    pub fn conflicts_with(&self, (table, mode): TableUse) -> bool {
+        self.table == table && self.mode.conflicts_with(mode)
+    }
+}

@@ -1,0 +1,142 @@
+//! Full text search.
+//!
+//! ```text
+//!   document ─ parser ─▶ tokens ─ dictionary ─▶ lexemes at places ─▶ tsvector ─┐
+//!   search   ─ queries: the same for each of its words ─────────────▶ tsquery ──┴─▶ matching, rank
+//! ```
+//!
+//! Source: PostgreSQL 15 manual, chapter 12 and 9.13.
+
+mod dictionary;
+mod documents;
+mod matching;
+mod parser;
+mod queries;
+mod rank;
+mod vectors;
+
+use sql_error::SqlError;
+use sql_types::PgType::{self, Bool, Float4, Float4Array, Int4, Json, Jsonb, Regconfig, Text};
+use sql_types::tsquery::{Configuration, Node, Operator, Term, TsQuery};
+use sql_types::{Datum, Special, TsVector};
+
+use super::registry::{Body, Call, Registry, text};
+
+const VECTOR: PgType = PgType::TsVector;
+const QUERY: PgType = PgType::TsQuery;
+
+pub(super) fn register(r: &mut Registry) {
+    vectors::register(r);
+    from_text(r);
+    operators(r);
+    let ranks: [(&str, Body); 2] = [
+        ("ts_rank", |_, a| rank::Ranking::of(a)?.by_frequency().map(Datum::Float4)),
+        ("ts_rank_cd", |_, a| rank::Ranking::of(a)?.by_cover_density().map(Datum::Float4)),
+    ];
+    for (name, body) in ranks {
+        for given in [1..3, 1..4, 0..3, 0..4] {
+            r.strict(name, &[Float4Array, VECTOR, QUERY, Int4][given], Float4, body);
+        }
+    }
+}
+
+/// Each takes a configuration before its text, or else has the session's.
+fn from_text(r: &mut Registry) {
+    let of_json: Body = |call, a| documents::to_vector(configured(call, a)?, "\"string\"").map(Datum::TsVector);
+    let of_parts: Body = |call, a| {
+        let (document, parts) = a.split_at(a.len() - 1);
+        documents::to_vector(configured(call, document)?, text(&parts[0])).map(Datum::TsVector)
+    };
+    for (name, from) in [("json_to_tsvector", Json), ("jsonb_to_tsvector", Jsonb)] {
+        r.strict(name, &[Regconfig, from, Jsonb], VECTOR, of_parts);
+        r.strict(name, &[from, Jsonb], VECTOR, of_parts).stable();
+    }
+    let all: [(&str, PgType, PgType, Body); 7] = [
+        ("to_tsvector", Text, VECTOR, |call, a| to_vector(call, a).map(Datum::TsVector)),
+        ("to_tsvector", Json, VECTOR, of_json),
+        ("to_tsvector", Jsonb, VECTOR, of_json),
+        ("to_tsquery", Text, QUERY, |call, a| to_query(call, a, queries::of_operators).map(give)),
+        ("plainto_tsquery", Text, QUERY, |call, a| to_query(call, a, queries::of_plain).map(give)),
+        ("phraseto_tsquery", Text, QUERY, |call, a| to_query(call, a, queries::of_phrase).map(give)),
+        ("websearch_to_tsquery", Text, QUERY, |call, a| to_query(call, a, queries::of_web_search).map(give)),
+    ];
+    for (name, from, to, body) in all {
+        r.strict(name, &[Regconfig, from], to, body);
+        r.strict(name, &[from], to, body).stable();
+    }
+    r.strict("get_current_ts_config", &[], Regconfig, |call, _| Ok(Datum::Oid(of_session(call)? as u32))).stable();
+}
+
+fn operators(r: &mut Registry) {
+    r.strict("@@", &[VECTOR, QUERY], Bool, |_, a| matches(vector(&a[0])?, query(&a[1])?));
+    r.strict("@@", &[QUERY, VECTOR], Bool, |_, a| matches(vector(&a[1])?, query(&a[0])?));
+    r.strict("@@", &[Text, QUERY], Bool, |call, a| matches(&to_vector(call, &a[..1])?, query(&a[1])?)).stable();
+    r.strict("@@", &[Text, Text], Bool, |call, a| {
+        matches(&to_vector(call, &a[..1])?, &to_query(call, &a[1..], queries::of_plain)?)
+    })
+    .stable();
+    r.strict("&&", &[QUERY; 2], QUERY, |_, a| joined(a, Operator::And));
+    r.strict("||", &[QUERY; 2], QUERY, |_, a| joined(a, Operator::Or));
+    for name in ["<->", "tsquery_phrase"] {
+        r.strict(name, &[QUERY; 2], QUERY, |_, a| joined(a, Operator::Phrase(1)));
+    }
+    r.strict("tsquery_phrase", &[QUERY, QUERY, Int4], QUERY, |_, a| {
+        joined(a, Operator::phrase(a[2].as_i64().unwrap_or(0))?)
+    });
+    r.strict("!!", &[QUERY], QUERY, |_, a| Ok(give(TsQuery(query(&a[0])?.0.clone().map(Node::negated).transpose()?))));
+    r.strict("@>", &[QUERY; 2], Bool, |_, a| Ok(has_words_of(query(&a[0])?, query(&a[1])?)));
+    r.strict("<@", &[QUERY; 2], Bool, |_, a| Ok(has_words_of(query(&a[1])?, query(&a[0])?)));
+    r.strict("numnode", &[QUERY], Int4, |_, a| Ok(Datum::Int4(query(&a[0])?.parts().count() as i32)));
+}
+
+fn matches(vector: &TsVector, query: &TsQuery) -> Result<Datum, SqlError> {
+    Ok(Datum::Bool(matching::matches(vector, query)))
+}
+
+fn joined(both: &[Datum], operator: Operator) -> Result<Datum, SqlError> {
+    query(&both[0])?.clone().joined(operator, query(&both[1])?.clone()).map(give)
+}
+
+fn has_words_of(one: &TsQuery, other: &TsQuery) -> Datum {
+    let words: std::collections::BTreeSet<&String> = one.terms().map(|term| &term.word).collect();
+    Datum::Bool(other.terms().all(|Term { word, .. }| words.contains(word)))
+}
+
+fn of_session(call: &Call<'_>) -> Result<Configuration, SqlError> {
+    Configuration::named(call.context.session.settings.show("default_text_search_config")?)
+}
+
+fn configured<'a>(call: &Call<'_>, arguments: &'a [Datum]) -> Result<(Configuration, &'a str), SqlError> {
+    match arguments {
+        [_, last] => Ok((Configuration::named(&call.text(arguments, 0))?, text(last))),
+        _ => Ok((of_session(call)?, text(&arguments[0]))),
+    }
+}
+
+fn to_vector(call: &Call<'_>, arguments: &[Datum]) -> Result<TsVector, SqlError> {
+    configured(call, arguments)
+        .and_then(|(configuration, document)| dictionary::to_vector(configuration, vec![document]))
+}
+
+fn to_query(
+    call: &Call<'_>,
+    arguments: &[Datum],
+    read: fn(Configuration, &str) -> Result<TsQuery, SqlError>,
+) -> Result<TsQuery, SqlError> {
+    configured(call, arguments).and_then(|(configuration, search)| read(configuration, search))
+}
+
+fn vector(datum: &Datum) -> Result<&TsVector, SqlError> {
+    if let Datum::TsVector(vector) = datum { Ok(vector) } else { Err(SqlError::internal("a tsvector is expected")) }
+}
+
+fn query(datum: &Datum) -> Result<&TsQuery, SqlError> {
+    match datum {
+        Datum::Special(special) if let Special::TsQuery(query) = &**special => Ok(query),
+        _ => Err(SqlError::internal("a tsquery is expected")),
+    }
+}
+
+fn give(query: TsQuery) -> Datum {
+    Special::TsQuery(query).into()
+}

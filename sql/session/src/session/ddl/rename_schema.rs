@@ -1,0 +1,138 @@
+//! ALTER SCHEMA … RENAME. Objects know their schema by its OID; what is kept as text gets the new name.
+//!
+//! ```text
+//!   nextval('app.s'::regclass) + app.f(x::app.t)   ── RENAME TO shop ─▶   nextval('shop.s'::regclass) + shop.f(x::shop.t)
+//! ```
+//!
+//! Each such text is bound afterwards, and the change is refused if one cannot be. The bodies of routines stay, as in PostgreSQL.
+
+use std::ops::Range;
+
+use sql_bind::normalize;
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{Descriptor, Privileges, SchemaDescriptor, ViewDefinition};
+use sql_context::names::quote_identifier;
+use sql_error::SqlError;
+use sql_parser::qualified_names;
+use sql_types::Names;
+use sqlparser::ast::Ident;
+
+use super::ownership::objects_in;
+use super::user_type::{texts, verify};
+use crate::session::{Outcome, Session, done};
+
+/// A schema as it was, in the catalog as it was, and its new name.
+struct Renaming {
+    context: Context,
+    old: SchemaDescriptor,
+    new: String,
+}
+
+impl Session {
+    pub(super) async fn rename_schema(&mut self, name: &Ident, new: String) -> Result<Outcome, SqlError> {
+        let (old, context) = (self.schema_to_change(name).await?, self.context());
+        self.require_on_database(Privileges::CREATE)?;
+        self.check_schema_name(&new)?;
+        if context.catalog.is_temporary(old.id) {
+            return Err(SqlError::unsupported("renaming a temporary schema"));
+        }
+        if [&old.name, &new].iter().any(|name| name.contains('\'')) {
+            return Err(SqlError::unsupported("renaming a schema from or to a name with an apostrophe"));
+        }
+        // A table has copies of the types that it uses, so those are written first.
+        let mut ids = Vec::from_iter(objects_in(&context.catalog, old.database_id));
+        ids.sort_by_key(|id| context.catalog.table(*id).is_some());
+        let (renaming, mut changed) = (Renaming { context, old, new }, Vec::<Descriptor>::new());
+        for id in ids {
+            let Some(mut object) = renaming.context.catalog.descriptor(id) else { continue };
+            let has_copy =
+                matches!(&object, Descriptor::Table(table) if changed.iter().any(|ty| table.uses_type(ty.id())));
+            if (renaming.follow(&mut object)? || has_copy)
+                && let Some(mut locked) = self.descriptor_to_change(id).await?
+            {
+                renaming.follow(&mut locked)?;
+                changed.push(locked);
+            }
+        }
+        self.put_descriptor(Descriptor::Schema(SchemaDescriptor { name: renaming.new, ..renaming.old })).await?;
+        for object in &changed {
+            self.put_descriptor(object.clone()).await?;
+        }
+        let context = self.context();
+        for object in changed.iter().filter_map(|object| context.catalog.descriptor(object.id())) {
+            verify(&object, &context).map_err(|error| cannot_follow(&error.message))?;
+        }
+        done("ALTER SCHEMA")
+    }
+}
+
+impl Renaming {
+    /// Writes the new name into the texts of an object. Answers whether any of them may have had the old one.
+    fn follow(&self, object: &mut Descriptor) -> Result<bool, SqlError> {
+        let (written, mut is_concerned) = (quote_identifier(&self.new), false);
+        let mentions = |text: &str| text.to_ascii_lowercase().contains(&self.old.name.to_ascii_lowercase());
+        for text in texts(object) {
+            let places = self.places(text)?;
+            is_concerned |= mentions(text) || !places.is_empty();
+            places.into_iter().for_each(|place| text.replace_range(place, &written));
+        }
+        for definition in definitions(object) {
+            let places = self.places(&definition.query)?;
+            is_concerned |= mentions(&definition.query) || !places.is_empty();
+            for place in places {
+                let (old_end, new_end) = (place.end, place.start + written.len());
+                definition.query.replace_range(place, &written);
+                let behind = definition.abbreviations.iter_mut().filter(|(at, _)| *at >= old_end);
+                behind.for_each(|(at, _)| *at = *at - old_end + new_end);
+            }
+            for name in definition.search_path.iter_mut().filter(|name| **name == self.old.name) {
+                (*name, is_concerned) = (self.new.clone(), true);
+            }
+        }
+        Ok(is_concerned)
+    }
+
+    /// Where the old name stands in a text, from the last place to the first.
+    fn places(&self, text: &str) -> Result<Vec<Range<usize>>, SqlError> {
+        let mut names = qualified_names(text);
+        for (string, _) in self.context.named_relations(text) {
+            let start = string.start + 1;
+            let within = qualified_names(text[start..].split('\'').next().unwrap_or_default());
+            names.extend(within.into_iter().map(|(bytes, names)| (start + bytes.start..start + bytes.end, names)));
+        }
+        let mut places = Vec::new();
+        for (bytes, [qualifier, name]) in names {
+            match normalize(&qualifier) {
+                _ if !self.holds(&normalize(&name)) => {}
+                old if old == self.old.name => places.push(bytes),
+                new if new == self.new => return Err(cannot_follow(&format!("{qualifier}.{name} would be ambiguous"))),
+                _ => {}
+            }
+        }
+        places.sort_by_key(|bytes| std::cmp::Reverse(bytes.start));
+        Ok(places)
+    }
+
+    /// Whether anything in the schema has this name: a table that is called as the schema is may qualify its columns.
+    fn holds(&self, name: &str) -> bool {
+        let (catalog, id) = (&self.context.catalog, self.old.id);
+        catalog.relation(id, name).is_some()
+            || self.context.user_type_oid(&self.context.name_in_schema(id, name)).is_some()
+            || !catalog.routines_named(&[id], name).is_empty()
+            || catalog.extension_with(&[id], name).is_some()
+    }
+}
+
+/// The query of a view, and the conditions of triggers and policies.
+fn definitions(object: &mut Descriptor) -> Vec<&mut ViewDefinition> {
+    let Descriptor::Table(table) = object else { return Vec::new() };
+    let of_triggers = table.triggers.iter_mut().map(|trigger| &mut trigger.condition);
+    let of_policies = table.row_security.policies.iter_mut().flat_map(|policy| [&mut policy.using, &mut policy.check]);
+    of_triggers.chain(of_policies).chain([&mut table.view]).flatten().collect()
+}
+
+fn cannot_follow(cause: &str) -> SqlError {
+    SqlError::unsupported("a new name of a schema that a default, a constraint or a view cannot follow")
+        .detail(format!("It would fail with: {cause}."))
+        .hint("Drop that, and create it again afterwards.")
+}

@@ -1,0 +1,106 @@
+//! LOCK TABLE keeps out what PostgreSQL's does, and nothing else.
+
+use sql::Session;
+use sql::types::Datum;
+
+use super::support::{in_runtime, run, session, two_nodes};
+
+/// Table 13.2 of PostgreSQL's manual: each mode, and with which of them in this order it conflicts.
+const MODES: [(&str, &str); 8] = [
+    ("ACCESS SHARE", "-------#"),
+    ("ROW SHARE", "------##"),
+    ("ROW EXCLUSIVE", "----####"),
+    ("SHARE UPDATE EXCLUSIVE", "---#####"),
+    ("SHARE", "--##-###"),
+    ("SHARE ROW EXCLUSIVE", "--######"),
+    ("EXCLUSIVE", "-#######"),
+    ("ACCESS EXCLUSIVE", "########"),
+];
+
+/// Statements that take the first three.
+const STATEMENTS: [&str; 3] = ["TABLE t", "SELECT * FROM t FOR UPDATE", "INSERT INTO t VALUES (1)"];
+
+/// `#` if a statement is kept out, else `-`.
+async fn outcome(session: &mut Session, text: &str) -> char {
+    let result = run(session, &format!("BEGIN; SET LOCAL lock_timeout = 20; {text}")).await;
+    run(session, "ROLLBACK").await.expect("it ends");
+    result.map_err(|error| assert_eq!(error.code, "55P03", "{error}")).map_or('#', |_| '-')
+}
+
+#[test]
+fn modes_conflict_as_in_postgresql() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let mut holder = session(&one).await;
+        run(&mut holder, "CREATE TABLE t (n int)").await.expect("created");
+        let explicit = MODES.map(|(mode, conflicts)| (format!("LOCK t IN {mode} MODE"), conflicts));
+        let implicit = STATEMENTS.iter().zip(MODES).map(|(text, (_, conflicts))| (text.to_string(), conflicts));
+        for (held, conflicts) in explicit.into_iter().chain(implicit) {
+            run(&mut holder, &format!("BEGIN; {held}")).await.expect("locked");
+            for node in [&one, &two] {
+                let (mut other, mut found) = (session(node).await, String::new());
+                for (mode, _) in MODES {
+                    found.push(outcome(&mut other, &format!("LOCK t IN {mode} MODE NOWAIT")).await);
+                }
+                for text in STATEMENTS.into_iter().chain(["TRUNCATE t"]) {
+                    found.push(outcome(&mut other, text).await);
+                }
+                assert_eq!(found, format!("{conflicts}{}#", &conflicts[..3]), "{held}");
+            }
+            run(&mut holder, "ROLLBACK").await.expect("it ends");
+        }
+    });
+}
+
+#[test]
+fn definitions_go_on_beside_a_lock() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, "CREATE TABLE t (n int); CREATE TABLE u (n int)").await.expect("created");
+        run(&mut a, "BEGIN; LOCK t IN EXCLUSIVE MODE").await.expect("locked");
+        run(&mut b, "ALTER TABLE u ADD COLUMN m int").await.expect("it waits for nothing");
+        run(&mut a, "INSERT INTO t VALUES (1); ALTER TABLE t ADD COLUMN m int; COMMIT").await.expect("its holder may");
+        run(&mut b, "INSERT INTO t VALUES (2, 2)").await.expect("it is free");
+    });
+}
+
+#[test]
+fn each_holder_sees_what_the_last_has_written() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let mut a = session(&nodes[0]).await;
+        run(&mut a, "CREATE TABLE t (n bigint)").await.expect("created");
+        let count = async |node, level: &str| {
+            let mut session = session(node).await;
+            for _ in 0..10 {
+                let text = "LOCK t IN SHARE ROW EXCLUSIVE MODE; INSERT INTO t SELECT count(*) FROM t; COMMIT";
+                run(&mut session, &format!("BEGIN ISOLATION LEVEL {level}; {text}")).await.expect("it only waits");
+            }
+        };
+        tokio::join!(
+            count(&nodes[0], "READ COMMITTED"),
+            count(&nodes[1], "REPEATABLE READ"),
+            count(&nodes[1], "SERIALIZABLE")
+        );
+        assert_eq!(run(&mut a, "SELECT count(DISTINCT n) FROM t").await.expect("read"), [[Datum::Int8(30)]]);
+    });
+}
+
+#[test]
+fn a_statement_is_planned_by_what_another_node_has_just_made_of_its_table() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, "CREATE TABLE t (n int)").await.expect("created");
+        for (change, statement) in [
+            ("ALTER TABLE t ADD COLUMN m int", "INSERT INTO t VALUES (1, 1)"),
+            ("CREATE UNIQUE INDEX ON t (n)", "INSERT INTO t VALUES (1, 1) ON CONFLICT (n) DO NOTHING"),
+            ("ALTER TABLE t ALTER m TYPE text", "SELECT upper(m) FROM t"),
+            ("ALTER TABLE t DROP COLUMN m", "SELECT * FROM t"),
+        ] {
+            run(&mut a, change).await.expect(change);
+            run(&mut b, statement).await.expect(statement);
+        }
+    });
+}

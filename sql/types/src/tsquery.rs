@@ -1,0 +1,221 @@
+//! tsquery: words that are looked for in a [tsvector](crate::tsvector), and how they are to stand to each other.
+//!
+//! ```text
+//!   'fat':AB & ( 'rat':* | !'cat' <2> 'mat' )        fat with one of these weights, and a word that begins so, or …
+//! ```
+//!
+//! Source: PostgreSQL 15 manual, 8.11.2.
+
+mod text;
+
+use sql_error::SqlError;
+use sql_error::stack::too_deep;
+
+use crate::input::{invalid, take_word, utf8};
+
+/// No query has more levels, so that it can be walked on any stack.
+const LEVELS_MAX: u16 = 512;
+const DISTANCE_MAX: u16 = 1 << 14;
+
+/// A value of tsquery. One without words matches nothing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TsQuery(pub Option<Node>);
+
+/// A query, or a part of one.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Node {
+    /// What it is.
+    pub kind: Kind,
+    levels: u16,
+}
+
+/// See [`Node`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum Kind {
+    /// A word.
+    Term(Term),
+    /// `!`
+    Not(Box<Node>),
+    /// Two with an operator between them.
+    Pair(Operator, Box<[Node; 2]>),
+}
+
+/// A word that is looked for.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Term {
+    /// The word.
+    pub word: String,
+    /// A bit for each weight that it may have, D being the lowest; 0 for any.
+    pub weights: u8,
+    /// Any word will do that begins so.
+    pub is_prefix: bool,
+}
+
+/// From the loosest to the tightest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operator {
+    /// `|`
+    Or,
+    /// `&`
+    And,
+    /// `<n>`: the second stands so many places behind the first.
+    Phrase(u16),
+}
+
+impl Operator {
+    /// [`Operator::Phrase`].
+    ///
+    /// # Errors
+    /// 22023 for a distance that no two words have.
+    pub fn phrase(distance: i64) -> Result<Operator, SqlError> {
+        u16::try_from(distance).ok().filter(|distance| *distance <= DISTANCE_MAX).map(Operator::Phrase).ok_or_else(
+            || {
+                let message = format!(
+                    "distance in phrase operator must be an integer value between zero and {DISTANCE_MAX} inclusive"
+                );
+                SqlError::new("22023", message)
+            },
+        )
+    }
+}
+
+impl From<Term> for Node {
+    fn from(term: Term) -> Node {
+        Node { kind: Kind::Term(term), levels: 1 }
+    }
+}
+
+impl Node {
+    /// `!self`.
+    ///
+    /// # Errors
+    /// 54001 for too many levels.
+    pub fn negated(self) -> Result<Node, SqlError> {
+        Ok(Node { levels: deeper(self.levels)?, kind: Kind::Not(Box::new(self)) })
+    }
+
+    /// `self operator other`; fails likewise.
+    pub fn joined(self, operator: Operator, other: Node) -> Result<Node, SqlError> {
+        Ok(Node { levels: deeper(self.levels.max(other.levels))?, kind: Kind::Pair(operator, Box::new([self, other])) })
+    }
+}
+
+fn deeper(levels: u16) -> Result<u16, SqlError> {
+    if levels < LEVELS_MAX { Ok(levels + 1) } else { Err(too_deep()) }
+}
+
+impl TsQuery {
+    /// As [`Node::joined`]; the one that has words, if the other has none.
+    pub fn joined(self, operator: Operator, other: TsQuery) -> Result<TsQuery, SqlError> {
+        Ok(TsQuery(match (self.0, other.0) {
+            (Some(one), Some(other)) => Some(one.joined(operator, other)?),
+            (one, other) => one.or(other),
+        }))
+    }
+
+    /// All of its parts: each before its own, and of two the second first.
+    pub fn parts(&self) -> impl Iterator<Item = &Kind> {
+        let mut open = Vec::from_iter(&self.0);
+        std::iter::from_fn(move || {
+            let kind = &open.pop()?.kind;
+            match kind {
+                Kind::Term(_) => {}
+                Kind::Not(inner) => open.push(inner),
+                Kind::Pair(_, both) => open.extend(both.iter()),
+            }
+            Some(kind)
+        })
+    }
+
+    /// Its words.
+    pub fn terms(&self) -> impl Iterator<Item = &Term> {
+        self.parts().filter_map(|part| if let Kind::Term(term) = part { Some(term) } else { None })
+    }
+
+    /// The binary form, on the wire and on disk: the number of its [parts](TsQuery::parts), then those.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut out = (self.parts().count() as u32).to_be_bytes().to_vec();
+        for part in self.parts() {
+            match part {
+                Kind::Term(term) => {
+                    out.extend([&[1, term.weights, term.is_prefix.into()], term.word.as_bytes(), &[0]].concat())
+                }
+                Kind::Not(_) => out.extend([2, 1]),
+                Kind::Pair(Operator::And, _) => out.extend([2, 2]),
+                Kind::Pair(Operator::Or, _) => out.extend([2, 3]),
+                Kind::Pair(Operator::Phrase(distance), _) => {
+                    out.extend([[2, 4], distance.to_be_bytes()].as_flattened())
+                }
+            }
+        }
+        out
+    }
+
+    /// Reads that.
+    ///
+    /// # Errors
+    /// 22P03 or 08P01 when it is none.
+    pub fn from_bytes(mut bytes: &[u8]) -> Result<TsQuery, SqlError> {
+        let count = take_word(&mut bytes)?;
+        let query = TsQuery(if count == 0 { None } else { take_node(&mut bytes, 0) });
+        let is_whole = bytes.is_empty() && usize::try_from(count) == Ok(query.parts().count());
+        if is_whole { Ok(query) } else { Err(invalid("invalid tsquery")) }
+    }
+}
+
+fn take_node(input: &mut &[u8], above: u16) -> Option<Node> {
+    let level = deeper(above).ok()?;
+    let operator = match *input.split_off(..2)? {
+        [1, weights @ ..16] => {
+            let (is_prefix, length) = (*input.split_off_first()? != 0, input.iter().position(|byte| *byte == 0)?);
+            let word = utf8(&input.split_off(..=length)?[..length]).ok()?.to_owned();
+            return Some(Term { word, weights, is_prefix }.into());
+        }
+        [2, 1] => return take_node(input, level)?.negated().ok(),
+        [2, 2] => Operator::And,
+        [2, 3] => Operator::Or,
+        [2, 4] => Operator::phrase(u16::from_be_bytes(input.split_off(..2)?.try_into().ok()?).into()).ok()?,
+        _ => return None,
+    };
+    let second = take_node(input, level)?;
+    take_node(input, level)?.joined(operator, second).ok()
+}
+
+/// A configuration of text search: what makes lexemes of a text. The numbers are OIDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Configuration {
+    /// Words in lower case.
+    Simple = 3748,
+    /// Their stems, less the stop words.
+    English = 13_164,
+}
+
+impl Configuration {
+    /// Each with its name.
+    pub const ALL: [(Configuration, &str); 2] =
+        [(Configuration::Simple, "simple"), (Configuration::English, "english")];
+
+    /// The one of a name, which may have its schema.
+    ///
+    /// # Errors
+    /// 0A000 for another of PostgreSQL's, else 42704.
+    pub fn named(name: &str) -> Result<Configuration, SqlError> {
+        const ABSENT: &str = "arabic armenian basque catalan danish dutch finnish french german greek hindi hungarian indonesian irish \
+            italian lithuanian nepali norwegian portuguese romanian russian serbian spanish swedish tamil turkish yiddish";
+        let folded = name.to_lowercase().replace('"', "");
+        let bare = folded.strip_prefix("pg_catalog.").unwrap_or(&folded);
+        let error = match Self::ALL.into_iter().find(|(_, own)| *own == bare) {
+            Some((found, _)) => return Ok(found),
+            None if ABSENT.split(' ').any(|absent| absent == bare) => {
+                SqlError::unsupported(format!("text search in {bare}"))
+            }
+            None => SqlError::new("42704", format!("text search configuration \"{name}\" does not exist")),
+        };
+        Err(error.hint("Meridian has simple and english."))
+    }
+
+    /// The one of an OID, with its name.
+    pub fn of_oid(oid: u32) -> Option<(Configuration, &'static str)> {
+        Self::ALL.into_iter().find(|(own, _)| *own as u32 == oid)
+    }
+}
