@@ -98,14 +98,18 @@ impl Binder<'_> {
         check_comparable(&key.ty, "equality")?;
         // Of two outputs with the same expression, one may be in a grouping set that the other is not in.
         let is_twin = |other: &Output| other.expr == key;
-        match place.filter(|place| keys.find(&key).is_some() && outputs[..*place].iter().any(is_twin)) {
-            Some(place) => {
-                let id = self.compute_apart(keys, key);
-                outputs[place].expr = self.column(id);
-                Ok(id)
+        let own_output = match keys.find(&key) {
+            // Of all equal constants only the one that is grouped by is NULL outside of its sets.
+            known if key.as_const().is_some() => {
+                place.or_else(|| outputs.iter().position(is_twin).filter(|_| known.is_none()))
             }
-            None => Ok(self.compute(keys, key)),
-        }
+            Some(_) => place.filter(|place| outputs[..*place].iter().any(is_twin)),
+            None => None,
+        };
+        let Some(place) = own_output else { return Ok(self.compute(keys, key)) };
+        let id = self.compute_apart(keys, key);
+        outputs[place].expr = self.column(id);
+        Ok(id)
     }
 
     /// Makes an expression over rows one over groups. `later` are the columns that operators above the groups add.

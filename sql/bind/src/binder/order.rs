@@ -21,6 +21,8 @@ pub(super) struct Ordering {
     keys: Vec<(Expr, SortKey)>,
     is_distinct: bool,
     distinct_on: Vec<Expr>,
+    /// For each of the keys and then of those, the output that it is, if any.
+    places: Vec<Option<usize>>,
 }
 
 impl Computed {
@@ -47,6 +49,14 @@ impl Ordering {
     /// Whether one of these calls has to be made first.
     pub fn depends_on(&mut self, calls: &[(ColumnId, Expr)]) -> bool {
         self.is_distinct || self.exprs().any(|key| key.uses(|id| calls.iter().any(|(own, _)| *own == id)))
+    }
+
+    /// Has the keys that are outputs be what those are now: GROUP BY may give one a column of its own.
+    pub fn follow(&mut self, outputs: &[Output]) {
+        let places = std::mem::take(&mut self.places);
+        for (key, place) in self.exprs().zip(places).filter_map(|(key, place)| Some((key, place?))) {
+            *key = outputs[place].expr.clone();
+        }
     }
 
     pub fn exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
@@ -92,8 +102,11 @@ impl Binder<'_> {
             Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), interpolate: None }) => keys,
             Some(other) => return Err(SqlError::unsupported(other)),
         };
+        let mut places = Vec::new();
         let mut bind = |expr: &Ast, clause: &str| {
-            let key = self.key_expr(expr, output_named(expr, outputs, clause)?, outputs)?;
+            let place = output_named(expr, outputs, clause)?;
+            let key = self.key_expr(expr, place, outputs)?;
+            places.push(place.or_else(|| outputs.iter().position(|output| output.expr == key)));
             check_comparable(&key.ty, "ordering").map(|()| key)
         };
         let mut ordering =
@@ -104,7 +117,7 @@ impl Binder<'_> {
         if let Some(ast::Distinct::On(exprs)) = distinct {
             ordering.distinct_on = exprs.iter().map(|expr| bind(expr, "DISTINCT ON")).collect::<Result<_>>()?;
         }
-        Ok(ordering)
+        Ok(Ordering { places, ..ordering })
     }
 
     /// The operators for DISTINCT, ORDER BY and the LIMIT of `around`, with those that `before_limit` adds.

@@ -34,6 +34,7 @@ impl Binder<'_> {
         let order = around.and_then(|query| query.order_by.as_ref());
         let mut ordering = self.ordering(order, select.distinct.as_ref(), &mut outputs)?;
         let mut grouping = self.group_by(&select.group_by, &mut outputs)?;
+        ordering.follow(&outputs);
         let locked = self.locked_tables(select, grouping.is_written)?;
         let scope = self.scope();
         let (mut windows, mut sets) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.set_functions));
