@@ -13,6 +13,7 @@
 //! Knows nothing of why a figure is what it is.
 
 mod access_paths;
+mod definitions;
 mod load;
 pub(crate) mod postgres;
 mod queries;
@@ -21,7 +22,7 @@ mod start;
 mod sysbench;
 mod tpch;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -53,6 +54,12 @@ pub struct BenchArguments {
     /// In which form statements are sent.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "prepared,simple")]
     protocols: Vec<Protocol>,
+    /// Into how many ranges the accounts are split. The other tables of the load lie in the last.
+    #[arg(long, default_value_t = 1)]
+    ranges: u64,
+    /// Files of SQL, such as the schemas of applications, whose loading is timed along with the definitions.
+    #[arg(long, value_delimiter = ',')]
+    schemas: Vec<PathBuf>,
     /// Leave PostgreSQL out.
     #[arg(long)]
     no_postgres: bool,
@@ -85,6 +92,8 @@ enum Piece {
     AccessPaths,
     /// The queries of TPC-H at scale factor 0.1.
     TpcH,
+    /// CREATE, ALTER, TRUNCATE and DROP, also beside 5,000 tables.
+    Definitions,
 }
 
 impl BenchArguments {
@@ -175,6 +184,9 @@ async fn measure_meridian(arguments: &BenchArguments, directory: &Path, report: 
         resident("after pgbench -i -s 10");
     }
     load::fill(target(0).port, arguments.rows).await?;
+    for first in (1..arguments.ranges).map(|range| range * arguments.rows / arguments.ranges) {
+        cluster.connect(0).await?.batch_execute(&format!("ALTER TABLE accounts SPLIT AT VALUES ({first})")).await?;
+    }
     let leaseholder = cluster.leaseholder("accounts").await?;
     measure(System::LeaseholderGateway, &target(leaseholder), arguments, report).await?;
     measure(System::OtherGateway, &target((leaseholder + 1) % cluster.len()), arguments, report).await?;
@@ -185,6 +197,7 @@ async fn measure_meridian(arguments: &BenchArguments, directory: &Path, report: 
         }
     }
     let answers = Answers::of(target(leaseholder).port, arguments).await?;
+    measure_definitions("Meridian", target(0).port, arguments).await?;
     resident("at the end");
     Ok(answers)
 }
@@ -210,9 +223,18 @@ async fn measure_postgres(
         if system == System::PostgresAlone {
             answers = Answers::of(server.port(), arguments).await?;
         }
+        measure_definitions(system.name(), server.port(), arguments).await?;
         server.stop().await;
     }
     Ok(answers)
+}
+
+async fn measure_definitions(system: &str, port: u16, arguments: &BenchArguments) -> Result<()> {
+    if !arguments.includes(Piece::Definitions) {
+        return Ok(());
+    }
+    definitions::load_schemas(system, port, &arguments.schemas).await?;
+    definitions::measure(system, port).await
 }
 
 async fn measure(system: System, target: &Target, arguments: &BenchArguments, report: &mut Report) -> Result<()> {
