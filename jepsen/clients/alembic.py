@@ -48,7 +48,6 @@ for version in (1, 2):
 with engine.begin() as connection:
     assert connection.scalar(sa.text("DELETE FROM users WHERE length(name) > 20 RETURNING id")) == 2
 command.downgrade(config, "-1")
-config.attributes["models"] = models(1)
 with engine.begin() as connection:
     assert connection.execute(sa.text("SELECT * FROM users")).all() == [(1, "x" * 20, 0, True, {})]
 command.downgrade(config, "base")

@@ -4,6 +4,9 @@ createuser --createdb --connection-limit 5 clerk
 createdb --owner clerk --encoding UTF8 --template template0 ledger 'what is owed'
 pg_isready
 PGDATABASE=ledger
+if [[ $PGPORT != "$POSTGRES_PORT" ]]; then
+  grep 'PARTITION BY' <<<"$(pgbench --initialize --init-steps dt --partitions 2 2>&1)"
+fi
 pgbench --quiet --initialize --init-steps dtpf --foreign-keys
 ask 'INSERT INTO pgbench_branches VALUES (1, 0); GRANT SELECT ON pgbench_branches TO clerk; CREATE VIEW branches AS TABLE pgbench_branches'
 vacuumdb --analyze --jobs 2
@@ -14,11 +17,14 @@ reindexdb --index pgbench_branches_pkey
 reindexdb --schema public
 clusterdb
 
-# Left out: \dAo, \dP+ and \dx+ are refused, and \dF finds no text search.
-for command in d da dA dAc dAf dAp db dc dconfig dC dd ddp dD des det deu dew dE df dg di dl dL dm dn do dO dp dP drds dRp dRs \
+ask "CREATE EXTENSION pg_trgm; CREATE TABLE notes (body text); CREATE INDEX ON notes USING gin (body gin_trgm_ops);
+  CREATE INDEX ON notes USING gin (to_tsvector('english', body))"
+
+# Left out: \dF+ and \dFp+, which are refused.
+for command in d da dA dAc dAf dAo dAp db dc dconfig dC dd ddp dD des det deu dew dE df dF dFd dFp dFt dg di dl dL dm dn do dO dp dP drds dRp dRs \
   ds dt dT du dv dx dX dy l z; do
   echo "\\$command"
-  [[ $command == @(dd|ddp|dp|drds|dP|dRp|dx|dX|z) ]] || echo "\\$command+"
+  [[ $command == @(dd|ddp|dp|dF|dFp|drds|dRp|dX|z) ]] || echo "\\$command+"
 done | psql -X -v ON_ERROR_STOP=1 -f - -c '\d+ pgbench_accounts' -c '\d+ pgbench_accounts_pkey' -c '\sv branches' -c '\do +' -c '\dTS' >/dev/null
 
 grep 'CREATE ROLE clerk' <<<"$(pg_dumpall --globals-only)"
@@ -28,7 +34,10 @@ pg_restore --exit-on-error --jobs 2 --dbname restored ledger.dump
 pg_restore --exit-on-error --clean --if-exists --single-transaction --dbname restored ledger.dump
 [[ $(ask "SET ROLE clerk; SELECT bid FROM pgbench_branches" -q -d restored) == 1 ]]
 PGDATABASE=postgres
-dropdb restored
+psql -X -d restored -c 'SELECT pg_sleep(60)' &
+until [[ $(ask "SELECT count(*) FROM pg_stat_activity WHERE datname = 'restored' AND query LIKE '%pg_sleep%'") == 1 ]]; do sleep 0.1; done
+dropdb --force restored
+if wait $!; then exit 1; fi
 dropdb ledger
 dropuser clerk
 psql --version | cut -d' ' -f3
