@@ -12,7 +12,7 @@ use super::coerce::check_comparable;
 use super::expression::row;
 use super::literal::{integer, string};
 use super::{Binder, Clause, Result, fail, name_parts, normalize, refuse_any};
-use crate::tree::{Advisory, Effect, Expr, Op, SubqueryKind};
+use crate::tree::{Advisory, Comparison, Effect, Expr, Op, SubqueryKind};
 
 /// A call as it is written.
 #[derive(Default)]
@@ -190,7 +190,10 @@ impl Binder<'_> {
                     && let Some((symbol, sides)) = operator_named(name, [left.ty.base, right.ty.base]) =>
             {
                 let mut args = self.coerce_all(args, &sides)?;
-                self.operator(symbol, args.remove(0), args.remove(0))
+                match Comparison::by_symbol(symbol) {
+                    Some(by) => self.compare_values(by, args.remove(0), args.remove(0)),
+                    None => self.operator(symbol, args.remove(0), args.remove(0)),
+                }
             }
             _ => self.call(name, args),
         }

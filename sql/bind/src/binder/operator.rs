@@ -103,7 +103,7 @@ impl Binder<'_> {
         Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])
     }
 
-    fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+    pub(super) fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {
         // Figures have no order: what they have of these symbols are operators like any other.
         if left.ty.base.is_geometric() || right.ty.base.is_geometric() {
             return self.call(by.symbol(), vec![left, right]);
