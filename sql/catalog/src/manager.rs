@@ -4,7 +4,8 @@ mod explicit_locks;
 mod locks;
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,6 +18,9 @@ use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, 
 
 use super::lease::{Lease, OlderPin};
 use super::{Catalog, LockMode, TableUse, keys, store};
+
+/// How many OIDs a node takes ahead, so that a definition seldom waits for a round of consensus to get one.
+const SPARE_IDS: u32 = 64;
 
 /// How a node keeps its catalog current.
 #[derive(Clone, Copy, Debug)]
@@ -46,12 +50,17 @@ pub struct CatalogManager {
     obstacle: Mutex<Option<String>>,
     /// Has it look for a newer catalog before its time.
     wake: Arc<Notify>,
-    /// Wakes the other nodes so.
+    /// Somebody waits for the lease to tell of what that look finds.
+    is_awaited: AtomicBool,
+    /// The OIDs that this node has taken ahead.
+    spare_ids: Mutex<Range<u32>>,
+    /// Wakes the other nodes.
     announcer: OnceLock<Announcer>,
 }
 
-/// Tells the other nodes that there is a newer catalog, without waiting for them. Nothing relies on that they hear it.
-pub type Announcer = Box<dyn Fn() + Send + Sync>;
+/// Tells the other nodes that there is a newer catalog, and whether their leases are awaited; without waiting for them. Nothing relies on
+/// that they hear it.
+pub type Announcer = Box<dyn Fn(bool) + Send + Sync>;
 
 #[derive(Default)]
 struct Pins {
@@ -146,7 +155,7 @@ impl Drop for Pin {
         let used = self.manager.pins.lock().open.remove(&self.id);
         if used.is_some_and(|used| !used.tables.is_empty() && used.version < self.manager.version()) {
             // Its node's lease may say that it uses these tables, and somebody may wait for that to change.
-            self.manager.wake();
+            self.manager.wake(false);
         }
     }
 }
@@ -171,6 +180,8 @@ impl CatalogManager {
             written: tokio::sync::Mutex::default(),
             obstacle: Mutex::default(),
             wake: Arc::default(),
+            is_awaited: AtomicBool::new(false),
+            spare_ids: Mutex::default(),
             announcer: OnceLock::new(),
         });
         manager.bootstrap().await?;
@@ -179,9 +190,11 @@ impl CatalogManager {
         let pause = Duration::from_millis(manager.settings.catalog_poll_ms);
         tasks.spawn("catalog lease", async move {
             loop {
-                let _ = tokio::time::timeout(pause, wake.notified()).await;
+                let is_due = tokio::time::timeout(pause, wake.notified()).await.is_err();
                 let Some(manager) = weak.upgrade() else { return };
-                if let Err(error) = manager.refresh().await {
+                // An announcement may have been lost.
+                let is_awaited = manager.is_awaited.swap(false, Ordering::AcqRel) || is_due;
+                if let Err(error) = manager.look(is_awaited).await {
                     tracing::debug!(%error, "the catalog could not be refreshed");
                 }
             }
@@ -194,13 +207,14 @@ impl CatalogManager {
         let _ = self.announcer.set(announcer);
     }
 
-    /// Tells the other nodes that the catalog has changed.
-    pub fn announce(&self) {
-        self.announcer.get().iter().for_each(|announce| announce());
+    /// Tells the other nodes that the catalog has changed, and whether somebody waits for their leases to say that they know.
+    pub fn announce(&self, is_awaited: bool) {
+        self.announcer.get().iter().for_each(|announce| announce(is_awaited));
     }
 
-    /// Looks for a newer catalog at once, in the background.
-    pub fn wake(&self) {
+    /// Looks for a newer catalog at once, in the background; and says so in the lease if that is awaited.
+    pub fn wake(&self, is_awaited: bool) {
+        self.is_awaited.fetch_or(is_awaited, Ordering::AcqRel);
         self.wake.notify_one();
     }
 
@@ -289,19 +303,36 @@ impl CatalogManager {
         self.allocate_ids(1).await
     }
 
-    /// The first of so many new OIDs in a row; at least one.
+    /// The first of so many new OIDs in a row; at least one. Those of different nodes are in no order.
     pub async fn allocate_ids(&self, count: u32) -> Result<u32, SqlError> {
-        store::allocate_ids(&self.database, count).await
+        loop {
+            if let Some(first) = self.take_spare_ids(count) {
+                return Ok(first);
+            }
+            let first = store::allocate_ids(&self.database, count + SPARE_IDS).await?;
+            let mut spare = self.spare_ids.lock();
+            *spare = (if spare.end == first { spare.start } else { first })..first.saturating_add(count + SPARE_IDS);
+        }
+    }
+
+    fn take_spare_ids(&self, count: u32) -> Option<u32> {
+        let mut spare = self.spare_ids.lock();
+        let next = spare.start.checked_add(count).filter(|next| *next <= spare.end)?;
+        Some(std::mem::replace(&mut spare.start, next))
     }
 
     /// Looks for a newer catalog now, and renews the lease if it is time.
     pub async fn refresh(&self) -> Result<(), SqlError> {
-        let result = self.read_and_renew().await;
+        self.look(false).await
+    }
+
+    async fn look(&self, is_awaited: bool) -> Result<(), SqlError> {
+        let result = self.read_and_renew(is_awaited).await;
         *self.obstacle.lock() = result.as_ref().err().map(ToString::to_string);
         result
     }
 
-    async fn read_and_renew(&self) -> Result<(), SqlError> {
+    async fn read_and_renew(&self, is_awaited: bool) -> Result<(), SqlError> {
         let mut written = self.written.lock().await;
         let version = self.reload().await?;
         let (now, lease_ns) = (self.database.now()?, self.settings.catalog_lease_ms * 1_000_000);
@@ -312,7 +343,9 @@ impl CatalogManager {
             pins: self.older_pins(version),
         };
         let fresh = written.expiration_ns > now.wall_ns + lease_ns / 2;
-        if fresh && written.version == wanted.version && written.pins == wanted.pins {
+        // A lease that lags only makes others wait, as one does that tells of a use which has ended.
+        let may_lag = !is_awaited && written.pins.iter().all(|pin| wanted.pins.contains(pin));
+        if fresh && (may_lag || (written.version == wanted.version && written.pins == wanted.pins)) {
             return Ok(());
         }
         let (transaction, key) = (self.database.begin(TxnOptions::default())?, keys::lease_key(self.node));

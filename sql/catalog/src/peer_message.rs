@@ -24,7 +24,10 @@ pub enum Question {
     /// There are new notifications in the queue.
     Nudge,
     /// There is a newer catalog.
-    Refresh,
+    Refresh {
+        /// Somebody waits for its lease to say that it knows.
+        is_awaited: bool,
+    },
     /// Which locks are there at your leaseholders?
     Locks {
         /// Only those at keys where somebody waits.

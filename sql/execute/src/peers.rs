@@ -94,9 +94,11 @@ impl Peers {
             Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(&decode(&question)?)))
         }));
         let announcing = Arc::downgrade(&peers);
-        peers.manager.set_announcer(Box::new(move || {
+        peers.manager.set_announcer(Box::new(move |is_awaited| {
             if let Some(peers) = announcing.upgrade().filter(|peers| peers.others().next().is_some()) {
-                tasks.spawn("announce a catalog", async move { peers.tell(peers.others(), &Question::Refresh).await });
+                tasks.spawn("announce a catalog", async move {
+                    peers.tell(peers.others(), &Question::Refresh { is_awaited }).await
+                });
             }
         }));
         peers
@@ -260,8 +262,8 @@ impl Peers {
             }
             Question::Locks { only_contended } => self.own_locks(only_contended),
             Question::Processes(ref wanted) => self.own_processes(wanted),
-            Question::Refresh => {
-                self.manager.wake();
+            Question::Refresh { is_awaited } => {
+                self.manager.wake(is_awaited);
                 Answer::Told(true)
             }
             Question::Nudge => {

@@ -55,7 +55,7 @@ impl CatalogManager {
             Ok(left != all)
         });
         if has_changed.await? {
-            self.announce();
+            self.announce(false);
         }
         self.refresh().await
     }

@@ -113,7 +113,7 @@ impl CatalogManager {
                     }
                 }
             };
-            self.announce();
+            self.announce(true);
             self.refresh().await?;
             let mut waited = Duration::ZERO;
             while let Some(behind) = self.who_is_behind(version, (table.id, mode), own).await? {
@@ -134,10 +134,14 @@ impl CatalogManager {
     /// What reading the leases meets; 58000 when that takes longer than a lease lasts.
     pub async fn wait_until_known(&self) -> Result<(), SqlError> {
         let (version, mut waited) = (self.version(), Duration::ZERO);
+        let own_key = keys::lease_key(self.node);
         let known = async {
             loop {
                 let (leases, now) = self.leases().await?;
-                if leases.iter().all(|(_, lease)| lease.version >= version || self.has_run_out(lease, now)) {
+                if leases
+                    .iter()
+                    .all(|(key, lease)| *key == own_key || lease.version >= version || self.has_run_out(lease, now))
+                {
                     return Ok(());
                 }
                 rest(&mut waited).await;
@@ -187,7 +191,7 @@ impl CatalogManager {
             Ok(())
         })
         .await?;
-        self.announce();
+        self.announce(false);
         self.refresh().await
     }
 

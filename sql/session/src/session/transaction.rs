@@ -252,7 +252,7 @@ impl Session {
     /// Has all nodes read the catalog that was just committed.
     async fn publish_catalog(&mut self, is_awaited: bool) {
         let manager = &self.shared.manager;
-        manager.announce();
+        manager.announce(is_awaited);
         let published = match manager.refresh().await {
             Ok(()) if is_awaited => manager.wait_until_known().await,
             read => read,
