@@ -11,6 +11,7 @@
 //!
 //! The Raft itself is openraft's; nothing outside this folder names its types.
 
+mod batching;
 mod codec;
 mod compaction;
 mod describe;
@@ -19,7 +20,6 @@ mod end;
 mod heartbeats;
 mod log_store;
 mod peer;
-mod piggyback;
 pub mod recovery;
 mod runtime;
 mod serve;
@@ -46,6 +46,7 @@ use openraft::{ChangeMembers, Instant, RaftMetrics, RaftTypeConfig, ServerState}
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+pub(crate) use batching::SpareNode;
 pub use codec::initial_state;
 pub use describe::describe_message;
 pub use end::GroupEnd;
@@ -350,14 +351,12 @@ impl Group {
 
     /// Returns once the group's core has ended, whoever ended it, with the reason if nobody stopped it.
     pub(crate) async fn ended(&self) -> GroupEnd {
-        let mut metrics = self.inner.metrics.clone();
-        let words = loop {
-            if let Err(fatal) = &metrics.borrow_and_update().running_state {
-                break fatal.to_string();
-            }
-            if metrics.changed().await.is_err() {
-                break "its core is gone".to_owned();
-            }
+        // These change seldom, and close with the core. The others would wake this task several times for each entry.
+        let mut changes = self.inner.raft.server_metrics();
+        while changes.changed().await.is_ok() {}
+        let words = match &self.inner.metrics.borrow_watched().running_state {
+            Err(fatal) => fatal.to_string(),
+            Ok(()) => "its core is gone".to_owned(),
         };
         self.inner.cause.noted().unwrap_or(GroupEnd::Failed(words))
     }

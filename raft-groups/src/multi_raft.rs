@@ -20,7 +20,7 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use crate::group::{
-    Group, GroupEnd, GroupError, GroupParts, Heartbeats, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest,
+    Group, GroupEnd, GroupError, GroupParts, Heartbeats, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest, SpareNode,
     gather_answers, raft_config, start,
 };
 use crate::network::{Class, Handler, Transport};
@@ -41,6 +41,7 @@ pub struct MultiRaft {
     wal: Wal,
     transport: Arc<dyn Transport>,
     heartbeats: Arc<Heartbeats>,
+    spare_node: SpareNode,
     tasks: Tasks,
     random: Random,
     config: GroupConfig,
@@ -79,6 +80,7 @@ impl MultiRaft {
             node,
             wal,
             transport: transport.clone(),
+            spare_node: SpareNode::default(),
             heartbeats: Heartbeats::new(transport.clone(), tasks.clone()),
             tasks,
             random,
@@ -159,6 +161,7 @@ impl MultiRaft {
             state_machine,
             transport: self.transport.clone(),
             heartbeats: self.heartbeats.clone(),
+            spare_node: self.spare_node.clone(),
             tasks: self.tasks.clone(),
             random: self.random.fork(&format!("{group} {replica}")),
             config: self.config.clone(),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::Stream;
+use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
     NetworkError as RaftNetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -21,14 +22,13 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
-use openraft::{EntryPayload, OptionalSend};
 use prost::Message;
 
+use super::batching::{Follower, SpareNode, batched, last_of};
 use super::heartbeats::Heartbeats;
-use super::piggyback::piggybacked;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
-use super::types::{Entry, LeaderId, LogId, Types, Vote};
+use super::types::{LeaderId, LogId, Types, Vote, command_bytes};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
 use crate::config::GroupConfig;
 use crate::network::{Class, NetworkError, Transport};
@@ -48,6 +48,7 @@ pub(crate) struct PeerContext {
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
     pub heartbeats: Arc<Heartbeats>,
+    pub spare_node: SpareNode,
     /// Only asked which commands are urgent.
     pub state_machine: Weak<dyn StateMachine>,
     pub random: clock::Random,
@@ -121,19 +122,10 @@ impl PeerClient {
         request: AppendEntriesRequest<Types>,
         timeout: Duration,
     ) -> RpcResult<AppendEntriesResponse<Types>> {
-        let timeout = timeout + time_for(&request);
+        let timeout = timeout + time_for_bytes(command_bytes(&request.entries));
         let outcome = self.call(RPCTypes::AppendEntries, RaftCall::Append(request.into()), timeout).await?;
         outcome.into_append().ok_or_else(|| unreachable("the answer is of another kind"))
     }
-}
-
-/// How much longer an append may take for what it carries.
-fn time_for(request: &AppendEntriesRequest<Types>) -> Duration {
-    let bytes = |entry: &Entry| match &entry.payload {
-        EntryPayload::Normal(command) => command.0.len() as u64,
-        _ => 0,
-    };
-    time_for_bytes(request.entries.iter().map(bytes).sum())
 }
 
 /// How long so many bytes may be on their way to another node's disk.
@@ -203,12 +195,16 @@ impl RaftNetworkV2<Types> for PeerClient {
         let timeout = self.append_timeout(&option);
         let state_machine = self.context.state_machine.clone();
         let is_urgent = move |command: &[u8]| state_machine.upgrade().is_none_or(|machine| machine.is_urgent(command));
-        let answers = piggybacked(input, is_urgent)
+        let follower = Follower::new(self.node, self.context.spare_node.clone());
+        let answers = batched(input, follower.clone(), is_urgent)
             .map(move |request| {
-                let previous = request.prev_log_id;
-                let last = request.entries.last().map(|entry| entry.log_id).or(previous);
-                let client = client.clone();
-                async move { (previous, last, client.append(request, timeout).await) }
+                let (previous, last) = (request.prev_log_id, last_of(&request));
+                let (client, follower, sent) = (client.clone(), follower.clone(), tokio::time::Instant::now());
+                async move {
+                    let response = client.append(request, timeout).await;
+                    last.filter(|_| last > previous).inspect(|last| follower.answered(*last, sent.elapsed()));
+                    (previous, last, response)
+                }
             })
             .buffered(APPENDS_IN_FLIGHT);
         let session = Session { matched: None, is_over: false };

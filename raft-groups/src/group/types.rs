@@ -206,3 +206,12 @@ impl EntryParts {
         Ok(Entry { log_id: log_id(parts.position), payload })
     }
 }
+
+/// How many bytes the commands of entries have.
+pub(crate) fn command_bytes(entries: &[Entry]) -> u64 {
+    let bytes = |entry: &Entry| match &entry.payload {
+        openraft::EntryPayload::Normal(command) => command.0.len() as u64,
+        _ => 0,
+    };
+    entries.iter().map(bytes).sum()
+}
