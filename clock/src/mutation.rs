@@ -134,6 +134,8 @@ mutants! {
     ReceiptForgotten = "receipt-forgotten",
     /// The row cache does not learn of intents.
     CacheMissesIntents = "cache-misses-intents",
+    /// A page that a gateway has kept is said to hold although its span was written to.
+    ValidatorMissesWrites = "validator-misses-writes",
     /// FOR UPDATE's locks live in the leaseholder's memory alone.
     LocksNotReplicated = "locks-not-replicated",
     /// Below SERIALIZABLE, a write does not look whether its key was written since it was read.

@@ -16,19 +16,23 @@
 
 mod cost;
 mod error;
+mod ingest;
 mod locking;
 mod mvcc_stats;
 mod requests;
 mod responses;
 mod txn_meta;
+mod validator;
 
 pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
+pub use ingest::Ingest;
 pub use locking::{AcquireLock, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;
 pub use requests::*;
 pub use responses::*;
 pub use txn_meta::{Isolation, SequenceSpan, TxnId, TxnMeta, TxnStatus};
+pub use validator::Validator;
 
 use std::time::Duration;
 

@@ -28,7 +28,7 @@ mod writer;
 use bytes::Bytes;
 
 pub use batch::{WriteBatch, WriteOp};
-pub use fjall_engine::{DEFAULT_CACHE_BYTES, FjallEngine, FjallOptions};
+pub use fjall_engine::{FjallEngine, FjallOptions};
 pub use memory::{CallOutcome, EngineCall, Interference, MemoryEngine};
 pub use overlay::Overlay;
 pub use writer::EngineWriter;
@@ -84,6 +84,14 @@ pub trait Engine: Send + Sync + 'static {
     /// Whether a small write would be through at once, so that it is not worth a thread that may block. Never blocks itself.
     fn is_prompt(&self) -> bool {
         false
+    }
+
+    /// Sets off the compactions that are due although nothing is written. To be called now and then, while there is room on the disk.
+    ///
+    /// # Errors
+    /// As [`Engine::write`].
+    fn compact_if_due(&self) -> Result<(), EngineError> {
+        Ok(())
     }
 
     /// Makes everything written so far survive a loss of power. Blocks for as long as the disk takes.

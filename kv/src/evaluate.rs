@@ -20,6 +20,7 @@
 mod declare;
 mod end_txn;
 mod locks;
+mod prefetch;
 mod reads;
 mod records;
 mod spans;
@@ -44,12 +45,9 @@ use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
-use crate::engine::{EngineError, Overlay, Reader};
-use crate::mvcc::{FoundIntent, MvccStats, ReadAt, ReplicatedLock};
+use crate::engine::{EngineError, Overlay, Reader, WriteBatch};
+use crate::mvcc::{FoundIntent, MvccStats, ReadAt, ReplicatedLock, WriteHistory};
 use crate::settings::Settings;
-
-/// From how many requests on a batch is worth a look at whether it writes to where nothing is.
-const SURVEYED_WRITES_MIN: usize = 16;
 
 /// What a batch is evaluated against.
 pub(crate) struct Input<'a> {
@@ -61,6 +59,9 @@ pub(crate) struct Input<'a> {
     pub cache: &'a TimestampCache,
     pub waits: &'a WaitForGraph,
     pub committed: &'a CommittedIntents,
+    pub history: &'a WriteHistory,
+    /// The reader sees the entries of the log up to this one, and perhaps more.
+    pub applied_index: u64,
     pub settings: &'a Settings,
     /// This node's clock, read for this evaluation.
     pub now: Timestamp,
@@ -236,6 +237,8 @@ struct Evaluation<'a> {
     txn: Option<&'a TxnMeta>,
     stand: Stand,
     overlay: Overlay<'a>,
+    /// The new keys of sorted runs, which go past the overlay: nothing else in their batch looks there.
+    ingested: WriteBatch,
     stats: MvccStats,
     observed: Timestamp,
     out: Evaluated,
@@ -255,6 +258,7 @@ impl<'a> Evaluation<'a> {
             txn: input.batch.header.txn.as_ref(),
             stand,
             overlay: Overlay::new(input.reader),
+            ingested: WriteBatch::new(),
             stats: MvccStats::default(),
             observed: Timestamp::MIN,
             out: Evaluated::default(),
@@ -269,7 +273,7 @@ impl<'a> Evaluation<'a> {
     fn run(&mut self) -> Result<Vec<Response>, Refusal> {
         self.check_threshold()?;
         self.prepare_end()?;
-        self.survey()?;
+        self.prefetch()?;
         let mut responses = Vec::with_capacity(self.input.batch.requests.len());
         for request in &self.input.batch.requests {
             let kind = request.kind.as_ref().ok_or_else(|| KvError::invalid("a request of an unknown kind"))?;
@@ -278,33 +282,13 @@ impl<'a> Evaluation<'a> {
         Ok(responses)
     }
 
-    /// A batch of many writes may go to where nothing is yet: then one look is enough for all of them.
-    fn survey(&mut self) -> Result<(), Refusal> {
-        let requests = &self.input.batch.requests;
-        if requests.len() < SURVEYED_WRITES_MIN {
-            return Ok(());
-        }
-        let puts = || {
-            requests.iter().filter_map(|request| match &request.kind {
-                Some(RequestKind::Put(put)) => Some(&put.key[..]),
-                _ => None,
-            })
-        };
-        let (Some(first), Some(last)) = (puts().min(), puts().max()) else { return Ok(()) };
-        let after_last = [last, &[0]].concat();
-        let (start, end) = crate::mvcc::key::span(first, &after_last);
-        Ok(self.overlay.survey(start, end)?)
-    }
-
     fn request(&mut self, kind: &RequestKind) -> Result<ResponseKind, Refusal> {
         let done = || ResponseKind::Done(Done {});
         match kind {
             RequestKind::Get(get) => self.get(get),
             RequestKind::Scan(scan) => self.scan(scan),
             RequestKind::Refresh(refresh) => self.refresh(refresh).map(|()| done()),
-            RequestKind::Put(put) if put.invisible => {
-                self.write_invisible(&put.key, Some(put.value.clone())).map(|()| done())
-            }
+            RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),
             RequestKind::Put(put) => {
                 self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at).map(|()| done())
             }
@@ -396,14 +380,11 @@ impl<'a> Evaluation<'a> {
             cost: Cost::default(),
         };
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
-        if !self.overlay.is_empty() || self.trigger.is_some() {
+        let mut batch = self.ingested;
+        batch.append(self.overlay.into_batch());
+        if !batch.is_empty() || self.trigger.is_some() {
             let stats_delta = (self.stats != MvccStats::default()).then_some(self.stats);
-            out.command = Some(Box::new(Command {
-                batch: self.overlay.into_batch(),
-                stats_delta,
-                trigger: self.trigger,
-                ..Command::default()
-            }));
+            out.command = Some(Box::new(Command { batch, stats_delta, trigger: self.trigger, ..Command::default() }));
         }
         out
     }

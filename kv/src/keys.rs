@@ -129,6 +129,11 @@ pub fn replicated_locks(key: &[u8]) -> Bytes {
     out.into()
 }
 
+/// Holds for all keys made by [`replicated_locks`], and for few others. Cheaper than to decode one.
+pub fn may_be_replicated_locks(key: &[u8]) -> bool {
+    matches!(key, [LOCAL, b'k', .., b'l'])
+}
+
 /// The key that is locked, of one made by [`replicated_locks`].
 pub fn decode_replicated_locks(key: &[u8]) -> Option<Vec<u8>> {
     let mut rest = key.strip_prefix(&[LOCAL, b'k'])?;

@@ -29,6 +29,7 @@ mod cache;
 mod clear;
 mod gc;
 mod get;
+mod ingest;
 pub mod key;
 mod lock;
 mod refresh;
@@ -40,6 +41,7 @@ mod stats;
 mod tests;
 mod value;
 mod write;
+mod write_history;
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -50,6 +52,7 @@ pub use cache::CachedEngine;
 pub use clear::clear_span;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};
+pub use ingest::ingest;
 pub use lock::{ReplicatedLock, acquire_lock, find_locked_keys, locks_on, resolve_locks};
 pub use refresh::{Changes, RefreshOutcome, refresh};
 pub use resolve::{Resolution, ResolveOutcome, find_intent, find_intents, resolve_key, resolve_span};
@@ -60,6 +63,7 @@ pub use stats::compute_stats;
 pub use crate::api::MvccStats;
 pub use value::{Intent, PastValue};
 pub use write::{WriteMode, WriteOutcome, write};
+pub(crate) use write_history::WriteHistory;
 
 /// An intent that stands in the way.
 #[derive(Clone, Debug, PartialEq)]

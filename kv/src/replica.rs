@@ -66,7 +66,7 @@ use crate::concurrency::ConcurrencyManager;
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, EngineWriter, Reader};
-use crate::mvcc::MvccStats;
+use crate::mvcc::{MvccStats, WriteHistory};
 use crate::settings::{ClusterValues, Settings};
 use lease::LeaseState;
 use propose::Proposals;
@@ -163,6 +163,7 @@ pub struct Replica {
     concurrency: ConcurrencyManager,
     upkeep: gc::Upkeep,
     touched: touched::Touched,
+    history: WriteHistory,
     load: load::LoadMeter,
     split_finder: load_split::SplitFinder,
     checks: check::Checks,
@@ -184,6 +185,7 @@ impl Replica {
         // Everything this node served before lies below: reads of a former life, and of the range this one was
         // split from.
         let mut low_water = hlc.now()?;
+        let history = WriteHistory::new(node_id, low_water, state.applied_index());
         let mut lease = LeaseState::new(state.lease);
         if mutation::is(Mutant::LeaseSurvivesRestart) && state.lease.holder == record.replica_id {
             lease = LeaseState::held_from_former_life(state.lease);
@@ -220,6 +222,7 @@ impl Replica {
             concurrency: ConcurrencyManager::new(low_water),
             upkeep: gc::Upkeep::default(),
             touched: touched::Touched::default(),
+            history,
             load: load::LoadMeter::default(),
             split_finder: load_split::SplitFinder::default(),
             checks: check::Checks::default(),
@@ -365,6 +368,7 @@ impl Replica {
     /// As [`Replica::open`]; nothing is served then.
     pub fn reload(&self) -> Result<(), ReplicaError> {
         let (state, _) = self.read_state()?;
+        self.history.reset(state.applied_index());
         self.lease.lock().install(state.lease);
         *self.applied.lock() = state.clone();
         self.concurrency.clear_locks();

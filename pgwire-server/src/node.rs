@@ -10,6 +10,7 @@
 //! queries.
 
 pub mod cluster_view;
+mod memory;
 mod runtimes;
 mod sql_port;
 mod storage;
@@ -41,6 +42,7 @@ use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
+pub use memory::{MemoryBudget, machine_bytes};
 pub use runtimes::Runtimes;
 pub(crate) use storage::Storage;
 pub use time::{NodeTime, UNKEPT_CLOCK_ERROR};
@@ -78,10 +80,8 @@ pub struct NodeOptions {
     pub time: Arc<NodeTime>,
     /// The numbers of the layers below SQL.
     pub settings: kv::Settings,
-    /// What its statements and sessions may hold together.
-    pub sql_memory_bytes: usize,
-    /// The size of its storage engine's block cache.
-    pub cache_bytes: u64,
+    /// What its parts may hold.
+    pub memory: MemoryBudget,
     /// Its links can be slowed down and cut.
     pub faulty: bool,
     /// Faults can be set through the HTTP port.
@@ -137,8 +137,8 @@ impl StartingNode {
         let time: Arc<dyn TimeSource> = options.time.clone();
         let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&time)));
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
-        let (path, error, cache_bytes) = (options.data.clone(), options.time.max_error(), options.cache_bytes);
-        let mut storage = raft.blocking(move || Storage::open(&path, time, error, cache_bytes)).await?;
+        let (path, error, memory) = (options.data.clone(), options.time.max_error(), options.memory);
+        let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory)).await?;
         let config = GrpcConfig { tls: options.certificates.clone(), ..GrpcConfig::default() };
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
         let bound = transport.serve(options.rpc_addr).await;
@@ -192,6 +192,7 @@ impl StartingNode {
         };
         drop(http::serve(http_listener, state, &connections));
         let hlc = Arc::clone(&self.storage.hlc);
+        let (time, memory) = (self.options.time, self.options.memory);
         let config = NodeConfig {
             log_dir: self.storage.log_dir,
             data_dir: self.storage.dir,
@@ -201,9 +202,9 @@ impl StartingNode {
             tasks: self.clients.clone(),
             raft_tasks: self.raft.clone(),
             random: self.random.clone(),
-            settings: self.options.settings,
+            settings: kv::Settings { row_cache_bytes: memory.row_cache as u64, ..self.options.settings },
             groups: GroupConfig::default(),
-            wal: WalOptions::default(),
+            wal: WalOptions { cache_bytes: memory.memtable, ..WalOptions::default() },
             locality: self.options.locality,
             address: self.rpc_address.clone(),
             sql_address: sql_addr.to_string(),
@@ -212,8 +213,7 @@ impl StartingNode {
             waiting,
         };
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
-        let (time, memory_bytes) = (self.options.time, self.options.sql_memory_bytes);
-        let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory_bytes).await?;
+        let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory).await?;
         let (access, tasks) = (self.options.access, connections.clone());
         let shared = Arc::new(Shared { sql, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
@@ -252,7 +252,7 @@ async fn start_sql(
     clients: &Tasks,
     queries: &Tasks,
     random: &Random,
-    memory_bytes: usize,
+    memory: MemoryBudget,
 ) -> Result<(SqlNode, txn::SharedCounts)> {
     time.register(kv).await.map_err(|error| anyhow::anyhow!("the node cannot be registered: {error}"))?;
     let database = txn::Database::new(
@@ -261,7 +261,7 @@ async fn start_sql(
         clients.clone(),
         random.fork("transactions"),
         kv.node_id(),
-        txn::Settings::default(),
+        txn::Settings { bulk_batch_bytes: memory.bulk_batch, ..txn::Settings::default() },
     );
     let counts = database.counts();
     let sql = SqlNode::start(SqlNodeConfig {
@@ -271,7 +271,11 @@ async fn start_sql(
         tasks: clients.clone(),
         query_tasks: queries.clone(),
         random: random.fork("sql"),
-        settings: SqlSettings { query_memory_bytes: memory_bytes, ..SqlSettings::default() },
+        settings: SqlSettings {
+            query_memory_bytes: memory.sql,
+            column_cache_bytes: memory.column_cache,
+            ..SqlSettings::default()
+        },
     });
     Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
 }

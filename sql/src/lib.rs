@@ -39,7 +39,7 @@ pub use sql_session::cluster::{
 };
 pub use sql_session::password;
 pub use sql_session::{
-    DEFAULT_QUERY_MEMORY_BYTES, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
-    SessionParams, SqlNodeConfig, SqlSettings, TransactionStatus,
+    ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session, SessionParams, SqlNodeConfig,
+    SqlSettings, TransactionStatus,
 };
 pub use sql_types as types;

@@ -42,10 +42,15 @@ fn engines_agree() {
         let node = support::nodes(1, 23, SqlSettings::default()).await.remove(0);
         let mut a = session(&node).await;
         run(&mut a, TABLES).await.expect("loaded");
+        run(&mut a, "ANALYZE").await.expect("analyzed");
         for query in [
             "SELECT * FROM big",
             "SELECT late, a, s, s FROM big WHERE f > 10 AND s <> 's3'",
             "SELECT FROM big",
+            "SELECT id FROM big WHERE d > '2021-01-01' AND d < timestamp '2030-01-01' AND c IN ('1', '2') AND s IS NULL",
+            "SELECT id FROM big WHERE id BETWEEN 500 AND 600 AND b",
+            "SELECT id FROM big o WHERE EXISTS (SELECT FROM big WHERE id = o.id * 2 AND s <> o.s) ORDER BY f",
+            "SELECT id FROM big o WHERE NOT EXISTS (SELECT FROM big WHERE id = nullif(o.id, 7) * 2 AND s <> o.s) ORDER BY f",
             "SELECT * FROM big ORDER BY s, n DESC",
             "SELECT c, b, count(*), min(s), max(d) FROM big GROUP BY c, b ORDER BY c, b",
             "SELECT one.id, other.* FROM big one LEFT JOIN big other ON other.n = one.id ORDER BY one.id",

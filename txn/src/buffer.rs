@@ -261,6 +261,14 @@ impl WriteBuffer {
         if reverse { merge(rows, own.into_iter().rev(), true) } else { merge(rows, own.into_iter(), false) }
     }
 
+    /// Whether it holds a write in `[start, end)`.
+    pub fn has_any(&self, (start, end): (&[u8], &[u8])) -> bool {
+        self.entries
+            .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
+            .next()
+            .is_some_and(|(key, _)| key < end)
+    }
+
     fn as_seen<'a>(
         &'a self,
         key: &'a Bytes,

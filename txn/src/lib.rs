@@ -36,9 +36,10 @@ pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
     COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeasedReads, NestedStatement, OwnWrites, Page,
-    ReadKind, ReadOn, Savepoint, ScanRequest, StatementMark, StillHeld, Transaction, TxnOptions, WaitPolicy,
+    ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest, StatementMark, StillHeld, Transaction, TxnOptions,
+    WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.
 pub use clock::Timestamp;
-pub use kv::api::{Cost, Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId};
+pub use kv::api::{Cost, Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId, Validator};

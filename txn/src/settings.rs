@@ -7,13 +7,15 @@ use std::time::Duration;
 pub struct Settings {
     /// Bytes of keys and values a transaction buffers at the gateway before it spills them to intents.
     pub write_buffer_bytes: usize,
-    /// Bytes of one batch of writes, be it spilled, committed or loaded.
+    /// Bytes of one batch of writes, be it spilled or committed.
     pub write_batch_bytes: usize,
     /// Keys up to which a commit over several ranges is a parallel one: its record lists them all.
     pub parallel_commit_keys: usize,
     /// How long the records and intents of parallel commits are gathered, to be ended and resolved in a command a range. Nobody waits
     /// for them meanwhile, unless a lease moves. Well below five heartbeats, after which others recover them.
     pub resolve_delay: Duration,
+    /// Bytes of one batch of a bulk load. Stores ingest one of several mebibytes as a file.
+    pub bulk_batch_bytes: usize,
     /// Batches of a bulk load on their way at once.
     pub bulk_batches_in_flight: usize,
     /// Bytes of one key with its value; more is refused.
@@ -38,7 +40,8 @@ impl Default for Settings {
             write_buffer_bytes: 4 << 20,
             write_batch_bytes: 1 << 20,
             parallel_commit_keys: 256,
-            resolve_delay: Duration::from_millis(50),
+            resolve_delay: Duration::from_millis(150),
+            bulk_batch_bytes: 8 << 20,
             bulk_batches_in_flight: 2,
             max_write_bytes: 32 << 20,
             read_span_bytes: 256 << 10,

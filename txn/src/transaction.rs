@@ -48,7 +48,7 @@ pub use commit::CommitOutcome;
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
 pub use nested::NestedStatement;
-pub use read::{GetOptions, OwnWrites, Page, ReadKind, ScanRequest};
+pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
 use crate::buffer::WriteBuffer;

@@ -143,7 +143,9 @@ impl Node {
         let launch = Launch {
             binary: self.spec.binary.clone(),
             arguments: self.arguments(),
-            environment: self.spec.environment.clone(),
+            // So that a node behaves alike on every machine.
+            environment: [&[("MERIDIAN_MEMORY_MIB".to_owned(), "4096".to_owned())], &self.spec.environment[..]]
+                .concat(),
             directory: self.spec.directory.clone(),
             log: self.log_path(),
         };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{AcquireLock, LockStrength, MvccStats, SequenceSpan, TxnId, TxnMeta, TxnStatus};
+use super::{AcquireLock, Ingest, LockStrength, MvccStats, SequenceSpan, TxnId, TxnMeta, TxnStatus, Validator};
 use crate::descriptor::RangeDescriptor;
 
 /// Several requests, evaluated in order at one timestamp.
@@ -70,7 +70,7 @@ pub struct Request {
     /// Which one. `None` comes only from a newer or broken peer, and is refused.
     #[prost(
         oneof = "RequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
     )]
     pub kind: Option<RequestKind>,
 }
@@ -147,6 +147,10 @@ pub enum RequestKind {
     /// Tells the leaseholder that an intent is of a parallel commit that has succeeded, so that nobody waits for its resolution.
     #[prost(message, tag = "23")]
     MarkCommitted(MarkCommitted),
+    /// Writes committed versions at the batch's write timestamp, without intents. The client vouches that nobody else can see the span
+    /// yet, as of an index that is being filled. A batch of these has no other requests, and their spans ascend.
+    #[prost(message, tag = "24")]
+    Ingest(Ingest),
 }
 
 impl From<RequestKind> for Request {
@@ -182,6 +186,12 @@ pub struct Scan {
     /// What to lock of each row returned.
     #[prost(enumeration = "LockStrength", tag = "4")]
     pub lock: i32,
+    /// The client would keep the page, and asks for its [`Validator`]. Only heeded for a forward scan without locks that is alone in its batch.
+    #[prost(bool, tag = "5")]
+    pub wants_validator: bool,
+    /// The client has the rows of the span, under this validator: they need not be sent while it holds.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub cached: Option<Box<Validator>>,
 }
 
 /// See [`RequestKind::Put`].
@@ -196,10 +206,7 @@ pub struct Put {
     /// The sequence number of the write within its transaction.
     #[prost(uint32, tag = "3")]
     pub sequence: u32,
-    /// The client vouches that nobody else can see this span yet (an index being filled before it is visible): write committed
-    /// versions at the batch's write timestamp without intents.
-    #[prost(bool, tag = "4")]
-    pub invisible: bool,
+    // Tag 4 is spent.
     /// The transaction was granted the lock on the key: `KvError` `LockLost` if it would have to wait for it.
     #[prost(bool, tag = "5")]
     pub expects_lock: bool,

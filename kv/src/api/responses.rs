@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{Cost, Span, TxnMeta, TxnStatus, WaitEdge};
+use super::{Cost, Span, TxnMeta, TxnStatus, Validator, WaitEdge};
 
 /// The answer to a batch.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -102,6 +102,12 @@ pub struct Rows {
     /// What is left of the span when a limit stopped the scan; `None` when it is complete.
     #[prost(message, optional, tag = "2")]
     pub resume: Option<Span>,
+    /// Of the part of the span that was read, where one was wanted and can be given.
+    #[prost(message, optional, boxed, tag = "3")]
+    pub validator: Option<Box<Validator>>,
+    /// No rows are sent, since those that the client [has kept](super::Scan::cached) are all of the span's.
+    #[prost(bool, tag = "4")]
+    pub is_unchanged: bool,
 }
 
 /// A key with its value.

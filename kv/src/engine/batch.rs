@@ -39,7 +39,7 @@ impl WriteBatch {
 
     /// Appends the writes of another batch.
     pub fn append(&mut self, mut other: WriteBatch) {
-        self.ops.append(&mut other.ops);
+        if self.is_empty() { *self = other } else { self.ops.append(&mut other.ops) }
     }
 
     /// How many writes there are.

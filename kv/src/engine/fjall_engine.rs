@@ -53,30 +53,31 @@ const INGESTED_BYTES_MIN: usize = 1 << 20;
 /// With so many runs that wait for compaction none is added: from 20 on, fjall slows all writers down.
 const WAITING_RUNS_MAX: usize = 12;
 
+/// From so many runs on, fjall merges them into the level below.
+const COMPACTED_RUNS_MIN: usize = 4;
+
 /// A batch of more writes keeps the next writer waiting for a millisecond and longer.
 const PROMPT_WRITES_MAX: usize = 1_000;
 
 /// A key below all that are used, written to make fjall flush.
 const FLUSH_KEY: &[u8] = b"\x00";
 
-/// The block cache, unless it is given. Blocks are not compressed, so one that it lacks is only copied from the operating system's.
-pub const DEFAULT_CACHE_BYTES: u64 = 64 << 20;
-
 /// How much fjall may use.
 #[derive(Clone, Copy, Debug)]
 pub struct FjallOptions {
-    /// Block cache, in bytes.
+    /// Block cache, in bytes. Blocks are not compressed, so one that it lacks is only copied from the operating system's.
     pub cache_bytes: u64,
     /// Memtable size at which it is written out, in bytes. Five may be in memory at once: one being written to, and four that wait.
     /// A store keeps what it was made with.
     pub memtable_bytes: u64,
-    /// Threads for flushes and compactions; at least 1.
+    /// Threads for flushes and compactions; at least 1. The first of several only flushes, and spins for as long as a compaction waits
+    /// for one of the others: so there should be more of those than compactions run at once.
     pub worker_threads: usize,
 }
 
 impl Default for FjallOptions {
     fn default() -> Self {
-        FjallOptions { cache_bytes: DEFAULT_CACHE_BYTES, memtable_bytes: 16 << 20, worker_threads: 2 }
+        FjallOptions { cache_bytes: 64 << 20, memtable_bytes: 16 << 20, worker_threads: 4 }
     }
 }
 
@@ -134,6 +135,12 @@ impl FjallEngine {
             }
             run.finish()
         })
+    }
+
+    /// Seals the memtable, even an empty one, to be written out in the background.
+    fn flush(&self) -> Result<(), EngineError> {
+        self.keyspace.insert(FLUSH_KEY, []).map_err(storage)?;
+        self.keyspace.rotate_memtable().map(drop).map_err(storage)
     }
 
     /// Syncs what the journal holds so far, without fjall's lock. Only a head start: what fails here is found again by
@@ -200,8 +207,7 @@ impl Engine for FjallEngine {
         self.write_run(&newest).map_err(storage)?;
         tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
         // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
-        self.write(newest)?;
-        self.keyspace.rotate_memtable().map(drop).map_err(storage)
+        self.flush()
     }
 
     fn is_behind(&self) -> bool {
@@ -215,6 +221,12 @@ impl Engine for FjallEngine {
         self.long_writers.load(Ordering::SeqCst) == 0
             && self.keyspace.sealed_memtable_count() == 0
             && self.keyspace.tree.l0_run_count() < WAITING_RUNS_MAX
+    }
+
+    fn compact_if_due(&self) -> Result<(), EngineError> {
+        let is_idle = self.database.active_compactions() == 0 && self.keyspace.sealed_memtable_count() == 0;
+        // fjall looks for work only after a flush: what came in during the last compaction of a load would stay as it is.
+        if is_idle && self.keyspace.tree.l0_run_count() >= COMPACTED_RUNS_MIN { self.flush() } else { Ok(()) }
     }
 
     fn sync(&self) -> Result<(), EngineError> {
@@ -237,12 +249,11 @@ impl Engine for FjallEngine {
 /// The last write to each key. All writes of a batch share one sequence number in fjall, where the order of
 /// two writes to one key would be lost.
 fn last_of_each(batch: &WriteBatch) -> Vec<&super::WriteOp> {
-    if batch.ops.windows(2).all(|pair| pair[0].key < pair[1].key) {
-        return batch.ops.iter().collect();
-    }
-    let last: std::collections::BTreeMap<&[u8], &super::WriteOp> =
-        batch.ops.iter().map(|op| (&op.key[..], op)).collect();
-    last.into_values().collect()
+    // The sort is stable, and quick where most is in order already.
+    let mut ops: Vec<_> = batch.ops.iter().rev().collect();
+    ops.sort_by(|one, other| one.key.cmp(&other.key));
+    ops.dedup_by(|one, other| one.key == other.key);
+    ops
 }
 
 struct FjallReader {

@@ -5,8 +5,8 @@
 //!                                    cursor: the two merged, deletions hiding what lies below
 //! ```
 //!
-//! While nothing is pending, reads go straight to the reader. A span that was found empty below is not looked at again: to seek
-//! in a log-structured merge tree costs more than all else about a row that is loaded.
+//! While nothing is pending, reads go straight to the reader. Many keys that lie close together can be prefetched by one cursor: to
+//! seek in a log-structured merge tree costs more than all else about a row that is loaded.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map;
@@ -17,40 +17,67 @@ use bytes::Bytes;
 
 use super::{Cursor, EngineError, Head, Reader, WriteBatch};
 
+const PREFETCHED_BYTES_MAX: usize = 4 << 20;
+
 /// A reader with writes on top of it.
 pub struct Overlay<'a> {
     reader: &'a dyn Reader,
     writes: BTreeMap<Bytes, Option<Bytes>>,
     /// Bytes of all values that were put, those that were replaced among them.
     put_bytes: usize,
-    /// The reader holds nothing in `[start, end)`.
-    vacant: Option<(Vec<u8>, Vec<u8>)>,
+    prefetched: Vec<Prefetched>,
+}
+
+/// All that the reader holds in `[start, end)`, in order.
+struct Prefetched {
+    start: Bytes,
+    end: Bytes,
+    entries: Vec<(Bytes, Bytes)>,
 }
 
 impl<'a> Overlay<'a> {
     /// The reader with no writes yet.
     pub fn new(reader: &'a dyn Reader) -> Self {
-        Overlay { reader, writes: BTreeMap::new(), put_bytes: 0, vacant: None }
+        Overlay { reader, writes: BTreeMap::new(), put_bytes: 0, prefetched: Vec::new() }
     }
 
-    /// Looks whether the reader holds anything in `[start, end)`; if not, what is read there later costs no look.
+    /// Reads `[start, end)` ahead, up to the first key that it is not worth going on to after so many entries. Gets and heads there cost
+    /// no seek afterwards.
     ///
     /// # Errors
     /// [`EngineError`] when the store cannot be read.
-    pub fn survey(&mut self, start: Vec<u8>, end: Vec<u8>) -> Result<(), EngineError> {
-        if !self.reader.cursor(&start, &end, false).advance()? {
-            self.vacant = Some((start, end));
+    pub fn prefetch(
+        &mut self,
+        start: Bytes,
+        mut end: Bytes,
+        is_worth: impl Fn(&[u8], usize) -> bool,
+    ) -> Result<(), EngineError> {
+        let (mut cursor, mut entries, mut bytes) = (self.reader.cursor(&start, &end, false), Vec::new(), 0);
+        while cursor.advance()? {
+            let key = Bytes::copy_from_slice(cursor.key());
+            bytes += key.len() + cursor.value().len();
+            if bytes > PREFETCHED_BYTES_MAX || !is_worth(&key, entries.len()) {
+                end = key;
+                break;
+            }
+            entries.push((key, cursor.value_bytes()));
         }
+        self.prefetched.push(Prefetched { start, end, entries });
         Ok(())
     }
 
-    fn is_vacant(&self, start: &[u8], end: &[u8]) -> bool {
-        let within = |(from, to): &(Vec<u8>, Vec<u8>)| &from[..] <= start && !end.is_empty() && end <= &to[..];
-        self.vacant.as_ref().is_some_and(within)
+    /// The reader's entries from a key on, if all that begin with it were prefetched.
+    fn prefetched_from(&self, key: &[u8]) -> Option<&[(Bytes, Bytes)]> {
+        let covers = |span: &&Prefetched| span.start <= key && key < span.end && !span.end.starts_with(key);
+        let entries = &self.prefetched.iter().find(covers)?.entries;
+        Some(&entries[entries.partition_point(|(other, _)| other < key)..])
     }
 
-    fn lacks(&self, key: &[u8]) -> bool {
-        self.vacant.as_ref().is_some_and(|(from, to)| &from[..] <= key && key < &to[..])
+    fn head_below(&self, prefix: &[u8]) -> Result<Head, EngineError> {
+        let Some(entries) = self.prefetched_from(prefix) else { return self.reader.head(prefix) };
+        let mut entries = entries.iter().take_while(|(key, _)| key.starts_with(prefix)).peekable();
+        let own = entries.next_if(|(key, _)| key == prefix).map(|(_, value)| value.clone());
+        Ok(Head { own, first: entries.next().map(|(key, value)| (key.slice(prefix.len()..), value.clone())) })
     }
 
     /// Sets a key.
@@ -96,7 +123,9 @@ impl Reader for Overlay<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
-            None if self.lacks(key) => Ok(None),
+            None if let Some(entries) = self.prefetched_from(key) => {
+                Ok(entries.first().filter(|(found, _)| found == key).map(|(_, value)| value.clone()))
+            }
             None => self.reader.get(key),
         }
     }
@@ -104,11 +133,11 @@ impl Reader for Overlay<'_> {
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
         let longer = self.writes.range::<[u8], _>((Bound::Excluded(prefix), Bound::Unbounded)).next();
         let longer = longer.filter(|(key, _)| key.starts_with(prefix));
-        // What follows a deletion takes a cursor to find, and that costs nothing where the reader is known to hold nothing.
-        if matches!(longer, Some((_, None))) || self.lacks(prefix) {
+        // What follows a deletion takes a cursor to find.
+        if matches!(longer, Some((_, None))) {
             return Head::read(self, prefix);
         }
-        let mut head = self.reader.head(prefix)?;
+        let mut head = self.head_below(prefix)?;
         if let Some(own) = self.writes.get(prefix) {
             head.own.clone_from(own);
         }
@@ -121,8 +150,7 @@ impl Reader for Overlay<'_> {
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
-        let below: Box<dyn Cursor + '_> =
-            if self.is_vacant(start, end) { Box::new(Nothing) } else { self.reader.cursor(start, end, reverse) };
+        let below = self.reader.cursor(start, end, reverse);
         if self.writes.is_empty() || (!end.is_empty() && start >= end) {
             return below;
         }
@@ -130,27 +158,6 @@ impl Reader for Overlay<'_> {
         let range = self.writes.range::<[u8], _>((Bound::Included(start), upper));
         let above = if reverse { Above::Reverse(range.rev()) } else { Above::Forward(range) };
         Box::new(Merged { below, above, reverse, below_valid: false, top: None, at: At::Start })
-    }
-}
-
-/// A cursor over a span that holds nothing.
-struct Nothing;
-
-impl Cursor for Nothing {
-    fn advance(&mut self) -> Result<bool, EngineError> {
-        Ok(false)
-    }
-
-    fn key(&self) -> &[u8] {
-        unreachable!("it stands on no entry")
-    }
-
-    fn value(&self) -> &[u8] {
-        unreachable!("it stands on no entry")
-    }
-
-    fn value_bytes(&self) -> Bytes {
-        unreachable!("it stands on no entry")
     }
 }
 

@@ -27,6 +27,7 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::Get(get) => (&get.key, None),
         RequestKind::Scan(scan) => (&scan.start, Some(&scan.end)),
         RequestKind::Put(put) => (&put.key, None),
+        RequestKind::Ingest(run) => of(&run.span),
         RequestKind::Delete(delete) => (&delete.key, None),
         RequestKind::AcquireLock(lock) => (&lock.key, None),
         RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_) => (&[], None),
@@ -93,6 +94,14 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
             return refuse("the request needs a transaction with an anchor");
         }
     }
+    let is_in_order = |pair: &[Request]| match (&pair[0].kind, &pair[1].kind) {
+        (Some(RequestKind::Ingest(one)), Some(RequestKind::Ingest(next))) => one.span.end <= next.span.start,
+        (Some(RequestKind::Ingest(_)), _) | (_, Some(RequestKind::Ingest(_))) => false,
+        _ => true,
+    };
+    if !batch.requests.windows(2).all(is_in_order) {
+        return refuse("runs are ingested in ascending order, and with no other request");
+    }
     if batch.header.historical && (batch.header.txn.is_some() || batch.header.read_timestamp.is_min()) {
         return refuse("a historical read names its timestamp and no transaction");
     }
@@ -133,7 +142,9 @@ pub(crate) fn declare(
                 let end = (!refresh.span.end.is_empty()).then(|| refresh.span.end.clone());
                 out.read(refresh.span.start.clone(), end, LockStrength::None, read, reading);
             }
-            RequestKind::Put(put) if put.invisible => out.latch(&put.key, None, LatchAccess::Write(write)),
+            RequestKind::Ingest(Ingest { span, .. }) => {
+                out.latch(&span.start, Some(span.end.clone()), LatchAccess::Write(write))
+            }
             RequestKind::Put(put) => out.write(&put.key, write, LockStrength::of_write(false)),
             RequestKind::Delete(delete) => out.write(&delete.key, write, LockStrength::of_write(true)),
             RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN, LockStrength::Exclusive),

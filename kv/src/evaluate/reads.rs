@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::mutation::{self, Mutant};
 
-use super::{Evaluation, LaterCause, Refusal, ServedRead};
+use super::{Evaluation, Input, LaterCause, Refusal, ServedRead};
 use crate::api::*;
 use crate::concurrency::timestamp_cache::ReadMark;
 use crate::keys;
@@ -59,7 +59,13 @@ impl Evaluation<'_> {
         if self.limit_reached() {
             return Ok(ResponseKind::NotBegun(NotBegun {}));
         }
-        let header = &self.input.batch.header;
+        let Input { batch: BatchRequest { header, requests }, history, applied_index, .. } = self.input;
+        let may_be_kept = requests.len() == 1 && !scan.reverse && scan.lock() == LockStrength::None;
+        if let Some(cached) = scan.cached.as_deref().filter(|_| may_be_kept)
+            && history.holds(cached, &scan.start, &scan.end, self.stand.read)
+        {
+            return self.unchanged(scan, cached);
+        }
         let left = |limit: u64, used: u64| if limit == 0 { 0 } else { limit - used };
         let limits =
             ScanLimits { max_rows: left(header.max_rows, self.rows), max_bytes: left(header.max_bytes, self.bytes) };
@@ -85,8 +91,25 @@ impl Evaluation<'_> {
             Some(rest) => (scan.start.clone(), rest.start.clone()),
             None => (scan.start.clone(), scan.end.clone()),
         };
+        let validator = (may_be_kept && scan.wants_validator && !found.has_met_newer)
+            .then(|| history.validator(&start, &end, found.observed, *applied_index).map(Box::new))
+            .flatten();
         self.served(start, Some(end));
-        Ok(ResponseKind::Rows(Rows { rows: found.rows, resume: found.resume }))
+        Ok(ResponseKind::Rows(Rows { rows: found.rows, resume: found.resume, validator, is_unchanged: false }))
+    }
+
+    /// Answers a scan whose rows the client has. It counts as read all the same.
+    fn unchanged(&mut self, Scan { start, end, .. }: &Scan, cached: &Validator) -> Result<ResponseKind, Refusal> {
+        if cfg!(debug_assertions) {
+            let then = mvcc::ReadAt::timestamp(cached.newest);
+            let found = mvcc::scan(&self.overlay, start, end, false, &then, ScanLimits::default())?;
+            // An intent that was marked as committed was read as a version.
+            let is_marked = !found.blocked.is_empty();
+            assert!(!found.has_met_newer || is_marked, "validator_holds: from {} on", start.escape_ascii());
+        }
+        self.observed = self.observed.max(cached.newest);
+        self.served(start.clone(), Some(end.clone()));
+        Ok(ResponseKind::Rows(Rows { is_unchanged: true, ..Rows::default() }))
     }
 
     pub(super) fn refresh(&mut self, refresh: &Refresh) -> Result<(), Refusal> {

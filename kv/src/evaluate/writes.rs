@@ -1,4 +1,4 @@
-//! Put, Delete, Increment and EnterRange.
+//! Put, Delete, Ingest, Increment and EnterRange.
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -115,7 +115,15 @@ impl Evaluation<'_> {
 
     /// Writes where nobody can look yet. A repeated request finds its own version, and leaves it. It may land below the closed
     /// timestamp: the commit that lets others look lies above.
-    pub(super) fn write_invisible(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<(), Refusal> {
+    pub(super) fn ingest(&mut self, run: &Ingest) -> Result<(), Refusal> {
+        if !run.is_well_formed() {
+            return Err(KvError::invalid("the keys of a run must ascend within its span").into());
+        }
+        let existing = mvcc::ingest(self.input.reader, run, self.stand.write, &mut self.ingested, &mut self.stats)?;
+        existing.into_iter().try_for_each(|(key, value)| self.ingest_over(key, Some(Bytes::copy_from_slice(value))))
+    }
+
+    fn ingest_over(&mut self, key: &[u8], value: Option<Bytes>) -> Result<(), Refusal> {
         let mut commit_timestamp = self.stand.write;
         loop {
             let mode = WriteMode::Committed { commit_timestamp, relaxed: false, txn: self.txn };

@@ -1,4 +1,4 @@
-//! The row cache: the intent and the newest version of the keys that were asked for lately, in front of an engine.
+//! The row cache: the intent, the newest version and the replicated locks of the keys that were asked for lately, in front of an engine.
 //!
 //! ```text
 //!   reader    notes how many writes have ended ─▶ takes the engine's snapshot ─▶ may use entries that were last changed by those
@@ -42,7 +42,7 @@ const KEPT_BYTES_MAX: usize = 4 << 10;
 /// What an entry takes beside its key and values.
 const ENTRY_BYTES: usize = 200;
 
-/// An engine whose readers answer [`Reader::head`] from memory where they can. REQUIRES: no versioned key is written past it.
+/// An engine whose readers answer [`Reader::head`] from memory where they can. REQUIRES: nothing is written past it.
 pub struct CachedEngine {
     engine: Arc<dyn Engine>,
     cache: Arc<RowCache>,
@@ -129,8 +129,8 @@ impl RowCache {
 
     fn begin(&self, batch: &WriteBatch) -> Write {
         let mut write = Write { number: self.begun.fetch_add(1, Ordering::Relaxed), shards: 0, hidden: Vec::new() };
-        for op in batch.ops.iter().filter(|op| is_versioned(&op.key)) {
-            let Ok(length) = key::prefix_len(&op.key) else { continue };
+        for op in &batch.ops {
+            let Some(length) = entry_len(&op.key) else { continue };
             let at = self.shard_of(&op.key[..length]);
             let mut shard = self.shards[at].lock();
             shard.writers += u32::from(write.shards & 1 << at == 0);
@@ -197,10 +197,19 @@ impl Shard {
     }
 }
 
+/// How much of an engine key names its entry; `None` for a key that has none.
+fn entry_len(engine_key: &[u8]) -> Option<usize> {
+    match is_versioned(engine_key) {
+        true => key::prefix_len(engine_key).ok(),
+        false => keys::may_be_replicated_locks(engine_key).then_some(engine_key.len()),
+    }
+}
+
 fn is_versioned(engine_key: &[u8]) -> bool {
     engine_key.first().is_some_and(|first| *first > keys::LOCAL)
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide what the engine does")]
 impl Engine for CachedEngine {
     fn snapshot(&self) -> Box<dyn Reader> {
         let after = self.cache.ended.load(Ordering::SeqCst);
@@ -230,6 +239,10 @@ impl Engine for CachedEngine {
         self.engine.is_prompt()
     }
 
+    fn compact_if_due(&self) -> Result<(), EngineError> {
+        self.engine.compact_if_due()
+    }
+
     fn sync(&self) -> Result<(), EngineError> {
         self.engine.sync()
     }
@@ -252,7 +265,10 @@ struct CachedReader {
 
 impl Reader for CachedReader {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.reader.get(key)
+        if !keys::may_be_replicated_locks(key) {
+            return self.reader.get(key);
+        }
+        Ok(self.cached(key, || Ok(Head { own: self.reader.get(key)?, first: None }))?.own)
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
@@ -261,17 +277,23 @@ impl Reader for CachedReader {
 
     /// REQUIRES: the prefix is that of a versioned key's versions, or no versioned key begins with it.
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
+        if is_versioned(prefix) { self.cached(prefix, || self.reader.head(prefix)) } else { self.reader.head(prefix) }
+    }
+}
+
+impl CachedReader {
+    fn cached(&self, prefix: &[u8], read: impl Fn() -> Result<Head, EngineError>) -> Result<Head, EngineError> {
         let shard = &self.cache.shards[self.cache.shard_of(prefix)];
         let shows = |entry: &&Entry| matches!(entry.state, State::Shown(since) if since <= self.after);
         let known = shard.lock().entries.get(prefix).filter(shows).map(|entry| entry.head.clone());
         if let Some(head) = known {
-            debug_assert_eq!(head, self.reader.head(prefix)?, "cache_is_coherent: at {}", prefix.escape_ascii());
+            debug_assert_eq!(head, read()?, "cache_is_coherent: at {}", prefix.escape_ascii());
             return Ok(head);
         }
-        let head = self.reader.head(prefix)?;
+        let head = read()?;
         let mut shard = shard.lock();
         let is_current = shard.writers == 0 && shard.written <= self.after;
-        if is_current && is_versioned(prefix) && prefix.len() + size_of_values(&head) <= KEPT_BYTES_MAX {
+        if is_current && prefix.len() + size_of_values(&head) <= KEPT_BYTES_MAX {
             let state = State::Shown(shard.written);
             shard.entries.insert(prefix.into(), Entry { head: head.clone(), state });
         }

@@ -45,6 +45,8 @@ pub struct ScanOutcome {
     pub blocked: Vec<FoundIntent>,
     /// The newest uncertain version or intent, and its key. To be sure, read again at or above it.
     pub uncertain: Option<(Bytes, Timestamp)>,
+    /// It has met an intent, or a version above the read timestamp: another reader may find other rows.
+    pub has_met_newer: bool,
 }
 
 /// Reads the keys in `[start, end)`, from the end when `reverse`. An empty `end` is the end of the keyspace.
@@ -210,6 +212,7 @@ impl<'a> Gatherer<'a> {
             self.set_candidate(prefix, version.value());
             return Ok(true);
         }
+        self.outcome.has_met_newer = true;
         if timestamp <= self.at.uncertainty_limit && version.is_relaxed() {
             self.uncertain(prefix, timestamp);
         }
@@ -218,6 +221,7 @@ impl<'a> Gatherer<'a> {
 
     /// Takes an intent; true when it decides the key.
     fn intent(&mut self, prefix: &[u8], encoded: &[u8]) -> Result<bool, EngineError> {
+        self.outcome.has_met_newer = true;
         match judge(encoded, self.at)? {
             Verdict::Pass => return Ok(false),
             Verdict::Uncertain(timestamp) => {

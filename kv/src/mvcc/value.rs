@@ -20,9 +20,14 @@ const RELAXED: u8 = 2;
 /// The engine value of a committed version.
 pub(super) fn encode_version(value: Option<&[u8]>, relaxed: bool) -> Bytes {
     let mut out = Vec::with_capacity(1 + value.map_or(0, <[u8]>::len));
+    put_version(&mut out, value, relaxed);
+    out.into()
+}
+
+/// Appends the same.
+pub(super) fn put_version(out: &mut Vec<u8>, value: Option<&[u8]>, relaxed: bool) {
     out.push(if value.is_none() { TOMBSTONE } else { 0 } | if relaxed { RELAXED } else { 0 });
     out.extend_from_slice(value.unwrap_or_default());
-    out.into()
 }
 
 /// A committed version as it stands in the engine.

@@ -168,8 +168,9 @@ pub(super) async fn watch_disk(shared: Arc<Shared>) {
             Err(error) => tracing::warn!(%error, "the disk's free space is not known"),
         }
         // The store takes note of a failure by itself.
-        let engine = shared.store.engine().clone();
-        let _ = shared.tasks.blocking(move || engine.probe()).await;
+        let (engine, is_full) = (shared.store.engine().clone(), shared.store.disk().is_full().is_some());
+        let tend = move || engine.probe().and_then(|()| if is_full { Ok(()) } else { engine.compact_if_due() });
+        let _ = shared.tasks.blocking(tend).await;
         tokio::time::sleep(interval).await;
     }
 }

@@ -38,6 +38,10 @@ const ROOM_PAUSE: Duration = Duration::from_millis(100);
 /// How long a replica waits for an engine that is behind before it looks again.
 const BEHIND_PAUSE: Duration = Duration::from_millis(20);
 
+/// From so many writes and bytes on, a command becomes a table of the engine's at once, past its journal and its memtable.
+const INGESTED_WRITES_MIN: usize = 1_000;
+const INGESTED_BYTES_MIN: usize = 4 << 20;
+
 /// What applying a command means for this process, once the engine has the effects.
 enum After {
     FinishProposal(u64, ProposalOutcome),
@@ -55,6 +59,8 @@ struct Staged {
     state: RangeState,
     batch: WriteBatch,
     view_changes: bool,
+    /// One of its commands is large enough to be ingested.
+    has_run: bool,
     after: Vec<After>,
 }
 
@@ -148,7 +154,7 @@ impl Replica {
 
     fn begin_staging(&self) -> Staged {
         let state = self.applied.lock().clone();
-        Staged { state, batch: WriteBatch::new(), view_changes: false, after: Vec::new() }
+        Staged { state, batch: WriteBatch::new(), view_changes: false, has_run: false, after: Vec::new() }
     }
 
     /// Judges a command against the applied state and stages its effects; whether the batch must end with it.
@@ -179,11 +185,20 @@ impl Replica {
             command.batch.ops.pop();
         }
         self.touched.note(&command.batch);
+        match command.trigger {
+            Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Clear(_)) => {
+                self.history.reset(staged.state.applied_index())
+            }
+            _ => self.history.note(&command.batch, staged.state.applied_index()),
+        }
+        staged.has_run |=
+            command.batch.len() >= INGESTED_WRITES_MIN && command.batch.size_bytes() >= INGESTED_BYTES_MIN;
         staged.batch.append(command.batch);
         if let Some(delta) = &command.stats_delta {
             staged.state.stats.add(delta);
         }
-        let ends_batch = matches!(command.trigger, Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Check(_)));
+        let ends_batch = staged.has_run
+            || matches!(command.trigger, Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Check(_)));
         match command.trigger {
             Some(Trigger::GcThreshold(gc)) => {
                 staged.state.gc_threshold = staged.state.gc_threshold.max(gc.threshold);
@@ -269,7 +284,7 @@ impl Replica {
 
     /// Hands the batch to the engine, where that may block, and then tells everyone.
     async fn flush(&self, staged: Staged) -> Result<(), StateMachineError> {
-        let Staged { state, mut batch, view_changes, after } = staged;
+        let Staged { state, mut batch, view_changes, has_run, after } = staged;
         state.write_applied(&mut batch);
         assert!(!batch.is_empty(), "applied_with_effects: a batch carries what it applied");
         if view_changes {
@@ -282,6 +297,10 @@ impl Replica {
             self.until_caught_up().await;
             let write = move || replica.write_with_view(batch, descriptor, gc_threshold, rights);
             self.tasks.blocking(write).await.map_err(StateMachineError::new)?;
+        } else if has_run {
+            // The applied record is part of the run, which the engine takes whole or not at all.
+            let engine = self.engine.clone();
+            self.tasks.blocking(move || engine.ingest(batch)).await.map_err(StateMachineError::new)?;
         } else {
             self.writer.write(batch).await.map_err(StateMachineError::new)?;
         }

@@ -136,7 +136,7 @@ impl Replica {
 fn rows_of(answer: &Response) -> Option<(u64, u64)> {
     match answer.kind.as_ref()? {
         ResponseKind::Value(value) => Some(value.value.as_ref().map_or((0, 0), |value| (1, checksum(value)))),
-        ResponseKind::Rows(rows) if rows.resume.is_none() => {
+        ResponseKind::Rows(rows) if rows.resume.is_none() && !rows.is_unchanged => {
             let sum = rows.rows.iter().fold(0u64, |sum, row| sum.wrapping_add(checksum(&row.value)));
             Some((rows.rows.len() as u64, sum))
         }

@@ -327,7 +327,8 @@ impl Replica {
         times: Times,
         pushed: &[TxnId],
     ) -> Result<Evaluated, Refusal> {
-        if batch.requests.len() <= EVALUATED_INLINE {
+        let ingests = matches!(batch.requests.first(), Some(Request { kind: Some(RequestKind::Ingest(_)) }));
+        if batch.requests.len() <= EVALUATED_INLINE && !ingests {
             return self.evaluate(batch, times, pushed);
         }
         let (replica, batch, pushed) = (self.handle(), batch.clone(), pushed.to_vec());
@@ -335,6 +336,7 @@ impl Replica {
     }
 
     fn evaluate(&self, batch: &BatchRequest, times: Times, pushed: &[TxnId]) -> Result<Evaluated, Refusal> {
+        let applied_index = self.applied.lock().applied_index();
         let (view, reader) = self.read_view().map_err(Refusal::Error)?;
         if !evaluate::is_within(batch, &view.descriptor) {
             return Err(Refusal::Error(self.mismatch()));
@@ -349,6 +351,8 @@ impl Replica {
             cache: self.concurrency.timestamp_cache(),
             waits: self.concurrency.wait_for_graph(),
             committed: self.concurrency.committed_intents(),
+            history: &self.history,
+            applied_index,
             settings: &self.settings,
             now,
             chosen: times.read,
@@ -501,8 +505,8 @@ impl Sender for Replica {
 /// Whether the batch makes a table larger: what a full disk refuses. Ends, resolutions and removals are let through, and what
 /// the system writes for itself: reads need leases on the catalog, and the reserve below the floor is there for such.
 fn adds_data(batch: &BatchRequest) -> bool {
-    batch
-        .requests
-        .iter()
-        .any(|request| matches!(&request.kind, Some(RequestKind::Put(put)) if put.key.starts_with(&[keys::TABLE])))
+    batch.requests.iter().any(|request| match &request.kind {
+        Some(RequestKind::Put(put)) => put.key.starts_with(&[keys::TABLE]),
+        kind => matches!(kind, Some(RequestKind::Ingest(_))),
+    })
 }

@@ -80,6 +80,11 @@ impl RangeState {
         Ok(Some((record, state)))
     }
 
+    /// The index of the last entry that was applied; 0 for none.
+    pub fn applied_index(&self) -> u64 {
+        self.applied.last_applied.map_or(0, |position| position.index)
+    }
+
     /// Everything about a replica, for its first batch: at bootstrap, and for the right side of a split.
     pub fn write_all(&self, replica_id: u64, batch: &mut WriteBatch) {
         self.write_descriptor(replica_id, batch);

@@ -31,6 +31,9 @@ const RANGES_AT_ONCE: usize = 64;
 /// How many a scan with limits reads at a time.
 const READ_AHEAD_MAX: u64 = 16;
 
+/// With so many rows, a page that its client would keep ends with its first range: a validator is of one.
+const KEPT_ROWS_MIN: usize = 16;
+
 /// Sends a batch whose requests lie in several ranges.
 pub(super) async fn send(
     router: &Router,
@@ -289,7 +292,8 @@ async fn scan_limited(
     whole: &mut BatchResponse,
     state: &RequestState,
 ) -> Result<Rows, KvError> {
-    let (mut left, mut rows) = (scan.clone(), Vec::new());
+    // What the client has kept is of one range, which this span no longer is.
+    let (mut left, mut rows, mut validator) = (Scan { cached: None, ..scan.clone() }, Vec::new(), None);
     let (mut passed, mut at_once) = (0, 1);
     'ranges: while left.start < left.end && !budget.is_used_up() {
         let pieces = next_pieces(router, &left, at_once, state).await?;
@@ -312,6 +316,10 @@ async fn scan_limited(
                 return Err(KvError::invalid("a range answered a scan with something else"));
             };
             rows.extend(page.rows);
+            if std::mem::take(&mut left.wants_validator) && page.validator.is_some() && rows.len() >= KEPT_ROWS_MIN {
+                (validator, left.start) = (page.validator, page.resume.map_or(piece.end.clone(), |rest| rest.start));
+                break 'ranges;
+            }
             if let Some(resume) = page.resume {
                 // The range goes on by itself, should only its part of the budget be used up.
                 (passed, at_once) = (0, 1);
@@ -333,7 +341,8 @@ async fn scan_limited(
             }
         }
     }
-    Ok(Rows { rows, resume: (left.start < left.end).then_some(Span { start: left.start, end: left.end }) })
+    let resume = (left.start < left.end).then_some(Span { start: left.start, end: left.end });
+    Ok(Rows { rows, resume, validator, is_unchanged: false })
 }
 
 /// The first pieces of a scan, a range each: one, and up to so many of the ranges that are known without a lookup.

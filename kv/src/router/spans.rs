@@ -20,6 +20,7 @@ pub(super) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::Get(get)) => point(&get.key),
         Some(RequestKind::Scan(scan)) => Ok(Span { start: scan.start.clone(), end: scan.end.clone() }),
         Some(RequestKind::Put(put)) => point(&put.key),
+        Some(RequestKind::Ingest(run)) => Ok(run.span.clone()),
         Some(RequestKind::AcquireLock(lock)) => point(&lock.key),
         Some(RequestKind::Delete(delete)) => point(&delete.key),
         Some(RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_)) => anchor(header.txn.as_ref()),
@@ -52,7 +53,14 @@ pub(super) fn covers(descriptor: &RangeDescriptor, span: &Span) -> bool {
 pub(super) fn within(request: &Request, descriptor: &RangeDescriptor) -> Request {
     let mut request = request.clone();
     match request.kind.as_mut() {
-        Some(RequestKind::Scan(scan)) => clip(&mut scan.start, &mut scan.end, descriptor),
+        Some(RequestKind::Scan(scan)) => {
+            clip(&mut scan.start, &mut scan.end, descriptor);
+            (scan.wants_validator, scan.cached) = (false, None);
+        }
+        Some(RequestKind::Ingest(run)) => {
+            clip_span(&mut run.span, descriptor);
+            run.trim();
+        }
         Some(RequestKind::Refresh(refresh)) => clip_span(&mut refresh.span, descriptor),
         Some(RequestKind::ResolveIntents(resolve)) => clip_span(&mut resolve.span, descriptor),
         Some(RequestKind::ReleaseLocks(release)) => clip_span(&mut release.span, descriptor),
@@ -102,7 +110,7 @@ pub(super) fn is_write(request: &Request) -> bool {
 pub(super) fn may_repeat(header: &BatchHeader, request: &Request) -> bool {
     match request.kind.as_ref() {
         Some(RequestKind::Increment(_)) => false,
-        Some(RequestKind::Put(_) | RequestKind::Delete(_)) => header.txn.is_some(),
+        Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Ingest(_)) => header.txn.is_some(),
         _ => true,
     }
 }
@@ -110,7 +118,10 @@ pub(super) fn may_repeat(header: &BatchHeader, request: &Request) -> bool {
 /// Whether the request takes room on disk that a full one cannot give. What frees room, or ends what others wait
 /// for, is let through.
 pub(crate) fn needs_room(request: &Request) -> bool {
-    matches!(request.kind.as_ref(), Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Increment(_)))
+    matches!(
+        request.kind.as_ref(),
+        Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Ingest(_) | RequestKind::Increment(_))
+    )
 }
 
 /// The reverse or forward scan in a request, if it is one.

@@ -78,6 +78,7 @@ impl WatchedEngine {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide what the engine does")]
 impl Engine for WatchedEngine {
     fn snapshot(&self) -> Box<dyn Reader> {
         self.engine.snapshot()
@@ -97,6 +98,14 @@ impl Engine for WatchedEngine {
 
     fn is_behind(&self) -> bool {
         self.engine.is_behind()
+    }
+
+    fn is_prompt(&self) -> bool {
+        self.engine.is_prompt()
+    }
+
+    fn compact_if_due(&self) -> Result<(), EngineError> {
+        self.watch("the storage engine did not begin a compaction", self.engine.compact_if_due())
     }
 
     fn sync(&self) -> Result<(), EngineError> {

@@ -8,10 +8,6 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::logging::LogFormat;
 
-/// What a node's statements and sessions may hold together, in mebibytes.
-#[allow(clippy::cast_possible_truncation, reason = "a few hundred")]
-const DEFAULT_SQL_MEMORY_MIB: u32 = (sql::DEFAULT_QUERY_MEMORY_BYTES >> 20) as u32;
-
 /// A distributed SQL database that speaks PostgreSQL's protocol.
 ///
 /// To try it: run `meridian demo`, then `psql -h 127.0.0.1 -p 7432 -U postgres` in another terminal.
@@ -278,13 +274,20 @@ pub(super) struct Start {
     /// Refuse writes when less than this many mebibytes are free on the disk.
     #[arg(long, default_value_t = 256)]
     pub disk_floor_mib: u64,
+    /// How many mebibytes of memory are there for this node and for the operating system's cache of its files. Its caches and buffers
+    /// are sized by that. [default: all of the machine, or of the container]
+    #[arg(long, env = "MERIDIAN_MEMORY_MIB", value_parser = clap::value_parser!(u32).range(256..))]
+    pub memory_mib: Option<u32>,
     /// How many mebibytes the statements and sessions of this node may hold together in memory. Sorts, joins and groups that need
-    /// more use the disk, or are refused with 53200, as other statements are.
-    #[arg(long, default_value_t = DEFAULT_SQL_MEMORY_MIB, value_parser = clap::value_parser!(u32).range(8..))]
-    pub max_sql_memory_mib: u32,
-    /// How many mebibytes of the store's blocks are kept in memory, beside what the operating system keeps of its files.
-    #[arg(long, default_value_t = (kv::engine::DEFAULT_CACHE_BYTES >> 20) as u32, value_parser = clap::value_parser!(u32).range(8..))]
-    pub cache_mib: u32,
+    /// more use the disk, or are refused with 53200, as other statements are. [default: a 16th of --memory-mib]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(8..))]
+    pub max_sql_memory_mib: Option<u32>,
+    /// How many mebibytes of the store's blocks are kept in memory. [default: a 64th of --memory-mib]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(8..))]
+    pub cache_mib: Option<u32>,
+    /// How many mebibytes of the columns that large scans have read are kept for the next ones. [default: a 32nd of --memory-mib]
+    #[arg(long)]
+    pub column_cache_mib: Option<u32>,
     /// A node silent for longer is taken for dead, and the copies it held are made anew on others.
     #[arg(long, default_value = "5m", value_parser = parse_duration)]
     pub node_dead_after: Duration,

@@ -15,7 +15,7 @@ use super::args::Demo;
 use super::start::stop_signal;
 use crate::access::Access;
 use crate::faults::LinkFault;
-use crate::node::{Beginning, NodeOptions, NodeTime, RunningNode, Runtimes, StartingNode};
+use crate::node::{Beginning, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, StartingNode, machine_bytes};
 
 /// Names of regions, until there are more of them than names.
 const REGIONS: [&str; 5] = ["amsterdam", "frankfurt", "dublin", "paris", "milan"];
@@ -83,8 +83,7 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         // One process has one clock.
         time: Arc::new(NodeTime::configured(Duration::ZERO)),
         settings: kv::Settings::default(),
-        sql_memory_bytes: sql::DEFAULT_QUERY_MEMORY_BYTES,
-        cache_bytes: kv::engine::DEFAULT_CACHE_BYTES,
+        memory: MemoryBudget::of(machine_bytes() / usize::from(demo.nodes)),
         faulty: !demo.latency.is_zero(),
         fault_hooks: false,
         beginning,

@@ -16,7 +16,7 @@ use raft_groups::{Wal, WalOptions};
 use sql::catalog::{Catalog, id_counter_key, readable_end, readable_key};
 
 use super::args::RecoverCommand;
-use crate::node::Storage;
+use crate::node::{MemoryBudget, Storage, machine_bytes};
 
 pub(super) fn run(command: RecoverCommand) -> Result<()> {
     match command {
@@ -60,7 +60,7 @@ fn on_store(data: &Path, work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>) -
             data,
             Arc::new(SystemTime::with_error(Duration::ZERO)),
             Duration::ZERO,
-            kv::engine::DEFAULT_CACHE_BYTES,
+            MemoryBudget::of(machine_bytes()),
         )?;
         while !storage.hlc.may_serve() {
             tokio::time::sleep(Duration::from_millis(10)).await;

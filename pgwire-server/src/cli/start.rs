@@ -10,7 +10,9 @@ use raft_groups::network::NodeTls;
 
 use super::args::{ClockError, Start};
 use crate::access::{Access, Rules, certificates};
-use crate::node::{Beginning, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR};
+use crate::node::{
+    Beginning, MemoryBudget, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR, machine_bytes,
+};
 
 pub(super) fn run_single(start: Start) -> Result<()> {
     if !start.join.is_empty() {
@@ -125,6 +127,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         node_dead_after_ms: u64::try_from(start.node_dead_after.as_millis())?,
         ..kv::Settings::default()
     };
+    let memory = memory(&start);
     let maintained = start.maintained_clock.then(|| Arc::new(Adjtimex) as _);
     Ok(NodeOptions {
         data: start.data,
@@ -137,12 +140,22 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         locality,
         time: Arc::new(time_source(start.clock_error, maintained, matches!(beginning, Beginning::Bootstrap))?),
         settings,
-        sql_memory_bytes: usize::try_from(u64::from(start.max_sql_memory_mib) << 20)?,
-        cache_bytes: u64::from(start.cache_mib) << 20,
+        memory,
         faulty: false,
         fault_hooks: start.fault_hooks,
         beginning,
     })
+}
+
+fn memory(start: &Start) -> MemoryBudget {
+    let bytes = |mib: u32| (mib as usize).saturating_mul(1 << 20);
+    let usual = MemoryBudget::of(start.memory_mib.map_or_else(machine_bytes, bytes));
+    MemoryBudget {
+        sql: start.max_sql_memory_mib.map_or(usual.sql, bytes),
+        block_cache: start.cache_mib.map_or(usual.block_cache, bytes),
+        column_cache: start.column_cache_mib.map_or(usual.column_cache, bytes),
+        ..usual
+    }
 }
 
 /// The clock with the error bound that was configured or is found out, or, where the operator says that a daemon maintains it,

@@ -16,6 +16,8 @@ use clock::{Hlc, TimeSource};
 use kv::engine::{FjallEngine, FjallOptions};
 use raft_groups::disk::{CeilingCell, Dir, DirLock, DurableCell, OsDir};
 
+use super::memory::MemoryBudget;
+
 /// A data directory, opened.
 pub struct Storage {
     /// Held until the node has stopped.
@@ -44,14 +46,18 @@ impl Storage {
         path: &Path,
         source: Arc<dyn TimeSource>,
         max_clock_error: Duration,
-        cache_bytes: u64,
+        memory: MemoryBudget,
     ) -> Result<Storage> {
         let place = || format!("cannot use the data directory {}", path.display());
         let dir = OsDir::open(path).with_context(place)?;
         let lock = dir.lock().with_context(|| format!("{}: another process uses it", place()))?;
         let log_dir = Arc::new(dir.subdirectory("log").with_context(place)?);
-        let engine = FjallEngine::open(&path.join("engine"), FjallOptions { cache_bytes, ..FjallOptions::default() })
-            .with_context(place)?;
+        let (cache_bytes, memtable_bytes) = (memory.block_cache as u64, memory.memtable as u64);
+        let engine = FjallEngine::open(
+            &path.join("engine"),
+            FjallOptions { cache_bytes, memtable_bytes, ..FjallOptions::default() },
+        )
+        .with_context(place)?;
         let dir: Arc<dyn Dir> = Arc::new(dir);
         let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
         let former = ceiling.read().with_context(place)?;

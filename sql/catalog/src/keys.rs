@@ -107,6 +107,21 @@ pub fn dropped_span() -> (Bytes, Bytes) {
     (key(b'z', &[]), key(b'z' + 1, &[]))
 }
 
+/// When a table was analyzed: big-endian nanoseconds. The key ends with the table's ID.
+pub fn analyzed_key(table_id: u32) -> Bytes {
+    key(b'|', &table_id.to_be_bytes())
+}
+
+/// The span of all of them, `[start, end)`.
+pub fn analyzed_span() -> (Bytes, Bytes) {
+    (key(b'|', &[]), key(b'}', &[]))
+}
+
+/// A table's statistics, in JSON.
+pub fn statistics_key(table_id: u32) -> Bytes {
+    key(b'}', &table_id.to_be_bytes())
+}
+
 /// A key of the queue of notifications.
 pub fn notifications_key(suffix: &[u8]) -> Bytes {
     key(b'~', suffix)

@@ -48,6 +48,7 @@ pub mod peer_message;
 pub mod pg_catalog;
 mod readable;
 mod snapshot;
+mod statistics;
 mod store;
 mod table;
 mod write_path;
@@ -74,6 +75,7 @@ pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
+pub use statistics::{ColumnStatistics, Sample, Statistics, TableStatistics};
 pub use table::{Table, index_span};
 pub use write_path::WritePath;
 

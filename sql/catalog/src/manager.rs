@@ -2,6 +2,7 @@
 
 mod explicit_locks;
 mod locks;
+mod statistics;
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};

@@ -27,6 +27,8 @@ pub struct Catalog {
     pub version: u64,
     /// What LOCK TABLE holds, or waits for.
     pub explicit_locks: Vec<ExplicitLock>,
+    /// The node's own, the same for all versions; they change by themselves.
+    pub statistics: Arc<crate::Statistics>,
     databases: BTreeMap<u32, Arc<DatabaseDescriptor>>,
     schemas: BTreeMap<u32, Arc<SchemaDescriptor>>,
     tables: BTreeMap<u32, Arc<Table>>,

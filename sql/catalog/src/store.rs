@@ -63,6 +63,7 @@ async fn load_changed(transaction: &Transaction, known: &Catalog, changed: BTree
 
 async fn load_all(transaction: &Transaction, known: &Catalog) -> Result<Catalog, SqlError> {
     let mut catalog = Catalog::empty(0);
+    catalog.statistics = known.statistics.clone();
     for value in read_span(transaction, keys::descriptor_span()).await?.into_values() {
         let descriptor = decode(&value)?;
         let same = match &descriptor {

@@ -23,7 +23,7 @@ use sql_types::{Datum, PgType};
 type Result<T> = std::result::Result<T, SqlError>;
 
 /// How large a batch grows.
-const BATCH_ROWS: usize = 8192;
+pub(crate) const BATCH_ROWS: usize = 8192;
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(crate) fn data_type(ty: PgType) -> DataType {
@@ -49,6 +49,27 @@ pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum>
     }
 }
 
+/// The same, into a place. A short string that is there already lends its room to the new one.
+pub(crate) fn load_datum(ty: PgType, array: &ArrayRef, at: usize, slot: &mut Datum) -> Result<()> {
+    const REUSED_BYTES_MAX: usize = 4 << 10;
+    match slot {
+        Datum::Text(text) if ty.is_string() && text.capacity() <= REUSED_BYTES_MAX && array.is_valid(at) => {
+            array.as_string::<i32>().value(at).clone_into(text);
+        }
+        _ => *slot = datum_at(ty, array, at)?,
+    }
+    Ok(())
+}
+
+/// What a column of Int64 holds for a value.
+pub(crate) fn integer_of(value: &Datum) -> Option<i64> {
+    match value {
+        Datum::Date(days) => Some(i64::from(*days)),
+        Datum::Time(at) | Datum::Timestamp(at) | Datum::TimestampTz(at) => Some(*at),
+        _ => value.as_i64(),
+    }
+}
+
 pub(crate) enum ColumnBuilder {
     Boolean(BooleanBuilder),
     Integer(Int64Builder),
@@ -70,11 +91,7 @@ impl ColumnBuilder {
     pub fn push(&mut self, value: &Datum) {
         match (self, value) {
             (ColumnBuilder::Boolean(builder), _) => builder.append_option(value.as_bool()),
-            (ColumnBuilder::Integer(builder), Datum::Date(days)) => builder.append_value(i64::from(*days)),
-            (ColumnBuilder::Integer(builder), Datum::Time(at) | Datum::Timestamp(at) | Datum::TimestampTz(at)) => {
-                builder.append_value(*at)
-            }
-            (ColumnBuilder::Integer(builder), _) => builder.append_option(value.as_i64()),
+            (ColumnBuilder::Integer(builder), _) => builder.append_option(integer_of(value)),
             (ColumnBuilder::Text(builder), _) => builder.append_option(value.as_str()),
             (ColumnBuilder::Binary(builder, ..), Datum::Null) => builder.append_null(),
             (ColumnBuilder::Binary(builder, encode, bytes), _) => {

@@ -17,6 +17,7 @@
 
 mod aggregate;
 mod buffer;
+mod column_scan;
 mod cursor;
 mod explain;
 mod expression;

@@ -10,6 +10,7 @@
 mod advisory;
 pub mod check_table;
 pub mod codec;
+mod column_cache;
 mod columns;
 pub mod copy;
 mod cursor_position;

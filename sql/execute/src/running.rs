@@ -12,6 +12,7 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Transaction;
 
+use crate::column_cache::ColumnCache;
 use crate::cursor_position::CursorPosition;
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
@@ -33,10 +34,11 @@ pub struct Resources {
     /// Where work runs that outlives its statement.
     pub(crate) tasks: clock::Tasks,
     pub(crate) engine: Engine,
+    pub(crate) columns: ColumnCache,
 }
 
 impl Resources {
-    /// With threads from `query_tasks`, and so much memory.
+    /// With threads from `query_tasks`, and so much memory for statements and for the column cache.
     ///
     /// # Errors
     /// When DataFusion cannot be set up.
@@ -46,6 +48,7 @@ impl Resources {
         tasks: clock::Tasks,
         query_tasks: clock::Tasks,
         memory_bytes: usize,
+        column_cache_bytes: usize,
     ) -> Result<Self, SqlError> {
         Ok(Resources {
             database,
@@ -54,6 +57,7 @@ impl Resources {
             peers,
             tasks,
             engine: Engine::new()?,
+            columns: ColumnCache::new(column_cache_bytes),
         })
     }
 }

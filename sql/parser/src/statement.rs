@@ -99,7 +99,9 @@ pub enum StatementKind {
     ShowObjects { what: &'static str, table: Option<ast::ObjectName> },
     /// `SET TRANSACTION AS OF SYSTEM TIME …` without other modes, and `SET TRANSACTION SNAPSHOT`.
     SetTransactionTime,
-    /// VACUUM, ANALYZE, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
+    /// ANALYZE or VACUUM ANALYZE: its tag, and the tables that it names; none for all of the database.
+    Analyze { tag: &'static str, tables: Vec<Maintained> },
+    /// VACUUM, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
 }
 
@@ -266,6 +268,7 @@ impl Statement {
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::SetTransactionTime
             | StatementKind::Cursor(CursorStatement::Fetch { .. } | CursorStatement::Close { .. })
+            | StatementKind::Analyze { .. }
             | StatementKind::Maintenance { .. } => true,
             StatementKind::Sql(statement) => matches!(
                 statement,

@@ -9,8 +9,8 @@
 //! [`sql_bind::tree::Probe`], whose hash table is built once. Where an index serves it, it becomes a semi, anti or left join, whose
 //! look-ups are batched; elsewhere it stays an expression, and so has PostgreSQL's meaning wherever it stands.
 //!
-//! There are no statistics yet: [`estimate`] takes all tables for equally large, and a probe chooses between its index and its hash
-//! table while it runs. A join through an index looks many rows up at once.
+//! [`estimate`] goes by the statistics of tables, and takes those that have none for equally large. Either may be wrong, so a probe
+//! chooses between its index and its hash table while it runs. A join through an index looks many rows up at once.
 //!
 //! Invariants:
 //! - `plan_holds_no_transaction`: a plan may be executed any number of times, side by side.

@@ -6,7 +6,9 @@ mod joins;
 mod order;
 mod prune;
 mod pushdown;
+mod selectivity;
 mod unnest;
+mod unordered;
 
 pub use estimate::estimate;
 
@@ -64,6 +66,7 @@ impl Planner<'_> {
         pushdown::remove_barriers(&mut rel);
         order::use_indexes(&mut rel);
         unnest::join_tests(&mut rel);
+        unordered::prefer_bulk(&mut rel, false);
         prune::prune(&mut rel, needed);
         choose_engine(&mut rel, is_correlated);
         joins::batch_lookups(&mut rel);

@@ -22,4 +22,4 @@ mod shared;
 
 pub use notifications::Notification;
 pub use session::{ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, TransactionStatus};
-pub use shared::{DEFAULT_QUERY_MEMORY_BYTES, Shared, SqlNodeConfig, SqlSettings};
+pub use shared::{Shared, SqlNodeConfig, SqlSettings};

@@ -1,6 +1,7 @@
 //! What all sessions of a node share.
 
 mod garbage;
+mod statistics;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,9 +38,6 @@ pub struct SqlNodeConfig {
     pub settings: SqlSettings,
 }
 
-/// Bytes that a node's statements and sessions may hold together, unless it is told otherwise.
-pub const DEFAULT_QUERY_MEMORY_BYTES: usize = 256 << 20;
-
 /// The numbers of the SQL layer.
 #[derive(Clone, Debug)]
 pub struct SqlSettings {
@@ -47,12 +45,15 @@ pub struct SqlSettings {
     pub catalog_lease_ms: u64,
     /// How often a node looks for a newer catalog.
     pub catalog_poll_ms: u64,
-    /// How often it is looked whether the time of a dropped table or index is over, and for temporary tables whose session is gone.
+    /// How often it is looked whether the time of a dropped table or index is over, for temporary tables whose session is gone, and for
+    /// statistics that are new or due.
     pub dropped_poll_ms: u64,
     /// How long a statement waits for a table that is being altered, and ALTER for the statements that use it.
     pub ddl_wait_ms: u64,
     /// Bytes that statements and sessions may hold together, beyond what each may anyway.
     pub query_memory_bytes: usize,
+    /// Bytes of the columns that large scans leave for the next ones.
+    pub column_cache_bytes: usize,
     /// Values of a sequence a node takes at a time.
     pub sequence_cache: i64,
     /// How often a node that has listeners looks for notifications that it was not told of.
@@ -68,7 +69,8 @@ impl Default for SqlSettings {
             catalog_poll_ms: 200,
             dropped_poll_ms: 5_000,
             ddl_wait_ms: 10_000,
-            query_memory_bytes: DEFAULT_QUERY_MEMORY_BYTES,
+            query_memory_bytes: 256 << 20,
+            column_cache_bytes: 128 << 20,
             sequence_cache: 32,
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
@@ -121,6 +123,7 @@ impl Shared {
                 tasks.clone(),
                 query_tasks,
                 settings.query_memory_bytes,
+                settings.column_cache_bytes,
             )?),
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
             admission: Arc::default(),
@@ -136,6 +139,7 @@ impl Shared {
             next_lock: AtomicU64::new(1),
         });
         garbage::start(&shared);
+        statistics::start(&shared);
         Ok(shared)
     }
 

@@ -76,6 +76,11 @@ impl RowCodec {
         self.width
     }
 
+    /// Its columns in ascending order of ID, each with its place in a row.
+    pub fn columns(&self) -> impl Iterator<Item = &(StoredColumn, usize)> {
+        self.columns.iter()
+    }
+
     /// The bytes of a row.
     pub fn encode(&self, row: &[Datum]) -> Vec<u8> {
         let mut out = Vec::with_capacity(8 + row.len() * 6);

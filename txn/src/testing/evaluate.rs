@@ -89,6 +89,7 @@ impl Ranges {
             RequestKind::Get(get) => get.key.clone(),
             RequestKind::Scan(scan) => scan.start.clone(),
             RequestKind::Put(put) => put.key.clone(),
+            RequestKind::Ingest(run) => run.span.start.clone(),
             RequestKind::Delete(delete) => delete.key.clone(),
             RequestKind::Refresh(refresh) => refresh.span.start.clone(),
             RequestKind::ResolveIntents(resolve) => resolve.span.start.clone(),
@@ -108,9 +109,11 @@ impl Ranges {
                 Ok(ResponseKind::Value(Value { value }))
             }
             RequestKind::Scan(scan) => self.scan(scan, progress),
-            RequestKind::Put(put) if put.invisible => {
-                let at = progress.write_timestamp;
-                self.versions.entry(put.key.clone()).or_default().insert(at, Some(put.value.clone()));
+            RequestKind::Ingest(run) => {
+                for (key, value) in run.entries() {
+                    let versions = self.versions.entry(key.to_vec().into()).or_default();
+                    versions.insert(progress.write_timestamp, Some(value.to_vec().into()));
+                }
                 Ok(ResponseKind::Done(Done {}))
             }
             RequestKind::Put(put) => {
@@ -247,7 +250,7 @@ impl Ranges {
             rows.push(KeyValue { key, value });
         }
         self.note_read(Span { start: scan.start.clone(), end: scan.end.clone() }, progress);
-        Ok(ResponseKind::Rows(Rows { rows, resume }))
+        Ok(ResponseKind::Rows(Rows { rows, resume, ..Rows::default() }))
     }
 
     fn write(

@@ -12,7 +12,7 @@ pub fn kind_of(request: &Request) -> &'static str {
     match request.kind.as_ref().expect("tests send what they know") {
         RequestKind::Get(_) => "get",
         RequestKind::Scan(_) => "scan",
-        RequestKind::Put(_) => "put",
+        RequestKind::Put(_) | RequestKind::Ingest(_) => "put",
         RequestKind::Delete(_) => "delete",
         RequestKind::EndTxn(_) => "end",
         RequestKind::Refresh(_) => "refresh",
@@ -62,9 +62,12 @@ fn request(request: &Request) -> String {
             let direction = if scan.reverse { " reverse" } else { "" };
             format!("scan {}..{}{direction}{}", key(&scan.start), key(&scan.end), lock(scan.lock()))
         }
-        RequestKind::Put(put) => {
-            let invisible = if put.invisible { " invisible" } else { "" };
-            format!("put {}={}{invisible}", key(&put.key), value(&put.value))
+        RequestKind::Put(put) => format!("put {}={}", key(&put.key), value(&put.value)),
+        RequestKind::Ingest(run) => {
+            let entries = run
+                .entries()
+                .map(|(at, bytes)| format!(" {}={}", at.escape_ascii(), value(&Bytes::copy_from_slice(bytes))));
+            format!("ingest{}", entries.collect::<String>())
         }
         RequestKind::Delete(delete) => format!("delete {}", key(&delete.key)),
         RequestKind::EndTxn(end) => {

@@ -68,6 +68,7 @@ impl Runner {
                 let mut settings = settings();
                 if let Some(limit) = parsed(&mut args, "write_buffer_bytes")? {
                     (settings.write_buffer_bytes, settings.write_batch_bytes) = (limit, limit);
+                    settings.bulk_batch_bytes = limit;
                 }
                 if let Some(limit) = parsed(&mut args, "parallel_commit_keys")? {
                     settings.parallel_commit_keys = limit;
@@ -162,7 +163,7 @@ impl Runner {
                 for (key, value) in writes(command)? {
                     match command.name.as_str() {
                         "put" => transaction.put(key, value).await?,
-                        _ => transaction.put_invisible(key, value).await?,
+                        _ => transaction.put_invisible(&key, &value).await?,
                     }
                 }
                 Ok(String::new())

@@ -1,4 +1,4 @@
-//! Bulk loads: rows of an index that nobody else can see yet, written straight through.
+//! Bulk loads: rows of an index that nobody else can see yet, sorted a batch at a time, and ingested by the ranges.
 //!
 //! They are committed versions from the start, at or below the transaction's write timestamp. What makes them visible is the
 //! catalog entry that the same transaction commits; if it rolls back, whoever owns the span clears it.
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{BatchResponse, KvError, Put, Request, RequestKind, TxnMeta};
+use kv::api::{BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
 use tokio::task::JoinHandle;
 
 use super::Transaction;
@@ -26,32 +26,63 @@ pub(super) struct Bulk {
 
 #[derive(Default)]
 struct Load {
-    batch: Vec<Request>,
-    bytes: usize,
+    batch: Batch,
     in_flight: VecDeque<JoinHandle<Result<BatchResponse, KvError>>>,
     /// The least and the greatest key on their way.
-    bounds: Option<(Bytes, Bytes)>,
+    bounds: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+/// Rows in the order of their arrival.
+#[derive(Default)]
+struct Batch {
+    buffer: Vec<u8>,
+    /// Where each key begins in the buffer, and where its value begins and ends.
+    rows: Vec<[usize; 3]>,
+}
+
+impl Batch {
+    fn push(&mut self, key: &[u8], value: &[u8]) {
+        let start = self.buffer.len();
+        self.buffer.extend_from_slice(key);
+        self.buffer.extend_from_slice(value);
+        self.rows.push([start, start + key.len(), self.buffer.len()]);
+    }
+
+    fn bytes(&self) -> usize {
+        self.buffer.len() + size_of_val(&self.rows[..])
+    }
+
+    /// A run for each index: what lies between two of them is in use, and must not be latched.
+    fn into_runs(self) -> Vec<Request> {
+        let Batch { buffer, mut rows } = self;
+        let key = |row: &[usize; 3]| &buffer[row[0]..row[1]];
+        let index = |row: &[usize; 3]| kv::keys::decode_index_prefix(key(row)).map(|(table, index, _)| (table, index));
+        rows.sort_by_key(key);
+        rows.dedup_by_key(|row| key(row));
+        let run = |rows: &[[usize; 3]]| Ingest::of(rows.iter().map(|row| (key(row), &buffer[row[1]..row[2]])));
+        let runs = rows.chunk_by(|one, next| index(one) == index(next)).filter_map(run);
+        runs.map(|run| RequestKind::Ingest(run).into()).collect()
+    }
 }
 
 const MAX_ATTEMPTS: u32 = 5;
 
 impl Transaction {
-    /// Writes a row that nobody else can see yet: no buffer, no intent, no undo. The same key must not be written twice.
+    /// Writes a row that nobody else can see yet: no buffer, no intent, no undo. A key that is written twice keeps either value.
     ///
     /// Memory is bounded: the call waits when too many batches are on their way. Errors of a batch appear in a later call, at the
     /// latest in the commit. A statement that has loaded cannot be rewound.
     ///
     /// # Errors
     /// Any [`Error`].
-    pub async fn put_invisible(&self, key: Bytes, value: Bytes) -> Result<(), Error> {
-        self.check_size(&key, Some(&value))?;
+    pub async fn put_invisible(&self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
+        self.check_size(key, Some(value))?;
         self.state.lock().statement_loaded = true;
         let mut load = self.bulk.load.lock().await;
         self.bulk.busy.store(true, Ordering::Release);
-        load.bytes += key.len() + value.len();
-        load.widen(&key);
-        load.batch.push(RequestKind::Put(Put { key, value, invisible: true, ..Put::default() }).into());
-        if load.bytes < self.gateway.settings.write_batch_bytes {
+        load.widen(key);
+        load.batch.push(key, value);
+        if load.batch.bytes() < self.gateway.settings.bulk_batch_bytes {
             return Ok(());
         }
         self.send_batch(&mut load)?;
@@ -67,7 +98,7 @@ impl Transaction {
             return Ok(());
         }
         let overlaps = match &self.bulk.load.lock().await.bounds {
-            Some((low, high)) => key <= high && end.map_or(key >= low, |end| end > low),
+            Some((low, high)) => *key <= high[..] && end.map_or(*key >= low[..], |end| *end > low[..]),
             None => false,
         };
         if overlaps { Box::pin(self.finish_bulk()).await } else { Ok(()) }
@@ -111,9 +142,8 @@ impl Transaction {
             state.loaded = true;
             state.meta.clone()
         };
-        load.bytes = 0;
         let batch = std::mem::take(&mut load.batch);
-        if !batch.is_empty() {
+        if !batch.rows.is_empty() {
             let gateway = self.gateway.clone();
             load.in_flight.push_back(self.gateway.tasks.spawn("bulk load", send(gateway, meta, batch)));
         }
@@ -144,17 +174,18 @@ impl Transaction {
 }
 
 impl Load {
-    fn widen(&mut self, key: &Bytes) {
+    fn widen(&mut self, key: &[u8]) {
         match &mut self.bounds {
-            None => self.bounds = Some((key.clone(), key.clone())),
-            Some((low, _)) if key < low => *low = key.clone(),
-            Some((_, high)) if key > high => *high = key.clone(),
+            None => self.bounds = Some((key.to_vec(), key.to_vec())),
+            Some((_, high)) if key > &high[..] => key.clone_into(high),
+            Some((low, _)) if key < &low[..] => key.clone_into(low),
             Some(_) => {}
         }
     }
 }
 
-async fn send(gateway: Arc<Gateway>, mut meta: TxnMeta, batch: Vec<Request>) -> Result<BatchResponse, KvError> {
+async fn send(gateway: Arc<Gateway>, mut meta: TxnMeta, batch: Batch) -> Result<BatchResponse, KvError> {
+    let batch = gateway.tasks.blocking(|| batch.into_runs()).await;
     for _ in 1..MAX_ATTEMPTS {
         match gateway.send(gateway.header(Some(meta.clone())), batch.clone()).await {
             // Nobody reads here, so the rows may lie as late as need be; the commit will lie above them.

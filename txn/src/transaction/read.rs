@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 use kv::api::{
     BatchHeader, BatchResponse, Get, KeyValue, KvError, LockStrength, Request, RequestKind, Response, ResponseKind,
-    Rows, Scan, Span,
+    Rows, Scan, Span, Validator,
 };
 
 use super::Transaction;
@@ -79,6 +79,15 @@ pub struct Page {
     pub rows: Vec<KeyValue>,
     /// What is left of the span; `None` when the scan is complete.
     pub resume: Option<Span>,
+}
+
+/// What a scan came to whose page its caller keeps.
+#[derive(Debug)]
+pub enum Revalidated {
+    /// The rows that the caller has are all of the span's.
+    Unchanged,
+    /// The page as it is, with a validator if it may be kept for other transactions.
+    Read(Page, Option<Validator>),
 }
 
 impl ScanRequest {
@@ -198,17 +207,34 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::get`].
     pub async fn scan(&self, request: &ScanRequest) -> Result<Page, Error> {
+        match self.scan_page(request, false, None).await? {
+            Revalidated::Read(page, _) => Ok(page),
+            Revalidated::Unchanged => Err(missing()),
+        }
+    }
+
+    /// The same, unless the page that the caller has `cached`, of this span or a wider one, is what this transaction would read. Either
+    /// way it has read the span, and conflicts with its writers.
+    ///
+    /// # Errors
+    /// As [`Transaction::get`].
+    pub async fn revalidate(&self, request: &ScanRequest, cached: Option<Validator>) -> Result<Revalidated, Error> {
+        self.scan_page(request, true, cached).await
+    }
+
+    async fn scan_page(
+        &self,
+        request: &ScanRequest,
+        wants_validator: bool,
+        mut cached: Option<Validator>,
+    ) -> Result<Revalidated, Error> {
         if request.start >= request.end {
-            return Ok(Page::default());
+            return Ok(Revalidated::Read(Page::default(), None));
         }
         self.flush_bulk_before_reading(&request.start, Some(&request.end)).await?;
         let before_statement = request.own_writes == OwnWrites::BeforeStatement;
         let statement_sequence = before_statement.then(|| self.state.lock().statement_sequence);
         let whole = Span { start: request.start.clone(), end: request.end.clone() };
-        let build = || {
-            let Span { start, end } = whole.clone();
-            vec![RequestKind::Scan(Scan { start, end, reverse: request.reverse, lock: request.lock as i32 }).into()]
-        };
         let limit = |header: &mut BatchHeader| {
             header.max_rows = request.max_rows;
             header.max_bytes = request.max_bytes;
@@ -220,6 +246,11 @@ impl Transaction {
         };
         let (how, remembered) = ((request.lock, request.kind), |response: &BatchResponse| [covered(response)]);
         loop {
+            let build = || {
+                let (Span { start, end }, cached) = (whole.clone(), cached.map(Box::new));
+                let (reverse, lock) = (request.reverse, request.lock as i32);
+                vec![RequestKind::Scan(Scan { start, end, reverse, lock, wants_validator, cached }).into()]
+            };
             let spills = self.state.lock().spills;
             let response = self.read(how, || vec![whole.clone()], build, limit, remembered).await?;
             let read = covered(&response);
@@ -234,8 +265,18 @@ impl Transaction {
                 continue;
             }
             let own_span = (&read.start[..], &read.end[..]);
+            let has_own = wants_validator && state.buffer.has_any(own_span);
+            match (rows.is_unchanged, has_own) {
+                (false, _) => {}
+                (true, false) => return Ok(Revalidated::Unchanged),
+                (true, true) => {
+                    cached.take().ok_or_else(missing)?;
+                    continue;
+                }
+            }
+            let validator = rows.validator.filter(|_| !has_own).map(|validator| *validator);
             let merged = state.buffer.overlay(rows.rows, own_span, request.reverse, before_statement);
-            return Ok(cut(merged, rows.resume, request));
+            return Ok(Revalidated::Read(cut(merged, rows.resume, request), validator));
         }
     }
 

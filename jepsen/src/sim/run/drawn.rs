@@ -117,6 +117,14 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
         settings.far = Some(Duration::from_millis(promises.range(40, 120)));
         settings.rate = settings.rate.map(|rate| 4 * rate);
     }
+    if matches!(options.workload.as_str(), "scan" | "bank" | "set") && random("column cache").chance(0.5) {
+        // Tables are too small here to be read through the column cache otherwise.
+        settings.prelude = Some("SET vectorize = 'always'");
+    }
+    if random("bulk").chance(0.3) {
+        // The runs of one index overlap.
+        settings.transactions.bulk_batch_bytes = 512;
+    }
     if !options.plain {
         make_smaller(options, settings);
         close_timestamps(options, settings);

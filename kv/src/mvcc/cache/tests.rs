@@ -40,6 +40,20 @@ fn walked(reader: &dyn Reader, prefix: &[u8]) -> Head {
     head
 }
 
+#[test]
+fn a_lock_is_seen_by_those_who_come_after_it() {
+    let (engine, key) =
+        (CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7), keys::replicated_locks(b"\x04a"));
+    let mut former = None;
+    for value in [Some(Bytes::from("held")), None] {
+        let before = engine.snapshot();
+        assert_eq!(before.get(&key).unwrap(), former);
+        engine.write(WriteBatch { ops: vec![WriteOp { key: key.clone(), value: value.clone() }] }).unwrap();
+        assert_eq!((before.get(&key).unwrap(), &engine.snapshot().get(&key).unwrap()), (former, &value));
+        former = value;
+    }
+}
+
 proptest! {
     #[test]
     fn readers_of_any_age_get_what_their_snapshots_hold(
@@ -58,6 +72,7 @@ proptest! {
             for reader in [which.get(&readers), &readers[readers.len() - 1]] {
                 let (prefix, mut overlay) = (engine_key(row, 0), Overlay::new(&**reader));
                 prop_assert_eq!(reader.head(&prefix).unwrap(), walked(&**reader, &prefix));
+                overlay.prefetch(engine_key(0, 0), engine_key(2, 2), |_, read| read < which.index(9)).unwrap();
                 for WriteOp { key, value } in batch(&pending).ops {
                     match value {
                         Some(value) => overlay.put(key, value),

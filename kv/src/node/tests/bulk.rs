@@ -1,4 +1,4 @@
-//! Ranges of some size are sent to other nodes, and cleared.
+//! Ranges of some size are loaded, sent to other nodes, and cleared.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use raft_groups::{Class, NodeId};
 
 use super::cluster::{Cluster, pass, row, simulate};
-use crate::api::{ClearSpan, RequestKind, Span};
+use crate::api::{BatchHeader, BatchRequest, ClearSpan, Ingest, KvError, RequestKind, Span, TxnMeta};
 use crate::directory::DATA_RANGE_ID;
 use crate::mvcc::MvccStats;
 
@@ -73,5 +73,42 @@ fn a_range_is_cleared_at_once_only_where_nothing_else_is_in_it() {
             assert_eq!(cluster.scan(3, "a", "z", false, 0).await.expect("read").rows.len(), usize::from(has_neighbour));
             cluster.check_replica_equality().await;
         }
+    });
+}
+
+#[test]
+fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
+    simulate(602, async {
+        let mut cluster = Cluster::of(602, 3).await;
+        cluster.replicated(3).await;
+        // One range gets nothing.
+        for key in ["200", "200a", "200b"] {
+            cluster.node(1).admin().split_at(row(key)).await.expect("split");
+        }
+        let txn = Some(TxnMeta { read_timestamp: cluster.now(1), ..TxnMeta::default() });
+        let ingest = async |numbers: Vec<usize>| {
+            let keys = Vec::from_iter(numbers.iter().map(|number| row(&format!("{number:03}"))));
+            let run = Ingest::of(keys.iter().map(|key| (&key[..], &key[..]))).expect("it has entries");
+            let header = BatchHeader { txn: txn.clone(), ..BatchHeader::default() };
+            cluster
+                .node(2)
+                .sender()
+                .send(BatchRequest { header, requests: vec![RequestKind::Ingest(run).into()] })
+                .await
+        };
+        for step in [2, 2, 75, 1] {
+            ingest((0..400).step_by(step).collect()).await.expect("ingested");
+        }
+        assert!(matches!(ingest(vec![500, 502, 501]).await, Err(KvError::Invalid(_))));
+        cluster.crash(3).await;
+        cluster.start(3).await;
+        let rows = cluster.scan(3, "0", "9", false, 0).await.expect("read").rows;
+        assert!(rows.iter().map(|row| row.value.clone()).eq((0..400).map(|number| row(&format!("{number:03}")))));
+        cluster.check_replica_equality().await;
+        let (state, reader) =
+            cluster.node(1).store().held(DATA_RANGE_ID).expect("held").replica.snapshot().expect("read");
+        let counted =
+            crate::mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end).expect("counted");
+        assert_eq!((state.stats, counted.version_count), (counted, 200));
     });
 }

@@ -97,3 +97,26 @@ fn a_page_of_many_rows_ends_before_an_intent_instead_of_waiting_for_it() {
         }
     });
 }
+
+#[test]
+fn a_validator_holds_until_its_span_is_written_or_its_range_changes() {
+    simulate(603, async {
+        let cluster = Cluster::of(603, 3).await;
+        cluster.replicated(3).await;
+        let scan = async |cached| {
+            let scan = Scan { start: row("b"), end: row("d"), wants_validator: true, cached, ..Scan::default() };
+            let Ok(ResponseKind::Rows(rows)) = cluster.send(2, RequestKind::Scan(scan)).await else {
+                panic!("no rows")
+            };
+            rows
+        };
+        for (written, holds) in [("a", true), ("b", false), ("c", false), ("d", true)] {
+            let validator = scan(None).await.validator;
+            cluster.put(1, written, "new").await.expect("written");
+            assert_eq!(scan(validator).await.is_unchanged, holds, "after a write of {written}");
+        }
+        let validator = scan(None).await.validator;
+        cluster.node(1).admin().split_at(row("c")).await.expect("split");
+        assert_eq!(scan(validator).await.rows.len(), 2);
+    });
+}

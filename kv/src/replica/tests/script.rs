@@ -80,7 +80,7 @@ impl Runner {
             "get" => kinds.extend(words.iter().map(|k| RequestKind::Get(Get { key: key(k), lock }))),
             "scan" => {
                 let (start, end) = (key(&words[0]), key(&words[1]));
-                kinds.push(RequestKind::Scan(Scan { start, end, reverse: false, lock }));
+                kinds.push(RequestKind::Scan(Scan { start, end, lock, ..Scan::default() }));
             }
             "del" => kinds.extend(
                 words.iter().map(|k| RequestKind::Delete(Delete { key: key(k), sequence, ..Delete::default() })),

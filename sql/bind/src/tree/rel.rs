@@ -80,6 +80,8 @@ pub struct Scan {
     pub table: Arc<Table>,
     /// The table's columns are numbered from this one.
     pub first: ColumnId,
+    /// What is known of its rows, if it had any when it was analyzed.
+    pub statistics: Option<Arc<sql_catalog::TableStatistics>>,
     /// How its rows are found; all of them until it is planned.
     pub access: Access,
     /// What its virtual columns stand for, by their IDs in the table. The scan does not give them.

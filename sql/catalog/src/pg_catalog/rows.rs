@@ -17,6 +17,7 @@ mod relation;
 mod roles;
 mod routine;
 mod sequence;
+mod statistics;
 mod time_zones;
 mod user_types;
 
@@ -99,6 +100,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_stat_user_indexes" | "pg_stat_all_indexes" | "pg_statio_user_indexes" | "pg_statio_all_indexes" => {
             index::pg_stat_indexes
         }
+        "pg_stats" => statistics::pg_stats,
         "pg_stat_database" => cluster::pg_stat_database,
         "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_statio_user_tables" | "pg_statio_all_tables" => {
             relation::pg_stat_tables

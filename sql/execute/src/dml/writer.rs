@@ -63,6 +63,7 @@ impl<'a> Writer<'a> {
             }
         }
         self.put(&claims, puts).await?;
+        self.count(rows.len());
         self.relate(rows.iter().map(|row| (None, row))).await
     }
 
@@ -97,6 +98,7 @@ impl<'a> Writer<'a> {
             self.running.transaction.delete(key).await?;
         }
         self.put(&claims, puts).await?;
+        self.count(changes.len());
         self.relate(changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
 
@@ -110,11 +112,16 @@ impl<'a> Writer<'a> {
         }
         note_removal(self.running, self.table, row, None, self.pending)?;
         self.tell_cursors(key, Departure::Deleted)?;
+        self.count(1);
         self.running.transaction.delete(key.clone()).await?;
         if let Some(triggers) = &self.rules.triggers {
             Box::pin(triggers.after_row(self.running, Some(row), None, self.pending)).await?;
         }
         Ok(())
+    }
+
+    fn count(&self, rows: usize) {
+        self.running.catalog.statistics.count_modified(self.table.id, rows);
     }
 
     fn tell_cursors(&self, key: &Bytes, departure: Departure) -> Result<(), SqlError> {
@@ -147,7 +154,7 @@ impl<'a> Writer<'a> {
         self.verify_unique(claims).await?;
         for (key, value) in puts {
             if self.is_invisible {
-                self.running.transaction.put_invisible(key, value).await?;
+                self.running.transaction.put_invisible(&key, &value).await?;
             } else {
                 self.running.transaction.put(key, value).await?;
             }

@@ -1,6 +1,6 @@
 //! EXPLAIN: a plan in the shape and the words of PostgreSQL's, and what executing it came to.
 //!
-//! There are no statistics yet, so `rows` is the planner's guess from the shape of the query, `width` follows from the types, and `cost`
+//! `rows` is the planner's estimate, `width` follows from the types, and `cost`
 //! counts a hundredth for each row that an operator and those below it are guessed to give.
 
 mod describe;
@@ -33,6 +33,8 @@ pub(super) struct Statistics {
     rows: u64,
     /// Of a scan, before its conditions.
     pub rows_read: u64,
+    /// Of those, how many came from the column cache.
+    pub rows_cached: u64,
     until_first: Duration,
     total: Duration,
 }
@@ -134,6 +136,9 @@ impl Printer<'_, '_> {
         if matches!(rel.node, Node::Scan(_)) && node.actual.as_ref().is_some_and(|actual| actual.loops > 0) {
             let read = self.statistics(rel).unwrap_or_default();
             node.details.push(("Rows Read", Property::Number(read.rows_read.to_string())));
+            if read.rows_cached > 0 {
+                node.details.push(("Rows From Column Cache", Property::Number(read.rows_cached.to_string())));
+            }
         }
         if is_vectorized {
             node.detail("Engine", "DataFusion".to_owned());

@@ -50,6 +50,7 @@ pub struct Reader<'p> {
     seen: Option<BTreeSet<Bytes>>,
     page_rows: u64,
     page_bytes: u64,
+    largest_page_bytes: u64,
 }
 
 impl<'p> Reader<'p> {
@@ -85,11 +86,33 @@ impl<'p> Reader<'p> {
             spans: spans.into(),
             page_rows: run.row_count(&access.wanted)?.map_or(u64::MAX, |rows| rows.max(1) as u64),
             page_bytes: FIRST_PAGE_BYTES,
+            largest_page_bytes: match lock {
+                // Most of a large page would be read in vain, when the query begins anew on a thread of its own.
+                LockStrength::None if run.budget < usize::MAX => GROWTH * FIRST_PAGE_BYTES,
+                LockStrength::None => LARGEST_PAGE_BYTES,
+                // Rows that are locked are about to be changed, for which they are held several times.
+                _ => PIECE_BYTES as u64,
+            },
         })
     }
 
     fn options(&self) -> GetOptions {
         GetOptions { lock: self.lock, own_writes: OwnWrites::BeforeStatement, kind: self.kind }
+    }
+
+    fn request(&self, span: &Span) -> ScanRequest {
+        let (start, end) = possible_span(span.start.clone(), span.end());
+        let (reverse, GetOptions { lock, own_writes, kind }) = (self.reverse, self.options());
+        ScanRequest { lock, reverse, own_writes, kind, ..ScanRequest::over(start.into(), end.into()) }
+    }
+
+    /// All that a new reader would read, if that is one span of the table's own keys, forwards.
+    pub(super) fn as_one_scan(&self) -> Option<ScanRequest> {
+        let is_plain = self.spans.len() == 1 && !self.reverse && self.table.primary.bucket_count.is_none();
+        self.spans
+            .front()
+            .filter(|span| is_plain && span.index.is_none() && !span.is_row())
+            .map(|span| self.request(span))
     }
 
     /// Whether all rows were given.
@@ -142,10 +165,8 @@ impl<'p> Reader<'p> {
 
     /// Makes the next page larger, and drops the rows of this one that were given before.
     fn finish_page(&mut self, mut rows: Vec<KeyValue>) -> Vec<KeyValue> {
-        // Rows that are locked are about to be changed, for which they are held several times.
-        let largest = if self.lock == LockStrength::None { LARGEST_PAGE_BYTES } else { PIECE_BYTES as u64 };
         (self.page_rows, self.page_bytes) =
-            (self.page_rows.saturating_mul(GROWTH), (self.page_bytes * GROWTH).min(largest));
+            (self.page_rows.saturating_mul(GROWTH), (self.page_bytes * GROWTH).min(self.largest_page_bytes));
         if let Some(seen) = &mut self.seen {
             rows.retain(|row| seen.insert(Bytes::copy_from_slice(&row.key)));
         }
@@ -164,10 +185,7 @@ impl<'p> Reader<'p> {
             let (keys, lock) = span
                 .index
                 .map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
-            let (start, end) = possible_span(span.start.clone(), span.end());
-            let (reverse, GetOptions { own_writes, kind, .. }) = (self.reverse, self.options());
-            let request =
-                ScanRequest { lock, reverse, own_writes, kind, ..ScanRequest::over(start.into(), end.into()) };
+            let request = ScanRequest { lock, ..self.request(&span) };
             self.scan = Some((IndexScan::new(keys, request, span.end.is_none()), span.index.is_some()));
         }
     }

@@ -9,6 +9,7 @@ use sql_context::memory::Account;
 use sql_storage::RowCodec;
 use txn::{KeyValue, LockStrength};
 
+use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
 use super::{Execution, Reader, Result, aside, aside_async, identity};
 use crate::columns::BatchBuilder;
@@ -24,9 +25,14 @@ pub(super) fn of(rel: &Rel) -> Option<&Scan> {
 }
 
 pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    Ok(match run.looked_up.take_if(|(operator, _)| *operator == identity(rel)) {
-        Some((_, begun)) => begun,
-        None => Box::new(TableScan::new(rel, scan, run).await?),
+    if let Some((_, begun)) = run.looked_up.take_if(|(operator, _)| *operator == identity(rel)) {
+        return Ok(begun);
+    }
+    let rows = TableScan::new(rel, scan, run).await?;
+    let columns = run.vectorizes.then(|| ColumnScan::new(rel, scan, rows.reader.as_one_scan()?, run));
+    Ok(match columns.flatten() {
+        Some(columns) => Box::new(columns),
+        None => Box::new(rows),
     })
 }
 

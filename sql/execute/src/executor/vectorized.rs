@@ -30,7 +30,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::cursor::{Batches, Cursor, Opened, Operator};
 use super::{Execution, Result};
-use crate::columns::{BatchBuilder, datum_at};
+use crate::columns::{BatchBuilder, load_datum};
 use crate::engine::from_datafusion;
 use lower::Lowering;
 
@@ -154,7 +154,7 @@ impl<'p> Operator<'p> for Vectorized<'p> {
             return Ok(None);
         }
         for (id, array) in self.ids.iter().zip(self.batch.columns()) {
-            run.row[*id] = datum_at(run.plan.columns[*id].ty.base, array, self.at)?;
+            load_datum(run.plan.columns[*id].ty.base, array, self.at, &mut run.row[*id])?;
         }
         self.at += 1;
         Ok(Some(true))

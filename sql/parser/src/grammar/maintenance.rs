@@ -1,4 +1,4 @@
-//! PostgreSQL's statements of maintenance. There is nothing to do for them, but a script that is wrong there must be told so.
+//! PostgreSQL's statements of maintenance. There is nothing to do for any but ANALYZE, but a script that is wrong there must be told so.
 
 use sql_error::SqlError;
 use sqlparser::ast::{ObjectName, ObjectNamePart};
@@ -23,15 +23,22 @@ impl Grammar<'_, '_> {
     pub(super) fn maintenance(&mut self) -> Result<StatementKind> {
         let (tag, why, objects) = match self.advance() {
             "vacuum" => {
-                if !self.maintenance_options("VACUUM", &VACUUM_OPTIONS)? {
-                    ["full", "freeze", "verbose"].into_iter().for_each(|word| _ = self.take(word));
-                    let _ = self.take("analyze") || self.take("analyse");
+                let analyzes = match self.maintenance_options("VACUUM", &VACUUM_OPTIONS)? {
+                    Some(enabled) => enabled.iter().any(|option| option == "analyze"),
+                    None => {
+                        ["full", "freeze", "verbose"].into_iter().for_each(|word| _ = self.take(word));
+                        self.take("analyze") || self.take("analyse")
+                    }
+                };
+                if analyzes {
+                    return Ok(StatementKind::Analyze { tag: "VACUUM", tables: self.maintained_tables()? });
                 }
                 ("VACUUM", "old versions of rows are removed in the background", self.maintained_tables()?)
             }
             "analyze" | "analyse" => {
-                let _ = self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])? || self.take("verbose");
-                ("ANALYZE", "plans are made without statistics", self.maintained_tables()?)
+                let _ =
+                    self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?.is_some() || self.take("verbose");
+                return Ok(StatementKind::Analyze { tag: "ANALYZE", tables: self.maintained_tables()? });
             }
             "reindex" => ("REINDEX", "indexes are kept in order as they are written", vec![self.reindexed()?]),
             "cluster" => ("CLUSTER", "rows are always in the order of the primary key", self.clustered()?),
@@ -40,17 +47,18 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Maintenance { tag, why, objects })
     }
 
-    /// `[(option [value], …)]`. Answers whether they are there.
-    fn maintenance_options(&mut self, tag: &str, known: &[&str]) -> Result<bool> {
+    /// `[(option [value], …)]`. Answers those that are not switched off, if there is such a list.
+    fn maintenance_options(&mut self, tag: &str, known: &[&str]) -> Result<Option<Vec<String>>> {
         let options = self.optional_tuple(|grammar| {
             let (name, token) = (grammar.peek(), grammar.parser.index());
-            grammar.utility_option()?;
-            if known.contains(&name.replace("analyse", "analyze").as_str()) {
-                return Ok(());
+            let value = grammar.utility_option()?.arg.map(|value| value.to_string().replace('\'', "").to_lowercase());
+            let option = name.replace("analyse", "analyze");
+            if known.contains(&option.as_str()) {
+                return Ok((!matches!(value.as_deref(), Some("false" | "off" | "0"))).then_some(option));
             }
             Err(grammar.at_token(SqlError::syntax(format!("unrecognized {tag} option \"{name}\"")), token))
         })?;
-        Ok(!options.is_empty())
+        Ok((!options.is_empty()).then(|| options.into_iter().flatten().collect()))
     }
 
     /// `[table [(column, …)], …]`.
@@ -77,7 +85,7 @@ impl Grammar<'_, '_> {
 
     /// `[table [USING index]]`, or `index ON table`.
     fn clustered(&mut self) -> Result<Vec<Maintained>> {
-        let _ = self.maintenance_options("CLUSTER", &["verbose"])? || self.take("verbose");
+        let _ = self.maintenance_options("CLUSTER", &["verbose"])?.is_some() || self.take("verbose");
         if self.at_end() {
             return Ok(Vec::new());
         }

@@ -298,7 +298,10 @@ impl Grammar<'_, '_> {
         if self.take("set statistics") {
             self.take("-");
             self.integer()?;
-            return Ok(TableChange::Needless { column: Some(column_name), reason: "the planner uses no statistics" });
+            return Ok(TableChange::Needless {
+                column: Some(column_name),
+                reason: "all columns have the same statistics target",
+            });
         }
         Ok(match self.identity_change()? {
             Some(change) => TableChange::Identity(column_name, change),

@@ -11,10 +11,22 @@
 //! a date that is compared as a timestamp, still use their index: the value is rounded when the scan starts.
 //!
 //! An expression that an index has counts as a column. A partial index is read only where its predicate follows from the conditions.
+//!
+//! The path that fixes most is taken, unless statistics say that another reads far less. They may be old, so they overrule nothing narrowly.
 
 use sql_bind::tree::{Access, Bound, Comparison, Equal, Expr, Op, Path, Scan, SearchOperator, SubqueryKind};
 use sql_catalog::IndexColumn;
 use sql_types::{Datum, PgType};
+
+use super::selectivity::rows_of_path;
+
+/// A path is left for another when it reads so many times as many rows, and so many more.
+const OVERRULED_FACTOR: f64 = 10.0;
+const OVERRULED_ROWS: f64 = 100.0;
+
+/// A secondary index that leads to so many rows, and to this fraction of its table, is slower than to read all of that.
+const WIDE_ROWS: f64 = 1_000.0;
+const WIDE_FRACTION: f64 = 0.1;
 
 /// Chooses for a scan under these conditions, and takes those away that hold for all rows which it then finds.
 pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
@@ -34,10 +46,32 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
             return Access { paths, ..Access::default() };
         }
     }
-    let is_rechecked = exact.is_empty() || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(_)));
+    let is_rechecked =
+        exact.is_empty() || is_wide(scan, &path) || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(_)));
     let mut places = 0..;
     conditions.retain(|_| is_rechecked || places.next().is_some_and(|place| !exact.contains(&place)));
     Access { paths: vec![path], is_rechecked, ..Access::default() }
+}
+
+/// Whether a path is certain to lead through a secondary index to much of its table. Its conditions are tested again, so that it can be
+/// given up where its order is of no use.
+pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
+    let is_known = |value: &Expr| value.as_const().is_some();
+    let is_fixed = |equal: &Equal| match equal {
+        Equal::Value(value) | Equal::Any(value) | Equal::Rows(value) => is_known(value),
+        Equal::Null => true,
+    };
+    let is_bounded = |bound: &Bound| matches!(bound, Bound::Compare(_, values) if values.iter().all(is_known));
+    let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
+    path.equal.iter().all(is_fixed)
+        && path.bounds.iter().all(is_bounded)
+        && rows_of_path(scan, path).is_some_and(|rows| rows >= WIDE_ROWS.max(WIDE_FRACTION * table.rows as f64))
+}
+
+/// How many rows the best index would lead to under these conditions, if one serves them.
+pub(super) fn rows_by_index(scan: &Scan, conditions: &[&Expr]) -> Option<f64> {
+    let (path, _) = best_path(scan, conditions);
+    (!path.is_whole()).then(|| rows_of_path(scan, &path).unwrap_or(super::estimate::INDEXED_ROWS))
 }
 
 /// The narrowest path, and the places of the conditions that it says exactly.
@@ -48,8 +82,14 @@ fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
         false => Some(path_along(scan, Some(index), conditions)),
     });
     secondary.fold(path_along(scan, None, conditions), |best, next| {
-        if score(scan, &next.0) > score(scan, &best.0) { next } else { best }
+        let is_narrower = score(scan, &next.0) > score(scan, &best.0) && !overrules(scan, &best.0, &next.0);
+        if is_narrower || overrules(scan, &next.0, &best.0) { next } else { best }
     })
+}
+
+fn overrules(scan: &Scan, one: &Path, other: &Path) -> bool {
+    let rows = rows_of_path(scan, one).zip(rows_of_path(scan, other));
+    !other.is_unique(&scan.table) && rows.is_some_and(|(one, other)| one * OVERRULED_FACTOR + OVERRULED_ROWS < other)
 }
 
 fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool) {

@@ -1,49 +1,75 @@
-//! How many rows an operator gives, guessed from its shape alone.
+//! How many rows an operator gives: by the statistics of its tables, and from its shape where they have none.
 
-use sql_bind::tree::{Comparison, Expr, JoinKind, Node, Op, Path, Rel};
+use sql_bind::tree::{ColumnId, JoinKind, Node, Path, Rel, Scan};
 use sql_error::stack::level;
 
-/// The rows of any table; of those, how many have one value in an indexed column, and in another column.
+use super::selectivity::{Analyzed, EQUAL, OTHER, rows_of_path};
+
+/// The rows of a table without statistics; of those, how many have one value in an indexed column, and in another column.
 pub(super) const TABLE_ROWS: f64 = 10_000.0;
 pub(super) const INDEXED_ROWS: f64 = 10.0;
-pub(super) const EQUAL_ROWS: f64 = 100.0;
+pub(super) const EQUAL_ROWS: f64 = TABLE_ROWS * EQUAL;
 
-/// The part of the rows that satisfy a condition which is no equality.
-pub(super) const SELECTIVITY: f64 = 0.3;
+/// How many rows a scan reads in the time of one look-up: some fifty from the store, over a thousand from the column cache.
+pub(super) const LOOKUP_COST: f64 = 200.0;
 
-/// How many rows an operator gives each time that it runs: from 1 to 10,000, which every table is taken to have.
+/// No estimate is larger.
+const ROWS_MAX: f64 = 1e15;
+
+/// How many rows an operator gives each time that it runs; at least 1. Where none of its tables has statistics, 10,000 at most.
 pub fn estimate(rel: &Rel) -> f64 {
-    let input = |place: usize| level(|| estimate(&rel.inputs[place]));
+    rows(rel, &Analyzed::of([rel])).max(1.0)
+}
+
+/// With statistics it may be less than 1: the right side of a join has no row for most left ones then.
+fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
+    let input = |place: usize| level(|| rows(&rel.inputs[place], analyzed));
+    let groups = |keys: &[ColumnId]| {
+        let (rows, distinct) = (input(0), keys.iter().map(|id| analyzed.distinct(*id)).product::<Option<f64>>());
+        distinct.map_or(rows * OTHER, |distinct| distinct.min(rows))
+    };
     let rows = match &rel.node {
         Node::Unit | Node::WorkTable(..) => 1.0,
-        Node::Scan(scan) => {
-            let of_path = |path: &Path| match path.equal.is_empty() && !path.is_search() {
-                true => TABLE_ROWS,
-                false if path.is_unique(&scan.table) => 1.0,
-                false => INDEXED_ROWS,
-            };
-            // Bounds that are tested again count as the conditions that they are.
-            let bounds = |path: &Path| if scan.access.is_rechecked { 0 } else { path.bounds.len() as i32 };
-            scan.access.paths.iter().map(|path| of_path(path) * SELECTIVITY.powi(bounds(path))).sum()
-        }
+        Node::Scan(scan) => rows_read(scan),
         Node::Values(_, rows) => rows.len() as f64,
-        Node::System(..) | Node::Functions(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * SELECTIVITY,
-        Node::Filter(conditions) => input(0) * conditions.iter().map(selectivity).product::<f64>(),
+        Node::System(..) | Node::Functions(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * OTHER,
+        Node::Filter(conditions) => match &rel.inputs[0].node {
+            // Its paths say nothing that the conditions do not.
+            Node::Scan(scan) if let Some(table) = scan.statistics.as_ref().filter(|_| scan.access.is_rechecked) => {
+                table.rows as f64 * analyzed.all(conditions)
+            }
+            _ => input(0) * analyzed.all(conditions),
+        },
+        Node::Probe(probe) if probe.keys.iter().any(|key| key.uses(|id| analyzed.distinct(id).is_some())) => {
+            input(0) * analyzed.equalities(probe.keys.iter().zip(&probe.values))
+        }
         Node::Probe(probe) if probe.is_indexed => input(1),
-        Node::Probe(probe) if !probe.keys.is_empty() => input(0) * EQUAL_ROWS / TABLE_ROWS,
-        Node::Join(JoinKind::Semi | JoinKind::Anti, _) => input(0) * SELECTIVITY,
-        Node::Join(..) => input(0) * input(1),
+        Node::Probe(probe) if !probe.keys.is_empty() => input(0) * EQUAL,
+        Node::Join(JoinKind::Semi | JoinKind::Anti, _) => input(0) * OTHER,
+        Node::Join(JoinKind::Inner, _) => input(0) * input(1),
+        Node::Join(..) => input(0) * input(1).max(1.0),
         Node::Aggregate(aggregate) if aggregate.keys.is_empty() => 1.0,
-        Node::Aggregate(_) | Node::Unique(_) => input(0) * SELECTIVITY,
+        Node::Aggregate(aggregate) => groups(&aggregate.keys),
+        Node::Unique(keys) => groups(keys),
         Node::Limit(counts, _) => {
             input(0).min(counts[0].as_const().map_or(EQUAL_ROWS, |count| count.as_i64().unwrap_or(i64::MAX) as f64))
         }
         Node::SetOperation(_) => (0..rel.inputs.len()).map(input).sum(),
         Node::Barrier | Node::Map(_) | Node::Probe(_) | Node::Window(_) | Node::Sort(..) | Node::Lock(..) => input(0),
     };
-    rows.clamp(1.0, TABLE_ROWS)
+    if analyzed.is_empty() { rows.clamp(1.0, TABLE_ROWS) } else { rows.clamp(0.0, ROWS_MAX) }
 }
 
-fn selectivity(condition: &Expr) -> f64 {
-    if condition.op == Op::Compare(Comparison::Equal) { EQUAL_ROWS / TABLE_ROWS } else { SELECTIVITY }
+/// How many rows the paths of a scan lead to.
+pub(super) fn rows_read(scan: &Scan) -> f64 {
+    let guess = |path: &Path| {
+        let rows = match path.equal.is_empty() && !path.is_search() {
+            true => TABLE_ROWS,
+            false if path.is_unique(&scan.table) => 1.0,
+            false => INDEXED_ROWS,
+        };
+        // Bounds that are tested again count as the conditions that they are.
+        rows * OTHER.powi(if scan.access.is_rechecked { 0 } else { path.bounds.len() as i32 })
+    };
+    scan.access.paths.iter().map(|path| rows_of_path(scan, path).unwrap_or_else(|| guess(path))).sum()
 }

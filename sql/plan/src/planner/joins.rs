@@ -1,4 +1,5 @@
-//! The order of joins: a chain that begins with the fewest rows, and goes on with whatever multiplies them least.
+//! The order of joins: a chain that begins with the fewest rows, and goes on with whatever multiplies them least. Where tables
+//! have statistics, each is tried as the first, and the chain that costs least is taken.
 //!
 //! The right side of a LEFT JOIN, and what is LATERAL, takes its turn once all that it refers to is there. A LEFT JOIN is an inner one
 //! if a condition above it rejects the rows that it would make up. A test by a correlated subquery costs as much as a join, and
@@ -8,17 +9,28 @@ use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Re
 use sql_catalog::IndexColumn;
 use sql_error::stack::level;
 
-use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, SELECTIVITY, estimate};
+use super::access;
+use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, LOOKUP_COST, estimate, rows_read};
 use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
+use super::selectivity::{Analyzed, OTHER};
 
-/// For up to so many rows, an index is likely to be faster than reading all of a table.
+/// For up to so many rows, an index is likely to be faster than reading all of a table whose size is not known.
 const LOOKUP_ROWS_MAX: f64 = 1_000.0;
+
+/// A hash table does not spill: where both sides have more rows, an index is taken if there is one.
+const HASHED_ROWS_MAX: f64 = 2e6;
 
 /// So many rows are looked up together at first, unless few are likely to be wanted.
 const LOOKAHEAD_ROWS: usize = 32;
 
 /// The next item is chosen among so many of those that are written first, so that thousands of joins are planned in time.
 const CANDIDATES_MAX: usize = 32;
+
+/// Of up to so many items, each is tried as the first.
+const TRIED_FIRST_MAX: usize = 12;
+
+/// What it costs to hand a joined row on, in rows that a scan reads.
+const JOINED_ROW_COST: f64 = 3.0;
 
 /// Something to be joined.
 struct Item {
@@ -30,10 +42,30 @@ struct Item {
     rows: f64,
 }
 
-/// A condition, with those of its columns that are not joined yet.
+/// A condition, with the columns of the items that it uses.
 struct Waiting {
     condition: Expr,
-    missing: Columns,
+    needed: Columns,
+}
+
+/// What is to be put in order.
+struct Graph<'a> {
+    items: &'a [Item],
+    conditions: &'a [Waiting],
+    /// The columns of all items.
+    all: &'a Columns,
+    analyzed: Analyzed<'a>,
+}
+
+/// An item in its turn.
+struct Link {
+    place: usize,
+    /// How many rows it gives for each of those that are joined already.
+    rows: f64,
+    /// How many it reads for each, if an index finds them.
+    looked_up: Option<f64>,
+    /// Nothing relates it to those, and it multiplies them.
+    is_product: bool,
 }
 
 pub(super) fn plan(rel: Rel, mut above: Vec<Expr>) -> Rel {
@@ -46,30 +78,28 @@ pub(super) fn plan(rel: Rel, mut above: Vec<Expr>) -> Rel {
     }
     let all: Columns = items.iter().flat_map(|item| &item.defined).copied().collect();
     let (volatile, conditions) = conjuncts(written);
-    let waiting = conditions.into_iter().map(|condition| Waiting { missing: &condition.columns() & &all, condition });
+    let waiting = conditions.into_iter().map(|condition| Waiting { needed: &condition.columns() & &all, condition });
     let (mut late, mut waiting): (Vec<_>, Vec<_>) = waiting.partition(|waiting| is_costly(&waiting.condition));
-    let (mut missing, mut chain) = (all.clone(), None);
-    while let Some((next, rows)) = choose(&items, &waiting, &missing, &all) {
+    let analyzed = Analyzed::of(items.iter().map(|item| &item.rel));
+    let order = Graph { items: &items, conditions: &waiting, all: &all, analyzed }.choose();
+    let (mut items, mut joined, mut chain) = (Vec::from_iter(items.into_iter().map(Some)), Columns::new(), None);
+    for Link { place, rows, .. } in order {
         if rows > 1.0 {
-            chain = chain.map(|chain| filtered(chain, take_ready(&mut late)));
+            chain = chain.map(|chain| filtered(chain, take_ready(&mut late, &joined)));
         }
-        let item = items.remove(next);
-        missing.retain(|id| !item.defined.contains(id));
-        for waiting in waiting.iter_mut().chain(&mut late) {
-            waiting.missing.retain(|id| !item.defined.contains(id));
-        }
-        let ready = take_ready(&mut waiting);
+        let item = items[place].take().expect("each item has one turn");
+        joined.extend(&item.defined);
+        let ready = take_ready(&mut waiting, &joined);
         chain = Some(match chain {
             None => push(item.rel, ready),
             Some(left) => join(left, item, ready, &all),
         });
     }
-    assert!(items.is_empty(), "the order in which joins are written is always possible");
-    filtered(chain.unwrap_or_default(), take_ready(&mut late)).filter(volatile)
+    filtered(chain.unwrap_or_default(), take_ready(&mut late, &joined)).filter(volatile)
 }
 
-fn take_ready(waiting: &mut Vec<Waiting>) -> Vec<Expr> {
-    waiting.extract_if(.., |waiting| waiting.missing.is_empty()).map(|waiting| waiting.condition).collect()
+fn take_ready(waiting: &mut Vec<Waiting>, joined: &Columns) -> Vec<Expr> {
+    waiting.extract_if(.., |waiting| waiting.needed.is_subset(joined)).map(|waiting| waiting.condition).collect()
 }
 
 /// Whether a condition runs a subquery for each row, and is no equality, by which an index or a hash table could find the rows.
@@ -107,10 +137,56 @@ fn gather(mut rel: Rel, items: &mut Vec<Item>, conditions: &mut Vec<Expr>) {
     }
 }
 
-/// The item to be joined next, while those that define `missing` are not, and how many rows it gives for each.
-fn choose(items: &[Item], waiting: &[Waiting], missing: &Columns, all: &Columns) -> Option<(usize, f64)> {
-    let is_first = missing.len() == all.len();
-    let cost = |(place, item): (usize, &Item)| {
+impl Graph<'_> {
+    /// The order of the items.
+    fn choose(&self) -> Vec<Link> {
+        let is_costed = !self.analyzed.is_empty() && self.items.len() <= TRIED_FIRST_MAX;
+        let firsts = std::iter::once(None).chain((0..self.items.len()).filter(|_| is_costed).map(Some));
+        let chains = firsts.filter_map(|first| self.chain(first));
+        let cheapest = chains.min_by(|one, other| self.cost(one).total_cmp(&self.cost(other)));
+        cheapest.expect("the order in which joins are written is always possible")
+    }
+
+    /// The greedy order; `None` if it cannot begin with the item that is asked for.
+    fn chain(&self, mut first: Option<usize>) -> Option<Vec<Link>> {
+        let (mut left, mut chain) = (Vec::from_iter(0..self.items.len()), Vec::new());
+        let mut waiting =
+            Vec::from_iter(self.conditions.iter().map(|waiting| (&waiting.condition, waiting.needed.clone())));
+        let mut missing = self.all.clone();
+        while !left.is_empty() {
+            let candidates =
+                left.iter().take(CANDIDATES_MAX).filter(|place| first.is_none_or(|first| first == **place));
+            let links = candidates.filter_map(|place| self.link(*place, &waiting, &missing));
+            let link = links
+                .min_by(|one, other| one.is_product.cmp(&other.is_product).then(one.rows.total_cmp(&other.rows)))?;
+            let defined = &self.items[link.place].defined;
+            missing.retain(|id| !defined.contains(id));
+            waiting.retain_mut(|(_, needed)| {
+                needed.retain(|id| !defined.contains(id));
+                !needed.is_empty()
+            });
+            left.retain(|place| *place != link.place);
+            chain.push(link);
+            first = None;
+        }
+        Some(chain)
+    }
+
+    /// In rows that a scan reads. Each item is looked up, or read whole, whichever is cheaper.
+    fn cost(&self, chain: &[Link]) -> f64 {
+        let (mut rows, mut cost) = (1.0, 0.0);
+        for link in chain {
+            let whole = self.items[link.place].rows + rows;
+            cost += link.looked_up.map_or(whole, |read| whole.min(rows * read.max(1.0) * LOOKUP_COST));
+            rows = (rows * link.rows).max(1.0);
+            cost += rows * JOINED_ROW_COST;
+        }
+        cost
+    }
+
+    /// An item as the next one, if it can be that while those that define `missing` are not joined.
+    fn link(&self, place: usize, waiting: &[(&Expr, Columns)], missing: &Columns) -> Option<Link> {
+        let (item, is_first) = (&self.items[place], missing.len() == self.all.len());
         let is_missing = |id: ColumnId| missing.contains(&id) && !item.defined.contains(&id);
         let on = item.on.iter().flatten();
         if item.outer.iter().any(|id| is_missing(*id))
@@ -119,20 +195,24 @@ fn choose(items: &[Item], waiting: &[Waiting], missing: &Columns, all: &Columns)
         {
             return None;
         }
-        let ready = waiting.iter().filter(|waiting| item.on.is_none() && waiting.missing.is_subset(&item.defined));
-        let conditions = on.chain(ready.map(|waiting| &waiting.condition));
-        let is_joined = |id: ColumnId| all.contains(&id) && !missing.contains(&id);
+        let ready = waiting.iter().filter(|(_, needed)| item.on.is_none() && needed.is_subset(&item.defined));
+        let conditions = Vec::from_iter(on.chain(ready.map(|(condition, _)| *condition)));
+        let is_joined = |id: ColumnId| self.all.contains(&id) && !missing.contains(&id);
         let is_connected =
-            item.outer.iter().any(|id| is_joined(*id)) || conditions.clone().any(|condition| condition.uses(is_joined));
-        let rows = rows_for_each(item, conditions);
-        Some((!is_connected && rows > 1.0, rows, place))
-    };
-    let costs = items.iter().take(CANDIDATES_MAX).enumerate().filter_map(cost);
-    costs.min_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1))).map(|(_, rows, place)| (place, rows))
+            item.outer.iter().any(|id| is_joined(*id)) || conditions.iter().any(|condition| condition.uses(is_joined));
+        let (rows, looked_up) = match scan_below(&item.rel).filter(|scan| scan.statistics.is_some()) {
+            Some(scan) => {
+                let rows = item.rows * self.analyzed.all(conditions.iter().copied());
+                (if item.on.is_some() { rows.max(1.0) } else { rows }, access::rows_by_index(scan, &conditions))
+            }
+            None => guess_rows(item, &conditions),
+        };
+        Some(Link { place, rows, looked_up, is_product: !is_connected && rows > 1.0 })
+    }
 }
 
-/// How many rows of an item satisfy conditions, for one row of what is joined already.
-fn rows_for_each<'e>(item: &Item, conditions: impl Iterator<Item = &'e Expr> + Clone) -> f64 {
+/// As [`Link::rows`] and [`Link::looked_up`], of an item without statistics.
+fn guess_rows<'e>(item: &Item, conditions: &[&'e Expr]) -> (f64, Option<f64>) {
     let is_own = |expr: &Expr| expr.uses(|id| item.defined.contains(&id));
     let equated = |condition: &'e Expr| match (&condition.op, &condition.args[..]) {
         (Op::Compare(Comparison::Equal) | Op::In { .. }, [one, other]) if is_own(one) != is_own(other) => {
@@ -141,7 +221,7 @@ fn rows_for_each<'e>(item: &Item, conditions: impl Iterator<Item = &'e Expr> + C
         (Op::Subquery(subquery), [one]) if subquery.kind == SubqueryKind::In && subquery.outer.is_empty() => Some(one),
         _ => None,
     };
-    let equal = conditions.clone().filter_map(equated);
+    let (equal, mut looked_up) = (conditions.iter().copied().filter_map(equated), None);
     let (mut rows, mut used) =
         if equal.clone().next().is_some() { (item.rows.min(EQUAL_ROWS), 1) } else { (item.rows, 0) };
     if let Some(scan) = scan_below(&item.rel) {
@@ -150,11 +230,26 @@ fn rows_for_each<'e>(item: &Item, conditions: impl Iterator<Item = &'e Expr> + C
             let fixed = index.columns.iter().take_while(is_fixed).count();
             let by_index = if fixed == index.columns.len() && index.unique { 1.0 } else { INDEXED_ROWS };
             if fixed > 0 && by_index < rows {
-                (rows, used) = (by_index, fixed);
+                (rows, used, looked_up) = (by_index, fixed, Some(by_index));
             }
         }
     }
-    conditions.skip(used).fold(rows, |rows, _| rows * SELECTIVITY)
+    (conditions.iter().skip(used).fold(rows, |rows, _| rows * OTHER), looked_up)
+}
+
+/// Whether the right side of a join can be a hash table that is built once, and is better read whole than looked up; `None` where
+/// it would take statistics to tell.
+pub(super) fn is_hashed(left: &Rel, right: &Rel) -> Option<bool> {
+    let Rel { node: Node::Probe(probe), inputs, .. } = right.unfiltered().1 else { return Some(false) };
+    let can_be = !probe.keys.is_empty() && probe.outer.is_empty();
+    if !can_be || !probe.is_indexed {
+        return Some(can_be);
+    }
+    let (whole, lookup) = (scan_below(&inputs[0]).filter(|scan| scan.statistics.is_some())?, scan_below(&inputs[1])?);
+    // Each row that a secondary index leads to is a look-up of its own.
+    let fetched = if lookup.access.paths.iter().any(|path| path.index.is_some()) { rows_read(lookup) } else { 0.0 };
+    let rows = estimate(left);
+    Some(rows * (1.0 + fetched) * LOOKUP_COST > rows_read(whole) && rows.min(estimate(&inputs[0])) <= HASHED_ROWS_MAX)
 }
 
 fn join(left: Rel, item: Item, ready: Vec<Expr>, all: &Columns) -> Rel {
@@ -165,8 +260,7 @@ fn join(left: Rel, item: Item, ready: Vec<Expr>, all: &Columns) -> Rel {
     let (volatile, on): (Vec<_>, _) = on.into_iter().partition(Expr::is_volatile);
     let is_lateral = item.outer.iter().any(|id| all.contains(id));
     let right = if is_lateral { push(item.rel, on) } else { probe(item.rel, on) }.filter(volatile);
-    let is_vectorized = matches!(&right.unfiltered().1.node, Node::Probe(probe)
-        if !probe.keys.is_empty() && probe.outer.is_empty() && (!probe.is_indexed || estimate(&left) > LOOKUP_ROWS_MAX));
+    let is_vectorized = is_hashed(&left, &right).unwrap_or_else(|| estimate(&left) > LOOKUP_ROWS_MAX);
     filtered(Rel { is_vectorized, ..Rel::new(Node::Join(kind, Vec::new()), vec![left, right]) }, above)
 }
 

@@ -57,6 +57,8 @@ pub(crate) struct Planned {
     pub row_modes: Vec<TableUse>,
     /// The catalog it was bound to; 0 for a catalog that is not committed.
     pub catalog_version: u64,
+    /// The node's statistics it was planned by.
+    pub statistics_version: u64,
     /// The session's settings it was bound to.
     pub settings_version: u64,
     /// How deep its statement nests.
@@ -85,6 +87,7 @@ impl Planned {
         settings_version: u64,
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
+        let statistics_version = context.catalog.statistics.version();
         contained(levels, || {
             let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
             let (mut with, mut call_targets) = (WithSteps::default(), None);
@@ -146,6 +149,7 @@ impl Planned {
                 columns,
                 tables: binder.tables.into_iter().collect(),
                 catalog_version,
+                statistics_version,
                 settings_version,
                 levels: levels + binder.view_levels,
             })

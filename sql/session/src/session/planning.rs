@@ -81,12 +81,14 @@ impl Session {
         }
     }
 
-    /// The prepared plan, made anew if the catalog or the settings have moved.
+    /// The prepared plan, made anew if the catalog, the statistics or the settings have moved.
     pub(super) async fn current_plan(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
         let planned = prepared.planned.load();
         let handle = self.handle().await?;
         let version = if handle.ddl.is_some() { 0 } else { handle.catalog.version };
-        if version != 0 && planned.catalog_version == version && planned.settings_version == self.settings.version() {
+        let is_current =
+            (planned.catalog_version, planned.statistics_version) == (version, handle.catalog.statistics.version());
+        if version != 0 && is_current && planned.settings_version == self.settings.version() {
             return Ok(arc_swap::Guard::into_inner(planned));
         }
         drop(planned);

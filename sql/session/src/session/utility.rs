@@ -46,6 +46,7 @@ impl Session {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => self.run_do(body).await.and(done("DO")),
             StatementKind::SetTransactionTime => done("SET"),
+            StatementKind::Analyze { tag, tables } => Box::pin(self.analyze(tables)).await.and(done(*tag)),
             StatementKind::Maintenance { tag, why, objects } => {
                 self.find_maintained(objects).await?;
                 self.notice(format!("{tag} does nothing: {why}"));

@@ -58,7 +58,7 @@ impl Numeric {
         match (self, other) {
             (Numeric::Finite { unscaled: a, scale: s }, Numeric::Finite { unscaled: b, scale: t }) => {
                 let scale = (*s).max(*t);
-                checked(rescale(a, *s, scale) + rescale(b, *t, scale), scale)
+                checked(if s == t { a + b } else { rescale(a, *s, scale) + rescale(b, *t, scale) }, scale)
             }
             (Numeric::NaN, _) | (_, Numeric::NaN) => Ok(Numeric::NaN),
             (Numeric::Finite { .. }, special) | (special, Numeric::Finite { .. }) => Ok(special.clone()),

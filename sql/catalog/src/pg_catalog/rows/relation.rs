@@ -75,8 +75,11 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             int2(class.checks),
             Datum::Bool(class.has_indexes),
             class.options,
-            // Never counted, unless it is always one row.
-            Datum::Float4(if class.kind == 'S' { 1.0 } else { -1.0 }),
+            Datum::Float4(match user.and_then(|table| context.catalog.statistics.of(table)) {
+                Some(statistics) => statistics.rows as f32,
+                None if class.kind == 'S' => 1.0,
+                None => -1.0,
+            }),
             char(if context.catalog.is_temporary(class.schema_id) { 't' } else { 'p' }),
             Datum::Bool(view.is_none_or(|view| view.is_populated)),
             char(if matches!(class.kind, 'r' | 'm') { 'd' } else { 'n' }),

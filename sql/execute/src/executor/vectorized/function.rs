@@ -13,7 +13,7 @@ use sql_types::{Datum, PgType};
 
 use super::Result;
 use crate::Running;
-use crate::columns::{ColumnBuilder, data_type, datum_at};
+use crate::columns::{ColumnBuilder, data_type, load_datum};
 use crate::executor::buffer::key_of;
 
 pub(super) struct Function {
@@ -41,7 +41,7 @@ impl Function {
         let mut row = vec![Datum::Null; self.columns.last().map_or(0, |(last, _)| last + 1)];
         for at in 0..args.number_rows {
             for ((id, ty), array) in self.columns.iter().zip(&arrays) {
-                row[*id] = datum_at(*ty, array, at)?;
+                load_datum(*ty, array, at, &mut row[*id])?;
             }
             builder.push(&*self.expr.eval_ref(&EvalContext { row: &row, ..self.running.eval_context() })?);
             interrupt::check()?;

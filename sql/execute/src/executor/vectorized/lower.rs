@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use super::function::Function;
 use super::{Cursor, Execution, Leaf, LeafStream, Request};
 use crate::columns::{BatchBuilder, is_plain};
+use crate::executor::scan;
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
@@ -32,7 +33,8 @@ pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
             Node::Aggregate(aggregate) => {
                 let Aggregate { keys, sets, calls } = &**aggregate;
                 // Totals over rows that are no batches yet gain nothing by becoming batches.
-                let gains = !keys.is_empty() || (!calls.is_empty() && gives_batches(&rel.inputs[0], plan));
+                let is_batched = || scan::of(&rel.inputs[0]).is_some() || gives_batches(&rel.inputs[0], plan);
+                let gains = !keys.is_empty() || (!calls.is_empty() && is_batched());
                 let is_plain = keys.iter().all(|id| is_plain(plan.columns[*id].ty.base))
                     && calls.iter().all(|(_, call)| native(call).is_some());
                 sets.is_none() && is_plain && gains && !has(rel, Traits::WAITS | Traits::COSTLY)
@@ -158,13 +160,18 @@ impl<'p> Lowering<'_, 'p> {
         let Node::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
         let right = level(|| self.lower(&probed.inputs[0]))?;
         let (left, right) = (self.with_keys(left, &probe.values)?, self.with_keys(right, &probe.keys)?);
-        let (build, stream, outer) = match estimate(&rel.inputs[0]) <= estimate(&probed.inputs[0]) {
-            true => (left, right, JoinType::Left),
-            false => (right, left, JoinType::Right),
+        let kind = match kind {
+            JoinKind::Left => JoinType::Left,
+            JoinKind::Semi => JoinType::LeftSemi,
+            JoinKind::Anti => JoinType::LeftAnti,
+            _ => JoinType::Inner,
+        };
+        let (build, stream, kind) = match estimate(&rel.inputs[0]) <= estimate(&probed.inputs[0]) {
+            true => (left, right, kind),
+            false => (right, left, kind.swap()),
         };
         let filter =
             (!conditions.is_empty()).then(|| self.function(Expr::connect(Op::And, conditions.to_vec()), false));
-        let kind = if kind == JoinKind::Left { outer } else { JoinType::Inner };
         let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter)?;
         // One batch of input may become millions: any function of ours looks whether to go on.
         joined.filter(self.function(Expr::boolean(true), false))

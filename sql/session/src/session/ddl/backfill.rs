@@ -1,7 +1,5 @@
 //! Filling new indexes from the rows that a locked table has, in bounded pages, straight to a place nobody sees yet.
 //!
-//! Entries are gathered and written in sorted runs, since a range takes keys that lie close together much faster than scattered ones.
-//!
 //! Uniqueness: keys that are written in rising order are unique by themselves; otherwise the new index is counted once it is full, and
 //! fewer entries than were written mean that two rows had one key.
 
@@ -12,7 +10,6 @@ use bytes::Bytes;
 use sql_bind::Binder;
 use sql_bind::tree::Expr;
 use sql_catalog::{ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
-use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::codec::{Entry, index_entries, row_key, row_value};
@@ -22,18 +19,13 @@ use sql_execute::executor::Projection;
 use super::verify::{Pages, not_created, of_existing_row};
 use crate::session::Session;
 
-/// What the runs of all indexes that are filled at once may take. They are shorter where memory is scarce.
-const RUNS_BYTES: usize = 32 << 20;
-/// What an entry takes there beside its key and value.
-const ENTRY_BYTES: usize = 128;
-
 impl Session {
     /// Fills a secondary index that a table has just got.
     pub(super) async fn fill_index(&mut self, table: &Arc<Table>, index: &IndexDescriptor) -> Result<(), SqlError> {
         let running = self.running(Arc::from([]));
         let (rules, mut pages) =
             (Rules::bind(table, running.functions())?, Pages::new(&running, table, &table.primary));
-        let mut filling = Filling::new(&running, index, 1);
+        let mut filling = Filling::new(index);
         while let Some(rows) = pages.next_rows().await? {
             for (_, mut row) in rows {
                 rules.compute_virtual(&mut row, running.functions())?;
@@ -60,9 +52,8 @@ impl Session {
             Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) },
         );
         let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
-        let filling = |index| Filling::new(&running, index, 1 + new.indexes.len());
-        let (mut primary, mut pages) = (filling(&new.primary), Pages::new(&running, old, &old.primary));
-        let mut secondary: Vec<_> = new.indexes.iter().map(filling).collect();
+        let (mut primary, mut pages) = (Filling::new(&new.primary), Pages::new(&running, old, &old.primary));
+        let mut secondary: Vec<_> = new.indexes.iter().map(Filling::new).collect();
         let written = Box::pin(async {
             while let Some(rows) = pages.next_rows().await? {
                 for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
@@ -79,7 +70,8 @@ impl Session {
             Ok(())
         });
         self.serve_alteration(&running, new.id, written).await?;
-        for mut filling in std::iter::once(primary).chain(secondary) {
+        running.catalog.statistics.count_modified(new.id, primary.entries);
+        for filling in std::iter::once(primary).chain(secondary) {
             filling.finish(&running, &new).await?;
             self.verify_exclusion(&new, filling.index).await?;
         }
@@ -107,10 +99,6 @@ fn new_rows(
 /// One index while it is filled.
 struct Filling<'i> {
     index: &'i IndexDescriptor,
-    /// What is not written yet, what that takes, and how much it may.
-    run: BTreeMap<Bytes, Bytes>,
-    held: Hold,
-    run_bytes: usize,
     /// The last key that was written.
     newest: Bytes,
     is_rising: bool,
@@ -118,32 +106,18 @@ struct Filling<'i> {
 }
 
 impl<'i> Filling<'i> {
-    /// One of so many that are filled side by side.
-    fn new(running: &Running, index: &'i IndexDescriptor, of: usize) -> Self {
-        let (run, held, run_bytes) = (BTreeMap::new(), running.memory.nothing(), RUNS_BYTES / of);
-        Filling { index, run, held, run_bytes, newest: Bytes::new(), is_rising: true, entries: 0 }
+    fn new(index: &'i IndexDescriptor) -> Self {
+        Filling { index, newest: Bytes::new(), is_rising: true, entries: 0 }
     }
 
-    async fn put(&mut self, running: &Running, Entry { key, value, is_exclusive }: Entry) -> Result<(), SqlError> {
-        let has_room = self.held.grow(ENTRY_BYTES + key.len() + value.len()).is_ok();
-        if self.run.insert(key, value).is_some() && is_exclusive {
-            return Err(self.violation());
-        }
-        if has_room && self.held.bytes() < self.run_bytes { Ok(()) } else { self.write_run(running).await }
+    async fn put(&mut self, running: &Running, Entry { key, value, .. }: Entry) -> Result<(), SqlError> {
+        running.transaction.put_invisible(&key, &value).await?;
+        self.is_rising &= key > self.newest;
+        (self.newest, self.entries) = (key, self.entries + 1);
+        Ok(())
     }
 
-    async fn write_run(&mut self, running: &Running) -> Result<(), SqlError> {
-        for (key, value) in std::mem::take(&mut self.run) {
-            self.is_rising &= key > self.newest;
-            self.newest = key.clone();
-            self.entries += 1;
-            running.transaction.put_invisible(key, value).await?;
-        }
-        self.held.resize(0)
-    }
-
-    async fn finish(&mut self, running: &Running, table: &Table) -> Result<(), SqlError> {
-        self.write_run(running).await?;
+    async fn finish(&self, running: &Running, table: &Table) -> Result<(), SqlError> {
         if self.is_rising || !self.index.has_unique_keys() {
             return Ok(());
         }

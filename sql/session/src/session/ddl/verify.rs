@@ -19,7 +19,7 @@ use txn::{KeyValue, ReadKind, ScanRequest};
 use crate::session::Session;
 
 /// Bytes of rows read at a time.
-const PAGE_BYTES: u64 = 1 << 20;
+const PAGE_BYTES: u64 = 256 << 10;
 
 /// All that an index of a locked table has, page by page.
 pub(super) struct Pages<'a> {

@@ -96,6 +96,7 @@ impl Session {
         if let Some((planned, known, types)) = &body.plans.lock()[place]
             && known.ptr_eq(&catalog)
             && planned.settings_version == self.settings.version()
+            && planned.statistics_version == self.shared.manager.current().statistics.version()
             && *types == types_of(planned)
             // Such a statement plans its query as it runs, for which it needs the variables.
             && !matches!(planned.plan, Plan::Utility)

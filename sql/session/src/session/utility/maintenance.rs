@@ -1,7 +1,7 @@
-//! VACUUM and its like do nothing, but what they name must exist.
+//! ANALYZE. VACUUM and its like do nothing, but what they name must exist.
 
 use sql_bind::{find_table, name_parts, normalize};
-use sql_catalog::{Catalog, pg_catalog};
+use sql_catalog::{Catalog, DATABASE_OWNER_OID, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
@@ -10,6 +10,42 @@ use sql_parser::Maintained;
 use crate::session::Session;
 
 impl Session {
+    /// Analyzes what is committed of all columns of these tables, or of all tables in the database, outside of the open transaction.
+    pub(super) async fn analyze(&mut self, named: &[Maintained]) -> Result<(), SqlError> {
+        self.shared.manager.refresh().await?;
+        self.find_maintained(named).await?;
+        let (committed, view) = (self.shared.manager.current(), self.view());
+        let own = self.open.handle.as_ref().filter(|open| open.ddl.is_some()).map(|open| open.catalog().clone());
+        let catalog = own.unwrap_or_else(|| committed.clone());
+        let is_here =
+            |schema| catalog.schema_by_id(schema).is_some_and(|schema| schema.database_id == view.database_id);
+        let table_of = |object: &Maintained| match object {
+            Maintained::Relation(name, _) => find_table(&catalog, &view, &name_parts(name).ok()?).ok(),
+            _ => None,
+        };
+        let tables: Vec<_> = match named {
+            [] => catalog.tables().filter(|table| is_here(table.schema_id)).cloned().collect(),
+            _ => named.iter().filter_map(table_of).collect(),
+        };
+        let roles = catalog.enabled_in(&view);
+        for table in tables.into_iter().filter(|table| !table.is_plain_view()) {
+            let name = &table.name;
+            if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
+                let message = format!("skipping \"{name}\" --- only table or database owner can analyze it");
+                self.warning(SqlError::new("01000", message));
+            } else if committed.table(table.id).is_none_or(|known| known.primary.index_id != table.primary.index_id) {
+                self.notice(format!("skipping \"{name}\" --- only committed rows are analyzed"));
+            } else {
+                // What an open transaction has changed is still to be seen.
+                if self.open.statements == 0 {
+                    catalog.statistics.reset_modified(table.id);
+                }
+                self.shared.analyze(table, self.shared.database.now()?).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn find_maintained(&mut self, objects: &[Maintained]) -> Result<(), SqlError> {
         let find_all = |catalog: &Catalog| objects.iter().try_for_each(|object| find(object, catalog, &self.view()));
         let manager = &self.shared.manager;

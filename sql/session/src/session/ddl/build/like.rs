@@ -1,4 +1,4 @@
-//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no statistics or kinds of storage to include.
+//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no extended statistics or kinds of storage to include.
 
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::{Privileges, SequenceDescriptor, TablePart};

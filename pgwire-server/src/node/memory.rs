@@ -1,0 +1,59 @@
+//! How a node divides memory among its parts.
+//!
+//! | for a machine of | 512 MiB | 4 GiB | 64 GiB |
+//! |---|---|---|---|
+//! | statements and sessions | 32 MiB | 256 MiB | 4 GiB |
+//! | column cache | 16 MiB | 128 MiB | 2 GiB |
+//! | block cache | 8 MiB | 64 MiB | 1 GiB |
+//! | row cache | 4 MiB | 32 MiB | 512 MiB |
+//! | a memtable, and the log's newest entries | 4 MiB | 16 MiB | 64 MiB |
+//! | a batch of a bulk load | 1 MiB | 8 MiB | 8 MiB |
+//!
+//! Most is left to the operating system, whose cache of the store's files the block cache relies on.
+
+/// Where Linux tells the limit of a container: in the second version of control groups, and in the first.
+const LIMIT_FILES: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+
+/// What a machine is taken to have that does not tell.
+const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
+
+/// What each part of a node may hold, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryBudget {
+    /// Statements and sessions together.
+    pub sql: usize,
+    /// The columns that large scans leave for the next ones.
+    pub column_cache: usize,
+    /// The storage engine's blocks.
+    pub block_cache: usize,
+    /// The rows that were read by key lately.
+    pub row_cache: usize,
+    /// One memtable of a new store, and as much of the log's newest entries.
+    pub memtable: usize,
+    /// One batch of a bulk load.
+    pub bulk_batch: usize,
+}
+
+impl MemoryBudget {
+    /// For a node that has a machine of so many bytes to itself.
+    pub fn of(bytes: usize) -> Self {
+        let bytes = bytes.max(256 << 20);
+        MemoryBudget {
+            sql: bytes / 16,
+            column_cache: bytes / 32,
+            block_cache: bytes / 64,
+            row_cache: bytes / 128,
+            memtable: (bytes / 1024).clamp(16 << 20, 64 << 20).min(bytes / 128),
+            bulk_batch: (bytes / 512).min(8 << 20),
+        }
+    }
+}
+
+/// The memory of this machine, or the limit of this container if that is less.
+#[allow(clippy::disallowed_methods, reason = "read once, before a node is assembled")]
+pub fn machine_bytes() -> usize {
+    let read = |path: &str| std::fs::read_to_string(path).ok();
+    let total = |text: String| text.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<usize>().ok();
+    let machine = read("/proc/meminfo").and_then(total).map_or(UNKNOWN_MACHINE_BYTES, |kib| kib.saturating_mul(1024));
+    LIMIT_FILES.into_iter().filter_map(|path| read(path)?.trim().parse().ok()).fold(machine, usize::min)
+}

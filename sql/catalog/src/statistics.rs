@@ -1,0 +1,132 @@
+//! What ANALYZE has found out about tables, for the planner and for `pg_stats`.
+//!
+//! ```text
+//!   all rows ─▶ sample ─▶ for each column: NULLs, width, distinct values, common values, histogram ─▶ keyspace ─▶ each node's cache
+//! ```
+//!
+//! Statistics are no part of the catalog's versions: no answer depends on them, so nobody waits for a node to have the newest.
+
+mod sample;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use sql_types::{Datum, PgType};
+
+use crate::{ColumnDescriptor, TableDescriptor};
+pub use sample::Sample;
+
+/// What was found in a table.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct TableStatistics {
+    /// As of when, in nanoseconds since 1970.
+    pub taken_ns: u64,
+    /// How many rows it had.
+    pub rows: u64,
+    /// Where they were. A table that was truncated or rewritten since has them elsewhere.
+    index_id: u32,
+    /// By column ID.
+    columns: BTreeMap<u32, ColumnStatistics>,
+}
+
+/// What was found in a column. Fractions are of all rows, from 0 to 1.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ColumnStatistics {
+    ty: PgType,
+    /// The fraction that is NULL.
+    pub null_fraction: f64,
+    /// The average bytes of the other values, as they are stored.
+    pub width: usize,
+    /// How many of those differ; `None` for a type whose values are not compared here.
+    pub distinct: Option<f64>,
+    /// The most common values, the most common one first.
+    #[serde(with = "packed")]
+    pub common_values: Vec<Datum>,
+    /// The fraction of each.
+    pub common_fractions: Vec<f64>,
+    /// Ascending values that divide all others into parts of equally many rows; none, or at least two.
+    #[serde(with = "packed")]
+    pub histogram: Vec<Datum>,
+}
+
+impl TableStatistics {
+    /// Those of a column, unless it is newer than they are.
+    pub fn column(&self, column: &ColumnDescriptor) -> Option<&ColumnStatistics> {
+        self.columns.get(&column.id).filter(|found| found.ty == column.ty)
+    }
+}
+
+/// The statistics that a node knows, and how much it has changed each table since.
+#[derive(Debug, Default)]
+pub struct Statistics {
+    tables: Mutex<BTreeMap<u32, Arc<TableStatistics>>>,
+    version: AtomicU64,
+    modified: Mutex<BTreeMap<u32, u64>>,
+}
+
+impl Statistics {
+    /// Those of a table, if they are of the rows that it has now.
+    pub fn of(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>> {
+        self.tables.lock().get(&table.id).filter(|found| found.index_id == table.primary.index_id).cloned()
+    }
+
+    /// Rises whenever a table gets new ones: plans of before are made anew.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// Rows of a table were inserted, updated or deleted through this node, committed or not.
+    pub fn count_modified(&self, table: u32, rows: usize) {
+        let mut modified = self.modified.lock();
+        let count = modified.entry(table).or_default();
+        *count = count.saturating_add(rows as u64);
+    }
+
+    /// Those counts, by table.
+    pub fn modified(&self) -> BTreeMap<u32, u64> {
+        self.modified.lock().clone()
+    }
+
+    /// Counts for a table from zero again.
+    pub fn reset_modified(&self, table: u32) {
+        self.modified.lock().remove(&table);
+    }
+
+    pub(crate) fn taken_ns(&self, table: u32) -> u64 {
+        self.tables.lock().get(&table).map_or(0, |found| found.taken_ns)
+    }
+
+    pub(crate) fn install(&self, table: u32, statistics: TableStatistics) {
+        self.tables.lock().insert(table, Arc::new(statistics));
+        self.version.fetch_add(1, Ordering::AcqRel);
+    }
+
+    pub(crate) fn retain(&self, exists: impl Fn(u32) -> bool) {
+        self.tables.lock().retain(|table, _| exists(*table));
+    }
+}
+
+/// Values as the bytes that give them back exactly.
+mod packed {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+    use sql_storage::{pack, unpack};
+    use sql_types::Datum;
+
+    pub(super) fn serialize<S: Serializer>(values: &[Datum], serializer: S) -> Result<S::Ok, S::Error> {
+        let mut bytes = Vec::new();
+        values.iter().for_each(|value| pack(&mut bytes, value));
+        serializer.serialize_bytes(&bytes)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Datum>, D::Error> {
+        let bytes = Vec::<u8>::deserialize(deserializer)?;
+        let mut rest = &bytes[..];
+        std::iter::from_fn(|| (!rest.is_empty()).then(|| unpack(&mut rest).map_err(D::Error::custom))).collect()
+    }
+}

@@ -1,0 +1,119 @@
+//! A uniform sample of a table's rows in bounded memory, and what follows from it.
+//!
+//! Each row is kept with one probability. Whenever the sample is too large, that is halved, and each row in it stays by the toss of a coin.
+//!
+//! Source: for distinct values, the estimator Duj1 of Haas and Stokes (1998), which PostgreSQL uses too.
+
+use clock::Random;
+use sql_error::SqlError;
+use sql_storage::pack;
+use sql_types::{Datum, PgType, compare};
+
+use super::{ColumnStatistics, TableStatistics};
+use crate::Table;
+
+const SAMPLE_ROWS: usize = 30_000;
+const SAMPLE_BYTES: usize = 16 << 20;
+
+/// How many common values, and parts of a histogram, a column has at most: PostgreSQL's `default_statistics_target`.
+const TARGET: usize = 100;
+
+/// How many of each all columns of a table have together.
+const TABLE_TARGET: usize = 3_200;
+
+/// Larger values are counted, but not kept.
+const VALUE_BYTES_MAX: usize = 128;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Sample {
+    random: Random,
+    seen: u64,
+    probability: f64,
+    rows: Vec<Box<[u8]>>,
+    bytes: usize,
+}
+
+impl Sample {
+    /// Of no rows yet.
+    pub fn new(random: Random) -> Self {
+        Sample { random, seen: 0, probability: 1.0, rows: Vec::new(), bytes: 0 }
+    }
+
+    /// Counts a stored row, and may keep it.
+    pub fn offer(&mut self, row: &[u8]) {
+        self.seen += 1;
+        if self.random.chance(self.probability) {
+            self.rows.push(row.into());
+            self.bytes += row.len();
+        }
+        while self.rows.len() > SAMPLE_ROWS || self.bytes > SAMPLE_BYTES {
+            self.probability /= 2.0;
+            self.rows.retain(|_| self.random.chance(0.5));
+            self.bytes = self.rows.iter().map(|row| row.len()).sum();
+        }
+    }
+
+    /// The statistics of the table, all of whose rows at that time were offered.
+    ///
+    /// # Errors
+    /// XX001 when a row does not decode; 57014 when the work is cancelled.
+    pub fn statistics(&self, table: &Table, taken_ns: u64) -> Result<TableStatistics, SqlError> {
+        let (index_id, mut row) = (table.primary.index_id, table.absent_row());
+        let mut statistics = TableStatistics { taken_ns, rows: self.seen, index_id, columns: [].into() };
+        let target = TARGET.min(TABLE_TARGET / table.visible_positions.len().max(1));
+        for &position in table.visible_positions.iter().filter(|_| !self.rows.is_empty()) {
+            sql_context::interrupt::check()?;
+            let (column, codec) = (&table.columns[position], table.codec.only(|place| place == position));
+            let mut values = Vec::with_capacity(self.rows.len());
+            for stored in &self.rows {
+                codec.decode_into(stored, &mut row)?;
+                values.push(std::mem::take(&mut row[position]));
+            }
+            statistics.columns.insert(column.id, summarize(values, column.ty, self.seen, target));
+        }
+        Ok(statistics)
+    }
+}
+
+/// Of a column of so many rows, from some of its values; at least one.
+pub(super) fn summarize(mut values: Vec<Datum>, ty: PgType, rows: u64, target: usize) -> ColumnStatistics {
+    let (sampled, mut bytes) = (values.len() as f64, Vec::new());
+    values.retain(|value| !value.is_null());
+    values.iter().for_each(|value| pack(&mut bytes, value));
+    let mut column = ColumnStatistics {
+        ty,
+        null_fraction: 1.0 - values.len() as f64 / sampled,
+        width: usize::try_from(ty.typlen()).unwrap_or(bytes.len() / values.len().max(1)),
+        distinct: None,
+        common_values: Vec::new(),
+        common_fractions: Vec::new(),
+        histogram: Vec::new(),
+    };
+    let is_ordered = "BDEINST".contains(ty.category()) || matches!(ty, PgType::Uuid | PgType::Bytea);
+    if values.is_empty() || !is_ordered {
+        return column;
+    }
+    values.sort_by(compare);
+    let mut groups: Vec<&[Datum]> = values.chunk_by(|one, next| compare(one, next).is_eq()).collect();
+    let (count, singles) = (values.len() as f64, groups.iter().filter(|group| group.len() == 1).count() as f64);
+    let distinct = count * groups.len() as f64 / (count - singles + singles * sampled / rows as f64);
+    column.distinct = Some(distinct.round());
+
+    // Where not all fit, one is common that was met clearly more often than chance would have it.
+    let average = count / groups.len() as f64;
+    let threshold = if groups.len() <= target { 1.0 } else { average + 4.0 * average.sqrt() };
+    groups.retain(|group| group[0].heap_bytes() <= VALUE_BYTES_MAX);
+    groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
+    let mut others = groups.split_off(groups.partition_point(|group| group.len() as f64 > threshold).min(target));
+    (column.common_values, column.common_fractions) =
+        groups.iter().map(|group| (group[0].clone(), group.len() as f64 / sampled)).unzip();
+
+    others.sort_by(|one, other| compare(&one[0], &other[0]));
+    let parts = target.min(others.len().saturating_sub(1));
+    let others: Vec<&Datum> = others.into_iter().flatten().collect();
+    if parts > 0 {
+        column.histogram = (0..=parts).map(|part| others[part * (others.len() - 1) / parts].clone()).collect();
+    }
+    column
+}

@@ -1,0 +1,149 @@
+//! The column cache: pages of tables that large queries have read, kept at their gateway as Arrow's columns.
+//!
+//! ```text
+//!   table    ├─ page ─┼─ page ─┼─ page ─┼─ page ─┤
+//!   a scan   unchanged unchanged written unchanged      one small request a page; only the third is read, and decoded
+//! ```
+//!
+//! A page is never trusted by itself. Each use [asks its range](txn::Transaction::revalidate), within the reader's transaction, and that
+//! counts as a read of all its rows. So nothing here has to be told of writes, and isolation is that of any scan.
+//!
+//! Only the columns that were asked for are kept. A page displaces only such as have not been used for long: a table that is larger
+//! than the cache would otherwise push each of its pages out just before it is wanted again.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use datafusion::arrow::array::ArrayRef;
+use parking_lot::Mutex;
+use sql_storage::{StoredColumn, pack};
+use txn::{Span, Validator};
+
+/// A page may be displaced once there have been so many uses since its own for each page that is kept.
+const IDLE_ROUNDS: u64 = 8;
+
+/// A page of fewer rows is read over by a scan that comes to it from outside, so that a table does not end up in crumbs.
+const SMALL_PAGE_ROWS: usize = 1_024;
+
+/// What a page takes beside its keys and columns.
+const PAGE_BYTES: usize = 512;
+
+/// All that decides what is decoded for a column. Its ID is not enough: that of one whose addition was rolled back is given again.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ColumnKey(u32, u64, Vec<u8>);
+
+impl ColumnKey {
+    /// `None` for a column of a user's type, whose values depend on the catalog.
+    pub fn of(column: &StoredColumn) -> Option<ColumnKey> {
+        let mut missing = Vec::new();
+        pack(&mut missing, &column.missing);
+        column.ty.user_oid().is_none().then(|| ColumnKey(column.id, column.ty.code(), missing))
+    }
+}
+
+/// Some columns of all rows in a span; at least one row.
+#[derive(Clone, Debug)]
+pub(crate) struct CachedPage {
+    pub span: Span,
+    /// The keys of its first and its last row.
+    pub keys: [Bytes; 2],
+    pub validator: Validator,
+    pub rows: usize,
+    pub columns: BTreeMap<ColumnKey, ArrayRef>,
+}
+
+impl CachedPage {
+    fn bytes(&self) -> usize {
+        let keys = self.keys.iter().chain([&self.span.start, &self.span.end]).map(Bytes::len);
+        PAGE_BYTES + keys.chain(self.columns.values().map(|column| column.get_array_memory_size())).sum::<usize>()
+    }
+}
+
+/// What the cache has at a key.
+pub(crate) enum Found {
+    Page(Arc<CachedPage>),
+    /// Nothing; with the key at which the next page begins that is worth stopping for.
+    Gap(Option<Bytes>),
+}
+
+/// See the module.
+pub(crate) struct ColumnCache {
+    capacity_bytes: usize,
+    pages: Mutex<Pages>,
+}
+
+/// They do not overlap.
+#[derive(Default)]
+struct Pages {
+    /// By the end of its span, each with the number of its last use.
+    by_end: BTreeMap<Bytes, (Arc<CachedPage>, u64)>,
+    /// Those ends by those numbers.
+    by_use: BTreeMap<u64, Bytes>,
+    uses: u64,
+    bytes: usize,
+}
+
+impl Pages {
+    fn overlapping<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a Arc<CachedPage>> {
+        let later = self.by_end.range::<Bytes, _>((Excluded(&span.start), Unbounded));
+        later.map(|(_, (page, _))| page).take_while(|page| page.span.start < span.end)
+    }
+
+    fn add(&mut self, page: Arc<CachedPage>) {
+        self.bytes += page.bytes();
+        self.by_use.insert(self.uses, page.span.end.clone());
+        self.by_end.insert(page.span.end.clone(), (page, self.uses));
+    }
+
+    fn remove(&mut self, end: &Bytes) {
+        if let Some((page, used)) = self.by_end.remove(end) {
+            self.by_use.remove(&used);
+            self.bytes -= page.bytes();
+        }
+    }
+}
+
+impl ColumnCache {
+    pub fn new(capacity_bytes: usize) -> Self {
+        ColumnCache { capacity_bytes, pages: Mutex::default() }
+    }
+
+    /// What there is at the start of a span.
+    pub fn find(&self, span: &Span) -> Found {
+        let mut pages = self.pages.lock();
+        let is_at_start = |page: &CachedPage| page.span.start <= span.start;
+        let next = pages.overlapping(span).find(|page| is_at_start(page) || page.rows >= SMALL_PAGE_ROWS).cloned();
+        match next {
+            Some(page) if is_at_start(&page) => {
+                pages.uses += 1;
+                pages.remove(&page.span.end);
+                pages.add(page.clone());
+                Found::Page(page)
+            }
+            later => Found::Gap(later.map(|page| page.span.start.clone())),
+        }
+    }
+
+    /// Keeps a page in place of those that it overlaps, if there is room. One that has the same rows passes its other columns on.
+    pub fn offer(&self, mut page: CachedPage) {
+        let mut pages = self.pages.lock();
+        pages.uses += 1;
+        for former in pages.overlapping(&page.span).cloned().collect::<Vec<_>>() {
+            if (former.validator, &former.keys) == (page.validator, &page.keys) {
+                page.columns.extend(former.columns.clone());
+            }
+            pages.remove(&former.span.end);
+        }
+        while pages.bytes + page.bytes() > self.capacity_bytes {
+            let idle_until = pages.uses.saturating_sub(IDLE_ROUNDS * pages.by_end.len() as u64);
+            let Some(end) = pages.by_use.range(..idle_until).map(|(_, end)| end.clone()).next() else { return };
+            pages.remove(&end);
+        }
+        pages.add(Arc::new(page));
+    }
+}

@@ -1,0 +1,240 @@
+//! Which fraction of the rows satisfies conditions: by statistics where a column has them, else by the kind of condition.
+//!
+//! Conditions count as independent, but for the bounds of one column, and for the equalities between two tables.
+//!
+//! Source: Selinger and others, "Access Path Selection in a Relational Database Management System" (1979).
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use sql_bind::tree::{Bound, ColumnId, Comparison, Equal, Expr, Node, Op, Path, Rel, Scan};
+use sql_catalog::ColumnStatistics;
+use sql_error::stack::level;
+use sql_types::{Datum, compare};
+
+/// The fractions that are guessed for an equality, for two bounds of one column, for a pattern, and for any other condition.
+pub(super) const EQUAL: f64 = 0.01;
+const BETWEEN: f64 = 0.005;
+const PATTERN: f64 = 0.05;
+pub(super) const OTHER: f64 = 0.3;
+
+/// The scans of a plan that have statistics, by their first columns.
+#[derive(Default)]
+pub(super) struct Analyzed<'a>(BTreeMap<ColumnId, &'a Scan>);
+
+/// A column that has statistics.
+#[derive(Clone, Copy)]
+struct Column<'a> {
+    id: ColumnId,
+    /// The first column of its scan.
+    scan: ColumnId,
+    rows: f64,
+    statistics: &'a ColumnStatistics,
+}
+
+impl<'a> Analyzed<'a> {
+    pub fn of(rels: impl IntoIterator<Item = &'a Rel>) -> Self {
+        let (mut scans, mut open) = (BTreeMap::new(), Vec::from_iter(rels));
+        while let Some(rel) = open.pop() {
+            match &rel.node {
+                Node::Scan(scan) if scan.statistics.is_some() => _ = scans.insert(scan.first, &**scan),
+                _ => open.extend(&rel.inputs),
+            }
+        }
+        Analyzed(scans)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// How many values a column has, where that is known.
+    pub fn distinct(&self, id: ColumnId) -> Option<f64> {
+        self.column_by_id(id)?.statistics.distinct
+    }
+
+    fn column_by_id(&self, id: ColumnId) -> Option<Column<'a>> {
+        let (_, scan) = self.0.range(..=id).next_back()?;
+        Column::of(scan, scan.position(id)?)
+    }
+
+    fn column(&self, expr: &Expr) -> Option<Column<'a>> {
+        match (&expr.op, &expr.args[..]) {
+            (Op::Cast(_), [inner]) if inner.ty.base.category() == expr.ty.base.category() => {
+                self.column_by_id(inner.as_column()?)
+            }
+            _ => self.column_by_id(expr.as_column()?),
+        }
+    }
+
+    /// The fraction for which all of them hold.
+    pub fn all<'e>(&self, conditions: impl IntoIterator<Item = &'e Expr>) -> f64 {
+        let (mut fraction, mut pairs, mut bounded) = (1.0, Vec::new(), BTreeMap::new());
+        for condition in conditions {
+            match (&condition.op, &condition.args[..]) {
+                (Op::Compare(Comparison::Equal), [one, other]) => pairs.push((one, other)),
+                (Op::Compare(Comparison::NotEqual), [one, other]) if !self.is_empty() => {
+                    fraction *= 1.0 - self.equalities([(one, other)]);
+                }
+                (Op::Compare(by), [one, other]) => {
+                    let (column, by, value) = match (self.column(one), self.column(other)) {
+                        (Some(column), None) => (column, *by, other),
+                        (None, Some(column)) => (column, by.swapped(), one),
+                        _ => {
+                            fraction *= OTHER;
+                            continue;
+                        }
+                    };
+                    bounded.entry(column.id).or_insert((column, Vec::new())).1.push((by, value));
+                }
+                _ => fraction *= level(|| self.other(condition)).unwrap_or(OTHER),
+            }
+        }
+        bounded.values().fold(fraction * self.equalities(pairs), |all, (column, bounds)| all * column.within(bounds))
+    }
+
+    /// The fraction for which all of these pairs are equal.
+    pub fn equalities<'e>(&self, pairs: impl IntoIterator<Item = (&'e Expr, &'e Expr)>) -> f64 {
+        let (mut fraction, mut joins) = (1.0, BTreeMap::new());
+        for (one, other) in pairs {
+            match (self.column(one), self.column(other)) {
+                (Some(one), Some(other)) => {
+                    let own = one.equal(None).min(other.equal(None));
+                    let join = joins.entry((one.scan.min(other.scan), one.scan.max(other.scan))).or_insert(1.0_f64);
+                    // Together they are no more than a key of the smaller table.
+                    *join = (*join * own).max(join.min(own).min(1.0 / one.rows.min(other.rows)));
+                }
+                (Some(column), None) => fraction *= column.equal(other.as_const()),
+                (None, Some(column)) => fraction *= column.equal(one.as_const()),
+                (None, None) => fraction *= EQUAL,
+            }
+        }
+        fraction * joins.values().product::<f64>()
+    }
+
+    fn other(&self, condition: &Expr) -> Option<f64> {
+        Some(match (&condition.op, &condition.args[..]) {
+            _ if self.is_empty() => return None,
+            (Op::And, parts) => self.all(parts),
+            (Op::Or, parts) => 1.0 - parts.iter().map(|part| 1.0 - self.all([part])).product::<f64>(),
+            (Op::Not, [inner]) => 1.0 - self.all([inner]),
+            (Op::IsNull, [value]) => self.column(value)?.statistics.null_fraction,
+            (Op::In { .. }, [value, array]) => self.column(value)?.among(array),
+            (Op::Column(_), _) => self.column(condition)?.equal(Some(&Datum::Bool(true))),
+            (Op::Call(function), _) if function.name.starts_with('~') => PATTERN,
+            (Op::Call(function), _) if function.name.starts_with("!~") => 1.0 - PATTERN,
+            _ => return None,
+        })
+    }
+}
+
+/// How many rows a path leads to; `None` where statistics do not tell.
+pub(super) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
+    let (mut rows, index) = (scan.statistics.as_ref()?.rows as f64, path.index_in(&scan.table));
+    if index.predicate.is_some() || path.is_search() {
+        return None;
+    }
+    let column = |at: usize| Column::of(scan, scan.table.position_of_id(index.columns.get(at)?.column_id)?);
+    for (at, equal) in path.equal.iter().enumerate() {
+        rows *= match equal {
+            Equal::Value(value) => column(at)?.equal(value.as_const()),
+            Equal::Any(list) | Equal::Rows(list) => column(at)?.among(list),
+            Equal::Null => column(at)?.statistics.null_fraction,
+        };
+    }
+    let mut bounds = Vec::new();
+    for bound in &path.bounds {
+        match bound {
+            Bound::Compare(by, values) => bounds.push((*by, &values[0])),
+            Bound::Like(_) => rows *= BETWEEN,
+            Bound::NotNull | Bound::Search(..) => {}
+        }
+    }
+    Some(if bounds.is_empty() { rows } else { rows * column(path.equal.len())?.within(&bounds) })
+}
+
+impl<'a> Column<'a> {
+    fn of(scan: &'a Scan, position: usize) -> Option<Self> {
+        let table = scan.statistics.as_ref()?;
+        let statistics = table.column(&scan.table.columns[position])?;
+        Some(Column { id: scan.first + position, scan: scan.first, rows: table.rows as f64, statistics })
+    }
+
+    fn common(self) -> impl Iterator<Item = (&'a Datum, &'a f64)> {
+        self.statistics.common_values.iter().zip(&self.statistics.common_fractions)
+    }
+
+    /// The fraction that is neither NULL nor common.
+    fn rest(self) -> f64 {
+        (1.0 - self.statistics.null_fraction - self.statistics.common_fractions.iter().sum::<f64>()).max(0.0)
+    }
+
+    /// The fraction that has this value, or one that is not known yet. A value that was not seen may have come since.
+    fn equal(self, value: Option<&Datum>) -> f64 {
+        let Some(distinct) = self.statistics.distinct else { return EQUAL };
+        let Some(value) = value else { return (1.0 - self.statistics.null_fraction) / distinct };
+        match self.common().find(|(common, _)| order(common, value) == Some(Ordering::Equal)) {
+            Some((_, fraction)) => *fraction,
+            None => {
+                (self.rest() / (distinct - self.statistics.common_values.len() as f64).max(1.0)).max(1.0 / self.rows)
+            }
+        }
+    }
+
+    fn among(self, list: &Expr) -> f64 {
+        /// How many values a list is taken to have that is not known yet.
+        const UNKNOWN_LENGTH: f64 = 10.0;
+        let of_array = |array: &Datum| array.elements().iter().map(|value| self.equal(Some(value))).sum();
+        list.as_const().map_or(UNKNOWN_LENGTH * self.equal(None), of_array).min(1.0)
+    }
+
+    fn within(self, bounds: &[(Comparison, &Expr)]) -> f64 {
+        let guess = if bounds.len() > 1 { BETWEEN } else { OTHER };
+        let Some(bounds) = bounds.iter().map(|(by, value)| Some((*by, value.as_const()?))).collect::<Option<Vec<_>>>()
+        else {
+            return guess;
+        };
+        let holds = |value| bounds.iter().all(|(by, bound)| order(value, bound).is_some_and(|order| by.holds(order)));
+        let common: f64 = self.common().filter(|(value, _)| holds(value)).map(|(_, fraction)| fraction).sum();
+        let part = bounds.iter().try_fold((0.0_f64, 1.0_f64), |(from, to), (by, bound)| {
+            let at = self.place_in_histogram(bound)?;
+            Some(if by.holds(Ordering::Less) { (from, to.min(at)) } else { (from.max(at), to) })
+        });
+        (common + self.rest() * part.map_or(guess, |(from, to)| (to - from).max(0.0))).max(1.0 / self.rows)
+    }
+
+    /// From 0 at its first bound to 1 at its last.
+    fn place_in_histogram(self, value: &Datum) -> Option<f64> {
+        let bounds = &self.statistics.histogram;
+        order(bounds.first()?, value)?;
+        let below = bounds.partition_point(|bound| order(bound, value) == Some(Ordering::Less));
+        if below == 0 || below == bounds.len() {
+            return Some(if below == 0 { 0.0 } else { 1.0 });
+        }
+        let within = match [&bounds[below - 1], value, &bounds[below]].map(on_scale) {
+            [Some(low), Some(at), Some(high)] if (high - low).is_normal() => (at - low) / (high - low),
+            _ => 0.5,
+        };
+        Some((below as f64 - 1.0 + within) / (bounds.len() - 1) as f64)
+    }
+}
+
+/// Numbers, and points in time, of whatever type on one scale.
+fn on_scale(value: &Datum) -> Option<f64> {
+    const MICROS_A_DAY: f64 = 86_400e6;
+    match value {
+        Datum::Date(days) => Some(f64::from(*days) * MICROS_A_DAY),
+        Datum::Timestamp(at) | Datum::TimestampTz(at) => Some(*at as f64),
+        Datum::Float4(number) => Some(f64::from(*number)),
+        Datum::Float8(number) => Some(*number),
+        Datum::Numeric(number) => Some(number.to_f64()),
+        _ => value.as_i64().map(|number| number as f64),
+    }
+}
+
+fn order(one: &Datum, other: &Datum) -> Option<Ordering> {
+    match one.natural_type() == other.natural_type() {
+        true => Some(compare(one, other)),
+        false => on_scale(one)?.partial_cmp(&on_scale(other)?),
+    }
+}

@@ -1,0 +1,97 @@
+//! Analyzing tables: when ANALYZE asks for it, and when this node has changed enough of one.
+//!
+//! ```text
+//!   a tenth of its rows changed ─▶ the transactions of that time have ended ─▶ all rows are read, a moment in the past ─▶ published
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sql_catalog::{Sample, Table};
+use sql_error::SqlError;
+use txn::{ScanRequest, Timestamp, TxnOptions};
+
+use super::Shared;
+
+/// A table is due when so many rows, and a tenth of those that it had, were changed.
+const MODIFIED_ROWS_MIN: u64 = 500;
+
+/// How long a table is left alone once it was analyzed, and how long open transactions are waited for.
+const PAUSE: Duration = Duration::from_secs(60);
+
+/// How far in the past it is read, so that no short transaction is pushed by the read.
+const LAG: Duration = Duration::from_secs(1);
+
+const PAGE_BYTES: u64 = 512 << 10;
+
+/// Starts the loop that keeps the node's statistics current. It ends with the node.
+pub(super) fn start(shared: &Arc<Shared>) {
+    let (node, pause) = (Arc::downgrade(shared), shared.sweep_interval);
+    shared.tasks.spawn("statistics", async move {
+        let mut due_since = BTreeMap::new();
+        while let Some(shared) = node.upgrade() {
+            if let Err(error) = shared.refresh_statistics(&mut due_since).await {
+                tracing::debug!(%error, "the statistics were not refreshed");
+            }
+            drop(shared);
+            tokio::time::sleep(pause).await;
+        }
+    });
+}
+
+impl Shared {
+    async fn refresh_statistics(&self, due_since: &mut BTreeMap<u32, Timestamp>) -> Result<(), SqlError> {
+        self.manager.poll_statistics().await?;
+        let (now, oldest, catalog) = (self.database.now()?, self.manager.oldest_snapshot(), self.manager.current());
+        let (former, mut due) = (std::mem::take(due_since), Vec::new());
+        for (id, modified) in catalog.statistics.modified() {
+            let table = catalog.table(id);
+            let known = table.and_then(|table| catalog.statistics.of(table));
+            let (rows, taken_ns) = known.map_or((0, 0), |known| (known.rows, known.taken_ns));
+            if table.is_some() && (modified < MODIFIED_ROWS_MIN + rows / 10 || now.minus(PAUSE).wall_ns < taken_ns) {
+                continue;
+            }
+            let since = former.get(&id).copied().unwrap_or(now);
+            if oldest.is_some_and(|oldest| oldest <= since) && now < since.plus(PAUSE) {
+                due_since.insert(id, since);
+                continue;
+            }
+            catalog.statistics.reset_modified(id);
+            due.extend(table.filter(|table| !catalog.is_temporary(table.schema_id) && is_automatic(table)));
+        }
+        if !due.is_empty() {
+            tokio::time::sleep(LAG).await;
+        }
+        for table in due {
+            if let Err(error) = self.analyze(table.clone(), self.database.now()?.minus(LAG)).await {
+                tracing::info!(%error, table = table.name, "a table was not analyzed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads all that was committed of a table at some time, at the priority of queries, and publishes its statistics.
+    pub(crate) async fn analyze(&self, table: Arc<Table>, at: Timestamp) -> Result<(), SqlError> {
+        let past = self.database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
+        let (id, mut sample) = (table.id, Sample::new(self.random.fork("sample")));
+        let statistics = self.resources.apart.run(async move {
+            let (start, end) = table.index_span(&table.primary);
+            let mut rest = Some(ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) });
+            while let Some(request) = rest {
+                sql_context::interrupt::check()?;
+                let page = past.scan(&request).await?;
+                page.rows.iter().for_each(|row| sample.offer(&row.value));
+                rest = page.resume.map(|span| request.resumed(span));
+            }
+            sample.statistics(&table, at.wall_ns)
+        });
+        self.manager.publish_statistics(id, statistics.await?).await
+    }
+}
+
+/// Unless it has PostgreSQL's storage parameter `autovacuum_enabled = false`.
+fn is_automatic(table: &Table) -> bool {
+    let is_off = |value: &str| ["false", "off", "no", "0"].iter().any(|off| value.eq_ignore_ascii_case(off));
+    !table.options.iter().any(|(name, value)| name == "autovacuum_enabled" && is_off(value))
+}
