@@ -13,25 +13,31 @@
 //! Knows nothing of why a figure is what it is.
 
 mod access_paths;
+mod bulk;
+mod closed_loop;
 mod definitions;
 mod load;
+mod plot;
 pub(crate) mod postgres;
 mod queries;
 mod report;
 mod start;
 mod sysbench;
+mod tpcc;
 mod tpch;
+mod ycsb;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
+use clock::Random;
 use pgwire_server::cli::parse_duration;
 
-use crate::cluster::{Cluster, ClusterConfig, find_binary};
-use load::{Line, Protocol, Target, Workload};
-use queries::Answer;
+use crate::cluster::{Cluster, ClusterConfig, connect, find_binary};
+use closed_loop::{Operation, Target};
+use load::{Protocol, Workload};
 use report::{Report, System};
 
 pub(crate) use postgres::{Server, find as find_postgres};
@@ -43,10 +49,10 @@ pub struct BenchArguments {
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     time: Duration,
     /// Numbers of clients.
-    #[arg(long, value_delimiter = ',', default_value = "1,16")]
+    #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
     clients: Vec<usize>,
-    /// Rows in the table of accounts; there is a branch for each 10,000 of them, and ten tellers a branch.
-    #[arg(long, default_value_t = 100_000)]
+    /// Rows in YCSB's table and in that of accounts; there is a branch for each 10,000 accounts, and ten tellers a branch.
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     rows: u64,
     /// What to measure; everything if it is not given.
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -54,9 +60,21 @@ pub struct BenchArguments {
     /// In which form statements are sent.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "prepared,simple")]
     protocols: Vec<Protocol>,
-    /// Into how many ranges the accounts are split. The other tables of the load lie in the last.
-    #[arg(long, default_value_t = 1)]
-    ranges: u64,
+    /// Into how many ranges the accounts are split; one run for each. The other tables of the load lie in the last.
+    #[arg(long, value_delimiter = ',', default_value = "1")]
+    ranges: Vec<u64>,
+    /// How many warehouses TPC-C has.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(i32).range(1..))]
+    warehouses: i32,
+    /// The scale factor of TPC-H: about so many gigabytes.
+    #[arg(long, default_value_t = 0.1)]
+    tpch_scale: f64,
+    /// How many mebibytes of CSV are copied.
+    #[arg(long, default_value_t = 128)]
+    copy_mib: usize,
+    /// Write the figures of loads and queries into this directory, as JSON and as plots.
+    #[arg(long)]
+    report: Option<PathBuf>,
     /// Files of SQL, such as the schemas of applications, whose loading is timed along with the definitions.
     #[arg(long, value_delimiter = ',')]
     schemas: Vec<PathBuf>,
@@ -84,13 +102,19 @@ enum Piece {
     TpcB,
     /// From the start of `meridian demo` to its first acknowledged row on three voters, and its memory.
     Demo,
-    /// `pgbench -i -s 10`.
+    /// `pgbench -i -s 10`, then queries over its million accounts, and an index on them.
     Init,
-    /// sysbench's `oltp_read_only`.
+    /// sysbench's `oltp_read_only` and `oltp_read_write`.
     Sysbench,
+    /// YCSB's workloads A to F.
+    Ycsb,
+    /// TPC-C's transactions, and then its conditions of consistency.
+    TpcC,
+    /// One COPY of CSV into a table with a primary key.
+    Copy,
     /// What queries read of a million rows, where an index should serve them.
     AccessPaths,
-    /// The queries of TPC-H at scale factor 0.1.
+    /// The queries of TPC-H.
     TpcH,
     /// CREATE, ALTER, TRUNCATE and DROP, also beside 5,000 tables.
     Definitions,
@@ -118,16 +142,17 @@ impl BenchArguments {
 /// Runs what was asked for and prints the figures.
 ///
 /// # Errors
-/// When a cluster or a load does not come up.
+/// When a cluster or a load does not come up, or an answer is wrong.
 pub async fn run(arguments: &BenchArguments) -> Result<()> {
     let directory = tempfile::TempDir::with_prefix("meridian-bench-")?;
-    println!(
+    let conditions = format!(
         "closed loop over loopback, {} rows, {:?} a line, {} processors, {}; the load runs on the same machine",
         arguments.rows,
         arguments.time,
         std::thread::available_parallelism().map_or(0, usize::from),
         find_binary()?.display(),
     );
+    println!("{conditions}");
     if arguments.includes(Piece::Demo) {
         start::demo(directory.path()).await?;
     }
@@ -135,119 +160,162 @@ pub async fn run(arguments: &BenchArguments) -> Result<()> {
         return Ok(());
     }
     let mut report = Report::default();
-    let ours = measure_meridian(arguments, &directory.path().join("meridian"), &mut report).await?;
-    let mut theirs = Answers::default();
+    let config =
+        ClusterConfig { fault_hooks: false, ..ClusterConfig::in_directory(directory.path().join("meridian"))? };
+    Bench { subject: Subject::Meridian(&Cluster::start(config).await?), arguments, report: &mut report }.run().await?;
     match postgres::find() {
         _ if arguments.no_postgres => {}
-        Some(binaries) => theirs = measure_postgres(arguments, directory.path(), &binaries, &mut report).await?,
+        Some(binaries) => {
+            for (system, standbys) in [(System::PostgresAlone, 0), (System::PostgresStandbys, 2)] {
+                let server =
+                    Server::start(&binaries, &directory.path().join(format!("pg{standbys}")), standbys).await?;
+                Bench { subject: Subject::Postgres(system, &server), arguments, report: &mut report }.run().await?;
+                server.stop().await;
+            }
+        }
         None => println!("no PostgreSQL is installed here: nothing to compare with"),
     }
     println!("{report}");
-    queries::compare(access_paths::TITLE, &ours.access_paths, &theirs.access_paths)?;
-    queries::compare(tpch::TITLE, &ours.tpch, &theirs.tpch)
+    arguments.report.iter().try_for_each(|directory| report.write(directory, &conditions))?;
+    report.compare_answers()
 }
 
-/// What single queries came to on one system.
-#[derive(Default)]
-struct Answers {
-    access_paths: Vec<Answer>,
-    tpch: Vec<Answer>,
+#[derive(Clone, Copy)]
+enum Subject<'a> {
+    Meridian(&'a Cluster),
+    Postgres(System, &'a Server),
 }
 
-impl Answers {
-    async fn of(port: u16, arguments: &BenchArguments) -> Result<Answers> {
-        let mut answers = Answers::default();
-        if arguments.includes(Piece::AccessPaths) {
-            answers.access_paths = access_paths::measure(port).await?;
-        }
-        if arguments.includes(Piece::TpcH) {
-            answers.tpch = tpch::measure(port).await?;
-        }
-        Ok(answers)
-    }
+/// All pieces, on one system.
+struct Bench<'a> {
+    subject: Subject<'a>,
+    arguments: &'a BenchArguments,
+    report: &'a mut Report,
 }
 
-async fn measure_meridian(arguments: &BenchArguments, directory: &Path, report: &mut Report) -> Result<Answers> {
-    let config = ClusterConfig { fault_hooks: false, ..ClusterConfig::in_directory(directory)? };
-    let cluster = Cluster::start(config).await?;
-    let processes: Vec<u32> = (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect();
-    let target = |index: usize| Target { port: cluster.node(index).ports().sql, processes: processes.clone() };
-    let resident = |when: &str| {
-        let mib: Vec<String> = (0..cluster.len())
-            .map(|index| (cluster.node(index).resident_bytes().unwrap_or(0) >> 20).to_string())
-            .collect();
-        println!("resident memory of the three processes {when}: {} MiB", mib.join(", "));
-    };
-    resident("at the start");
-    if arguments.includes(Piece::Init) {
-        start::pgbench_init("meridian", target(0).port).await?;
-        resident("after pgbench -i -s 10");
-    }
-    load::fill(target(0).port, arguments.rows).await?;
-    for first in (1..arguments.ranges).map(|range| range * arguments.rows / arguments.ranges) {
-        cluster.connect(0).await?.batch_execute(&format!("ALTER TABLE accounts SPLIT AT VALUES ({first})")).await?;
-    }
-    let leaseholder = cluster.leaseholder("accounts").await?;
-    measure(System::LeaseholderGateway, &target(leaseholder), arguments, report).await?;
-    measure(System::OtherGateway, &target((leaseholder + 1) % cluster.len()), arguments, report).await?;
-    if arguments.includes(Piece::Sysbench) && sysbench::prepare(target(0).port).await? {
-        let leaseholder = cluster.leaseholder(sysbench::TABLE).await?;
-        for (system, node) in [(System::LeaseholderGateway, leaseholder), (System::OtherGateway, leaseholder + 1)] {
-            sysbench::read_only(system, &target(node % cluster.len()), arguments.time).await?;
+impl Bench<'_> {
+    async fn run(mut self) -> Result<()> {
+        let (name, system, port) = match self.subject {
+            Subject::Meridian(cluster) => ("Meridian", System::LeaseholderGateway, cluster.node(0).ports().sql),
+            Subject::Postgres(system, server) => (system.name(), system, server.port()),
+        };
+        println!("{name}: {}", system.durability());
+        self.print_resident("at the start");
+        if self.arguments.includes(Piece::Init) && start::pgbench_init(port).await? {
+            self.print_resident("after pgbench -i -s 10");
+            let port = self.targets("pgbench_accounts").await?[0].1.port;
+            self.report.add_answers(bulk::TITLE, system, bulk::on_accounts(port).await?);
         }
+        self.short_statements(port).await?;
+        self.standard_loads(port).await?;
+        // Standbys change nothing about a query.
+        let asks = |piece| self.arguments.includes(piece) && system != System::PostgresStandbys;
+        if asks(Piece::AccessPaths) {
+            self.report.add_answers(access_paths::TITLE, system, access_paths::measure(port).await?);
+        }
+        if asks(Piece::TpcH) {
+            let scale = self.arguments.tpch_scale;
+            let title = format!("The queries of TPC-H at scale factor {scale}");
+            self.report.add_answers(&title, system, tpch::measure(port, scale).await?);
+        }
+        if self.arguments.includes(Piece::Definitions) {
+            definitions::load_schemas(name, port, &self.arguments.schemas).await?;
+            definitions::measure(name, port).await?;
+        }
+        if self.arguments.includes(Piece::Copy) {
+            bulk::copy_csv(port, self.arguments.copy_mib).await?;
+        }
+        self.print_resident("at the end");
+        Ok(())
     }
-    let answers = Answers::of(target(leaseholder).port, arguments).await?;
-    measure_definitions("Meridian", target(0).port, arguments).await?;
-    resident("at the end");
-    Ok(answers)
-}
 
-async fn measure_postgres(
-    arguments: &BenchArguments,
-    directory: &Path,
-    binaries: &Path,
-    report: &mut Report,
-) -> Result<Answers> {
-    let mut answers = Answers::default();
-    for (system, standbys) in [(System::PostgresAlone, 0), (System::PostgresStandbys, 2)] {
-        let server = postgres::Server::start(binaries, &directory.join(format!("pg{standbys}")), standbys).await?;
-        if arguments.includes(Piece::Init) {
-            start::pgbench_init(system.name(), server.port()).await?;
-        }
-        load::fill(server.port(), arguments.rows).await?;
-        let target = Target { port: server.port(), processes: server.processes() };
-        measure(system, &target, arguments, report).await?;
-        if arguments.includes(Piece::Sysbench) && sysbench::prepare(target.port).await? {
-            sysbench::read_only(system, &target, arguments.time).await?;
-        }
-        if system == System::PostgresAlone {
-            answers = Answers::of(server.port(), arguments).await?;
-        }
-        measure_definitions(system.name(), server.port(), arguments).await?;
-        server.stop().await;
-    }
-    Ok(answers)
-}
-
-async fn measure_definitions(system: &str, port: u16, arguments: &BenchArguments) -> Result<()> {
-    if !arguments.includes(Piece::Definitions) {
-        return Ok(());
-    }
-    definitions::load_schemas(system, port, &arguments.schemas).await?;
-    definitions::measure(system, port).await
-}
-
-async fn measure(system: System, target: &Target, arguments: &BenchArguments, report: &mut Report) -> Result<()> {
-    println!("{}: {}", system.name(), system.durability());
-    for workload in arguments.workloads() {
-        for protocol in &arguments.protocols {
-            for clients in &arguments.clients {
-                let line = Line { workload, protocol: *protocol, clients: *clients };
-                let figures = load::run(target, line, arguments.time, arguments.rows).await?;
-                println!("  {line}: {figures}");
-                report.add(line, system, figures);
+    /// For each number of ranges on tables of their own. PostgreSQL has no ranges, and runs each as it is.
+    async fn short_statements(&mut self, port: u16) -> Result<()> {
+        let (BenchArguments { rows, ranges, protocols, .. }, workloads) = (self.arguments, self.arguments.workloads());
+        for (place, ranges) in ranges.iter().enumerate().filter(|_| !workloads.is_empty()) {
+            let (client, schema) = (connect(port).await?, format!("short{place}"));
+            let (prelude, table) = (format!("SET search_path = {schema}"), format!("{schema}.tellers"));
+            client.batch_execute(&format!("CREATE SCHEMA {schema}; {prelude}")).await?;
+            load::fill(&client, *rows).await?;
+            if matches!(self.subject, Subject::Meridian(_)) {
+                load::split(&client, *rows, *ranges).await?;
+            }
+            for &workload in &workloads {
+                for &protocol in protocols {
+                    let name = format!("{}, {}, {ranges} ranges", workload.name(), protocol.name());
+                    let worker = |_, random| load::Worker { workload, protocol, random, rows: *rows };
+                    self.measure(&name, &table, &prelude, worker).await?;
+                }
             }
         }
+        Ok(())
     }
-    Ok(())
+
+    async fn standard_loads(&mut self, port: u16) -> Result<()> {
+        let (arguments, client) = (self.arguments, connect(port).await?);
+        if arguments.includes(Piece::Sysbench) && sysbench::prepare(port).await? {
+            for (system, target) in self.targets(sysbench::TABLE).await? {
+                sysbench::run(system, &target, arguments.time).await?;
+            }
+        }
+        if arguments.includes(Piece::Ycsb) {
+            let records = ycsb::Records::fill(&client, arguments.rows).await?;
+            for (name, mix) in ycsb::MIXES {
+                self.measure(name, "usertable", "", |_, random| ycsb::Worker { records: records.clone(), mix, random })
+                    .await?;
+            }
+        }
+        if arguments.includes(Piece::TpcC) {
+            tpcc::fill(&client, arguments.warehouses).await?;
+            let terminal = |number, random| tpcc::Terminal::new(number, arguments.warehouses, random);
+            let name = format!("TPC-C, {} warehouses", arguments.warehouses);
+            self.measure(&name, "tpcc.warehouse", tpcc::PRELUDE, terminal).await?;
+            tpcc::audit(&client).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs a load with each number of clients, by each way to a table.
+    async fn measure<O: Operation>(
+        &mut self,
+        name: &str,
+        table: &str,
+        prelude: &str,
+        client: impl Fn(usize, Random) -> O,
+    ) -> Result<()> {
+        for &clients in &self.arguments.clients {
+            for (system, target) in self.targets(table).await? {
+                let random =
+                    |number: usize| Random::from_seed(number as u64).fork(&format!("{name} {clients} {system:?}"));
+                let operations = (0..clients).map(|number| client(number, random(number))).collect();
+                let figures = closed_loop::run(&target, prelude, operations, self.arguments.time).await?;
+                println!("  {}: {name}, {clients} clients: {figures}", system.name());
+                self.report.add(name, clients, system, figures);
+            }
+        }
+        Ok(())
+    }
+
+    /// The ways to a table, the shortest first.
+    async fn targets(&self, table: &str) -> Result<Vec<(System, Target)>> {
+        let cluster = match self.subject {
+            Subject::Meridian(cluster) => cluster,
+            Subject::Postgres(system, server) => {
+                return Ok(vec![(system, Target { port: server.port(), processes: server.processes() })]);
+            }
+        };
+        let processes = || (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect();
+        let target =
+            |index: usize| Target { port: cluster.node(index % cluster.len()).ports().sql, processes: processes() };
+        let leaseholder = cluster.leaseholder(table).await?;
+        Ok(vec![(System::LeaseholderGateway, target(leaseholder)), (System::OtherGateway, target(leaseholder + 1))])
+    }
+
+    fn print_resident(&self, when: &str) {
+        if let Subject::Meridian(cluster) = self.subject {
+            let mib =
+                (0..cluster.len()).map(|index| (cluster.node(index).resident_bytes().unwrap_or(0) >> 20).to_string());
+            println!("  resident memory of the three processes {when}: {} MiB", Vec::from_iter(mib).join(", "));
+        }
+    }
 }

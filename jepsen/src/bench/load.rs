@@ -1,16 +1,11 @@
-//! The load itself: one statement or transaction at a time and client.
-
-use std::fmt;
-use std::time::{Duration, Instant};
+//! Short statements on tables like pgbench's, and its transaction.
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use clock::Random;
-use futures::future::try_join_all;
-use hdrhistogram::Histogram;
-use tokio_postgres::{Client, Statement};
+use tokio_postgres::Client;
 
-use crate::cluster::{connect, usage};
+use super::closed_loop::{Connection, Operation};
 
 /// What a client does, over and over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,38 +96,11 @@ impl Protocol {
     }
 }
 
-/// What was measured.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Figures {
-    pub per_second: f64,
-    pub p50_us: u64,
-    pub p99_us: u64,
-    pub errors: u64,
-    /// Processor time of all of the system's processes for each operation that succeeded.
-    pub processor_us: f64,
-}
-
-/// A system under load.
-#[derive(Clone, Debug)]
-pub(super) struct Target {
-    /// Where clients connect.
-    pub port: u16,
-    /// All of its processes are these, or were started by them.
-    pub processes: Vec<u32>,
-}
-
-impl Target {
-    pub fn processor_time(&self) -> Duration {
-        self.processes.iter().filter_map(|id| usage::processor_time(*id)).sum()
-    }
-}
-
 /// Rows of accounts to one branch, as pgbench has them; ten tellers to a branch.
 const ACCOUNTS_PER_BRANCH: u64 = 10_000;
 
 /// Makes and fills the tables.
-pub(super) async fn fill(port: u16, rows: u64) -> Result<()> {
-    let client = connect(port).await?;
+pub(super) async fn fill(client: &Client, rows: u64) -> Result<()> {
     client
         .batch_execute(
             "DROP TABLE IF EXISTS accounts; DROP TABLE IF EXISTS tellers; DROP TABLE IF EXISTS branches; DROP TABLE IF EXISTS history;
@@ -145,10 +113,18 @@ pub(super) async fn fill(port: u16, rows: u64) -> Result<()> {
         .context("the tables were not made")?;
     let branches = rows.div_ceil(ACCOUNTS_PER_BRANCH);
     let account = |row: u64| format!("({row},{},0,'')", row / ACCOUNTS_PER_BRANCH);
-    insert(&client, "accounts", rows, account).await?;
-    insert(&client, "tellers", 10 * branches, |row| format!("({row},{},0)", row / 10)).await?;
-    insert(&client, "branches", branches, |row| format!("({row},0)")).await?;
-    Ok(client.batch_execute("ANALYZE").await?)
+    insert(client, "accounts", rows, account).await?;
+    insert(client, "tellers", 10 * branches, |row| format!("({row},{},0)", row / 10)).await?;
+    insert(client, "branches", branches, |row| format!("({row},0)")).await?;
+    Ok(client.batch_execute("ANALYZE accounts, tellers, branches").await?)
+}
+
+/// Splits Meridian's accounts into so many ranges of one size, apart from all older tables. The other tables lie in the last.
+pub(super) async fn split(client: &Client, rows: u64, ranges: u64) -> Result<()> {
+    for first in (0..ranges).map(|range| range * rows / ranges) {
+        client.batch_execute(&format!("ALTER TABLE accounts SPLIT AT VALUES ({first})")).await?;
+    }
+    Ok(())
 }
 
 async fn insert(client: &Client, table: &str, rows: u64, row: impl Fn(u64) -> String) -> Result<()> {
@@ -159,59 +135,12 @@ async fn insert(client: &Client, table: &str, rows: u64, row: impl Fn(u64) -> St
     Ok(())
 }
 
-/// One line: what was done, how, and by how many.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Line {
+/// One client.
+pub(super) struct Worker {
     pub workload: Workload,
     pub protocol: Protocol,
-    pub clients: usize,
-}
-
-impl fmt::Display for Line {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, {}, {} clients", self.workload.name(), self.protocol.name(), self.clients)
-    }
-}
-
-/// Runs a workload with so many clients for so long.
-pub(super) async fn run(target: &Target, line: Line, time: Duration, rows: u64) -> Result<Figures> {
-    let mut clients = Vec::new();
-    for number in 0..line.clients {
-        let client = connect(target.port).await?;
-        let prepared: Vec<_> = line.workload.steps().iter().map(|(text, _)| client.prepare(text)).collect();
-        let statements = try_join_all(prepared).await?;
-        let random = Random::from_seed(number as u64).fork(line.workload.name());
-        clients.push(Worker { client, statements, random, line, rows });
-    }
-    let (used, start) = (target.processor_time(), Instant::now());
-    // Each client is a task of its own, so that the load uses all processors.
-    let results = try_join_all(clients.into_iter().map(|worker| tokio::spawn(worker.work(start + time)))).await?;
-    let elapsed = start.elapsed().as_secs_f64();
-    let mut all = Histogram::<u64>::new(3)?;
-    let (mut done, mut errors) = (0, 0);
-    for result in results {
-        let (latencies, d, e) = result?;
-        all.add(latencies)?;
-        done += d;
-        errors += e;
-    }
-    Ok(Figures {
-        per_second: done as f64 / elapsed,
-        p50_us: all.value_at_quantile(0.5),
-        p99_us: all.value_at_quantile(0.99),
-        errors,
-        processor_us: target.processor_time().saturating_sub(used).as_secs_f64() * 1e6 / done.max(1) as f64,
-    })
-}
-
-/// One client.
-struct Worker {
-    client: Client,
-    /// One for each step.
-    statements: Vec<Statement>,
-    random: Random,
-    line: Line,
-    rows: u64,
+    pub random: Random,
+    pub rows: u64,
 }
 
 /// The numbers of one transaction.
@@ -232,24 +161,6 @@ impl Draw {
 }
 
 impl Worker {
-    async fn work(self, end: Instant) -> Result<(Histogram<u64>, u64, u64)> {
-        let mut latencies = Histogram::<u64>::new(3)?;
-        let (mut done, mut errors) = (0u64, 0u64);
-        while Instant::now() < end {
-            let draw = self.draw();
-            let begun = Instant::now();
-            match self.once(draw).await {
-                Ok(()) => done += 1,
-                Err(_) => {
-                    errors += 1;
-                    self.client.batch_execute("ROLLBACK").await?;
-                }
-            }
-            latencies.record(begun.elapsed().as_micros() as u64)?;
-        }
-        Ok((latencies, done, errors))
-    }
-
     fn draw(&self) -> Draw {
         let branches = self.rows.div_ceil(ACCOUNTS_PER_BRANCH);
         Draw {
@@ -259,20 +170,26 @@ impl Worker {
             delta: self.random.range(0, 10_001) as i32 - 5_000,
         }
     }
+}
 
-    async fn once(&self, draw: Draw) -> Result<(), tokio_postgres::Error> {
-        let (client, steps) = (&self.client, self.line.workload.steps());
+impl Operation for Worker {
+    async fn once(&mut self, connection: &mut Connection) -> Result<(), tokio_postgres::Error> {
+        let (draw, steps) = (self.draw(), self.workload.steps());
         if steps.len() > 1 {
-            client.batch_execute("BEGIN").await?;
+            connection.client.batch_execute("BEGIN").await?;
         }
-        for ((text, values), statement) in steps.iter().zip(&self.statements) {
-            match self.line.protocol {
-                Protocol::Prepared => _ = client.execute_raw(statement, values(draw)).await?,
-                Protocol::Simple => client.batch_execute(&with_values(text, '$', &values(draw))).await?,
+        for (text, values) in steps {
+            let values = values(draw);
+            match self.protocol {
+                Protocol::Prepared => {
+                    let values: Vec<_> = values.iter().map(|value| value as _).collect();
+                    connection.query(text, &values).await?;
+                }
+                Protocol::Simple => connection.client.batch_execute(&with_values(text, '$', &values)).await?,
             }
         }
         if steps.len() > 1 {
-            client.batch_execute("END").await?;
+            connection.client.batch_execute("END").await?;
         }
         Ok(())
     }

@@ -45,7 +45,7 @@ impl Server {
         let data = text(&primary);
         let arguments = ["-D", &data, "-U", "postgres", "-A", "trust", "--no-sync"];
         server.run("initdb", &[&arguments[..], &locale].concat())?;
-        let mut settings = "wal_level = replica\nmax_connections = 200\nunix_socket_directories = ''\n".to_owned();
+        let mut settings = "wal_level = replica\nunix_socket_directories = ''\n".to_owned();
         if standbys > 0 {
             let names: Vec<String> = (1..=standbys).map(|number| format!("s{number}")).collect();
             settings += &format!("synchronous_standby_names = 'ANY 1 ({})'\n", names.join(", "));
@@ -69,6 +69,8 @@ impl Server {
             &data.join("postgresql.conf"),
             &format!("port = {port}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\n{more}"),
         )?;
+        // A standby stops when its primary allows more than it does.
+        append(&data.join("postgresql.conf"), "max_connections = 1100\n")?;
         self.directories.push(data.into());
         self.run("pg_ctl", &["-D", &text(data), "-w", "start", "-l", &text(&data.join("log"))])
     }

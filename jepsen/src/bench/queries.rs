@@ -1,7 +1,7 @@
 //! Single queries over large tables, on both systems: how long each takes, how many rows it reads, and whether the answers are equal.
 
 use std::fmt::Display;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -13,27 +13,31 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 const RUNS: usize = 3;
 
 /// What a query came to.
-#[derive(Debug)]
+#[derive(Debug, serde::Serialize)]
 pub(super) struct Answer {
     name: String,
     /// In their text forms, sorted.
+    #[serde(skip)]
     rows: Vec<String>,
-    took: Duration,
+    /// The first execution finds in the column cache only what other queries have left there.
+    first_ms: f64,
+    fastest_ms: f64,
     rows_read: f64,
 }
 
 /// Executes a query several times, and once more to learn what it reads.
 pub(super) async fn ask(client: &Client, name: &str, query: &str) -> Result<Answer> {
-    let (mut rows, mut took) = (Vec::new(), Duration::MAX);
+    let (mut rows, mut took) = (Vec::new(), Vec::new());
     for _ in 0..RUNS {
         let begun = Instant::now();
         rows = texts(client, query).await.with_context(|| name.to_owned())?;
-        took = took.min(begun.elapsed());
+        took.push(begun.elapsed().as_secs_f64() * 1e3);
     }
     rows.sort();
     let plan: Value =
         serde_json::from_str(&texts(client, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}")).await?.concat())?;
-    Ok(Answer { name: name.to_owned(), rows, took, rows_read: rows_read(&plan[0]["Plan"]) })
+    let (first_ms, fastest_ms) = (took[0], took.into_iter().fold(f64::MAX, f64::min));
+    Ok(Answer { name: name.to_owned(), rows, first_ms, fastest_ms, rows_read: rows_read(&plan[0]["Plan"]) })
 }
 
 async fn texts(client: &Client, query: &str) -> Result<Vec<String>> {
@@ -82,14 +86,20 @@ pub(super) fn compare(title: &str, ours: &[Answer], theirs: &[Answer]) -> Result
     if ours.is_empty() {
         return Ok(());
     }
-    let cells = |answer: &Answer| format!("{:.1} | {:.0}", answer.took.as_secs_f64() * 1e3, answer.rows_read);
-    println!("\n{title}; one client, the fastest of {RUNS} executions, planning included.\n");
-    println!("| query | Meridian, ms | rows read | PostgreSQL alone, ms | rows read |\n|---|---|---|---|---|");
+    let cells =
+        |answer: &Answer| format!("{:.1} | {:.1} | {:.0}", answer.first_ms, answer.fastest_ms, answer.rows_read);
+    println!("\n{title}; one client, the first and the fastest of {RUNS} executions in ms, planning included.\n");
+    println!("| query | Meridian, first | fastest | rows read | PostgreSQL alone, first | fastest | rows read |");
+    println!("|{}", "---|".repeat(7));
     for (at, answer) in ours.iter().enumerate() {
-        println!("| {} | {} | {} |", answer.name, cells(answer), theirs.get(at).map_or("|".to_owned(), cells));
+        println!("| {} | {} | {} |", answer.name, cells(answer), theirs.get(at).map_or("| |".to_owned(), cells));
     }
-    let total = |answers: &[Answer]| answers.iter().map(|answer| answer.took.as_secs_f64() * 1e3).sum::<f64>();
-    println!("| all | {:.1} | | {:.1} | |", total(ours), total(theirs));
+    let totals = |answers: &[Answer]| {
+        let (first, fastest) =
+            answers.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.first_ms, sum.1 + one.fastest_ms));
+        format!("{first:.1} | {fastest:.1} |")
+    };
+    println!("| all | {} | {} |", totals(ours), totals(theirs));
     let differ: Vec<_> = ours.iter().zip(theirs).filter(|(one, other)| one.rows != other.rows).collect();
     ensure!(differ.is_empty(), "answers differ: {:?}", differ.iter().map(|(one, _)| &one.name).collect::<Vec<_>>());
     println!("\n{} answers were compared, and are equal.", theirs.len());

@@ -2,13 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 
-use super::load::{Figures, Line};
+use anyhow::Result;
+use serde::Serialize;
+use serde_json::json;
+
+use super::closed_loop::{Figures, PERCENTILES};
+use super::plot;
+use super::queries::{self, Answer};
 
 /// What was measured: a system, and the way to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum System {
-    /// Meridian, through the node that holds the lease of the accounts.
+    /// Meridian, through the node that holds the lease of the load's first table.
     LeaseholderGateway,
     /// Meridian, through another node.
     OtherGateway,
@@ -39,26 +47,53 @@ impl System {
     }
 }
 
-impl fmt::Display for Figures {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.0}/s, p50 {} µs, p99 {} µs", self.per_second, self.p50_us, self.p99_us)?;
-        write!(f, ", {:.0} µs of processor time each", self.processor_us)?;
-        if self.errors > 0 {
-            write!(f, ", {} errors", self.errors)?;
-        }
-        Ok(())
-    }
-}
-
 /// All of it.
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    lines: BTreeMap<Line, BTreeMap<System, Figures>>,
+    /// By workload and number of clients.
+    lines: BTreeMap<String, BTreeMap<usize, BTreeMap<System, Figures>>>,
+    /// Single queries, by the title of their table.
+    answers: BTreeMap<String, BTreeMap<System, Vec<Answer>>>,
 }
 
 impl Report {
-    pub fn add(&mut self, line: Line, system: System, figures: Figures) {
-        self.lines.entry(line).or_default().insert(system, figures);
+    pub fn add(&mut self, workload: &str, clients: usize, system: System, figures: Figures) {
+        self.lines.entry(workload.to_owned()).or_default().entry(clients).or_default().insert(system, figures);
+    }
+
+    pub fn add_answers(&mut self, title: &str, system: System, answers: Vec<Answer>) {
+        self.answers.entry(title.to_owned()).or_default().insert(system, answers);
+    }
+
+    /// Prints the single queries; fails where their answers differ.
+    pub fn compare_answers(&self) -> Result<()> {
+        self.answers.iter().try_for_each(|(title, answers)| {
+            let of = |system| answers.get(&system).map_or(&[][..], Vec::as_slice);
+            queries::compare(title, of(System::LeaseholderGateway), of(System::PostgresAlone))
+        })
+    }
+
+    /// Writes `figures.json`, and a plot for each workload.
+    pub fn write(&self, directory: &Path, conditions: &str) -> Result<()> {
+        std::fs::create_dir_all(directory)?;
+        let all = json!({
+            "conditions": conditions,
+            "durability": BTreeMap::from(System::ALL.map(|system| (system, system.durability()))),
+            "percentiles": PERCENTILES,
+            "loads": self.lines,
+            "queries": self.answers,
+        });
+        std::fs::write(directory.join("figures.json"), serde_json::to_string_pretty(&all)?)?;
+        for (workload, lines) in &self.lines {
+            let of = |system: System| {
+                Some((system.name(), lines.values().map(|line| line.get(&system)).collect::<Option<_>>()?))
+            };
+            let (clients, systems) =
+                (Vec::from_iter(lines.keys().copied()), Vec::from_iter(System::ALL.into_iter().filter_map(of)));
+            let name = workload.to_lowercase().replace(',', "").replace(' ', "-");
+            plot::draw(&directory.join(format!("{name}.svg")), workload, &clients, &systems)?;
+        }
+        Ok(())
     }
 }
 
@@ -75,15 +110,15 @@ impl fmt::Display for Report {
         let systems: Vec<&str> = System::ALL.iter().map(|system| system.name()).collect();
         writeln!(f, "\n| workload | {} | of alone | of + 2 |", systems.join(" | "))?;
         writeln!(f, "|---|{}", "---|".repeat(systems.len() + 2))?;
-        for (line, cells) in &self.lines {
-            write!(f, "| {line} |")?;
+        for (workload, (clients, cells)) in
+            self.lines.iter().flat_map(|(name, lines)| std::iter::repeat(name).zip(lines))
+        {
+            write!(f, "| {workload}, {clients} clients |")?;
             for system in System::ALL {
                 match cells.get(&system) {
-                    Some(cell) => write!(
-                        f,
-                        " {:.0} ({}/{}; {:.0}) |",
-                        cell.per_second, cell.p50_us, cell.p99_us, cell.processor_us
-                    )?,
+                    Some(Figures { per_second, latency_us: [p50, _, p99, _], each, .. }) => {
+                        write!(f, " {per_second:.0} ({p50}/{p99}; {:.0}) |", each.processor_us)?;
+                    }
                     None => write!(f, " |")?,
                 }
             }

@@ -88,8 +88,8 @@ async fn get(port: u16, target: &str) -> Result<String> {
     Ok(answer)
 }
 
-/// Runs `pgbench -i -s 10` without vacuuming, and prints how long it took.
-pub(super) async fn pgbench_init(system: &str, port: u16) -> Result<()> {
+/// Runs `pgbench -i -s 10` without vacuuming, and prints how long it took. Answers whether pgbench is installed.
+pub(super) async fn pgbench_init(port: u16) -> Result<bool> {
     let begun = Instant::now();
     let output = tokio::process::Command::new("pgbench")
         .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string()])
@@ -99,10 +99,10 @@ pub(super) async fn pgbench_init(system: &str, port: u16) -> Result<()> {
         .await;
     let Ok(output) = output else {
         println!("pgbench is not installed here: its initialisation is not measured");
-        return Ok(());
+        return Ok(false);
     };
     if !output.status.success() {
-        bail!("pgbench -i on {system}: {}", String::from_utf8_lossy(&output.stderr));
+        bail!("pgbench -i: {}", String::from_utf8_lossy(&output.stderr));
     }
     let said = String::from_utf8_lossy(&output.stderr);
     let parts = said
@@ -110,6 +110,6 @@ pub(super) async fn pgbench_init(system: &str, port: u16) -> Result<()> {
         .rev()
         .find_map(|line| line.split_once('('))
         .map_or("", |(_, parts)| parts.trim_end_matches([')', '.']));
-    println!("{system}: pgbench -i -s 10 -I dtgp took {:.1} s ({parts})", begun.elapsed().as_secs_f64());
-    Ok(())
+    println!("  pgbench -i -s 10 -I dtgp took {:.1} s ({parts})", begun.elapsed().as_secs_f64());
+    Ok(true)
 }

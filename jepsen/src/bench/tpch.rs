@@ -1,4 +1,4 @@
-//! The 22 queries of TPC-H with the values of its validation run, at scale factor 0.1. The figures are no TPC results.
+//! The 22 queries of TPC-H with the values of its validation run. The figures are no TPC results.
 
 use anyhow::{Context, Result};
 use tpchgen::generators::{
@@ -9,10 +9,6 @@ use tpchgen::generators::{
 use super::load::with_values;
 use super::queries::{Answer, ask, copy};
 use crate::cluster::connect;
-
-pub(super) const TITLE: &str = "The queries of TPC-H at scale factor 0.1";
-
-const SCALE: f64 = 0.1;
 
 const TABLES: &str = "
     CREATE TABLE region (r_regionkey int PRIMARY KEY, r_name char(25), r_comment varchar(152));
@@ -35,7 +31,7 @@ const TABLES: &str = "
 /// Without it PostgreSQL takes minutes for the correlated subqueries of Q17 and Q20.
 const INDEX: &str = "CREATE INDEX ON lineitem (l_partkey, l_suppkey)";
 
-/// What stands for the marks of each query, parted by commas.
+/// What stands for the marks of each query, parted by commas. SF is the scale factor.
 const VALUES: [&str; 22] = [
     "90",
     "15,BRASS,EUROPE",
@@ -47,7 +43,7 @@ const VALUES: [&str; 22] = [
     "BRAZIL,AMERICA,ECONOMY ANODIZED STEEL",
     "green",
     "1993-10-01",
-    "GERMANY,0.001",
+    "GERMANY,0.0001 / SF",
     "MAIL,SHIP,1994-01-01",
     "special,requests",
     "1995-09-01",
@@ -62,22 +58,23 @@ const VALUES: [&str; 22] = [
 ];
 
 /// Makes the tables, and asks each query.
-pub(super) async fn measure(port: u16) -> Result<Vec<Answer>> {
+pub(super) async fn measure(port: u16, scale: f64) -> Result<Vec<Answer>> {
     let client = connect(port).await?;
     client.batch_execute(TABLES).await?;
-    copy(&client, "region", RegionGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "nation", NationGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "part", PartGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "supplier", SupplierGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "partsupp", PartSuppGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "customer", CustomerGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "orders", OrderGenerator::new(SCALE, 1, 1)).await?;
-    copy(&client, "lineitem", LineItemGenerator::new(SCALE, 1, 1)).await?;
+    copy(&client, "region", RegionGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "nation", NationGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "part", PartGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "supplier", SupplierGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "partsupp", PartSuppGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "customer", CustomerGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "orders", OrderGenerator::new(scale, 1, 1)).await?;
+    copy(&client, "lineitem", LineItemGenerator::new(scale, 1, 1)).await?;
     client.batch_execute(INDEX).await?;
     client.batch_execute("VACUUM ANALYZE").await?;
     let mut answers = Vec::new();
     for (number, values) in (1..).zip(VALUES) {
         let template = tpchgen::q_and_a::queries::query(number).context("TPC-H has 22 queries")?;
+        let values = values.replace("SF", &scale.to_string());
         let query = with_values(&as_one_query(template), ':', &values.split(',').collect::<Vec<_>>());
         answers.push(ask(&client, &format!("Q{number}"), &query).await?);
     }

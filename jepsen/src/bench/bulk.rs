@@ -1,0 +1,55 @@
+//! Work on many rows at once: queries over pgbench's million accounts, an index on them, and a large COPY.
+
+use std::time::Instant;
+
+use anyhow::Result;
+use bytes::Bytes;
+use futures::SinkExt;
+
+use super::queries::{Answer, ask};
+use crate::cluster::connect;
+
+pub(super) const TITLE: &str = "Queries over pgbench's 1,000,000 accounts";
+
+const QUERIES: [(&str, &str); 5] = [
+    ("count", "SELECT count(*) FROM pgbench_accounts"),
+    ("sum of a tenth", "SELECT sum(abalance) FROM pgbench_accounts WHERE aid <= 100000"),
+    ("group by", "SELECT bid, count(*), sum(abalance) FROM pgbench_accounts GROUP BY bid"),
+    ("sort by three keys", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid OFFSET 999999"),
+    ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
+];
+
+/// Asks the queries, and then makes an index. REQUIRES: pgbench has made its tables.
+pub(super) async fn on_accounts(port: u16) -> Result<Vec<Answer>> {
+    let (client, mut answers) = (connect(port).await?, Vec::new());
+    client.batch_execute("VACUUM ANALYZE pgbench_accounts").await?;
+    for (name, query) in QUERIES {
+        answers.push(ask(&client, name, query).await?);
+    }
+    let begun = Instant::now();
+    client.batch_execute("CREATE INDEX ON pgbench_accounts (bid)").await?;
+    println!("  CREATE INDEX on 1,000,000 rows took {:.2?}", begun.elapsed());
+    Ok(answers)
+}
+
+/// Copies so much CSV, in one statement, into a table that exists and has a primary key.
+pub(super) async fn copy_csv(port: u16, mebibytes: usize) -> Result<()> {
+    let client = connect(port).await?;
+    client
+        .batch_execute("CREATE TABLE copied (id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text)")
+        .await?;
+    let begun = Instant::now();
+    let sink = client.copy_in("COPY copied FROM STDIN (FORMAT csv)").await?;
+    tokio::pin!(sink);
+    let mut lines = (0_u64..).map(|id| format!("{id},{}.50,2026-01-{},\"{id:x>100}, and\"\n", id % 9_973, 1 + id % 31));
+    for _ in 0..16 * mebibytes {
+        let mut text = String::new();
+        while text.len() < 64 << 10 {
+            text.extend(lines.next());
+        }
+        sink.send(Bytes::from(text)).await?;
+    }
+    let rows = sink.finish().await?;
+    println!("  COPY of {mebibytes} MiB of CSV, {rows} rows, took {:.2?}", begun.elapsed());
+    Ok(())
+}

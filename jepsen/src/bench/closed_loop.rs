@@ -1,0 +1,131 @@
+//! Clients that each wait for their answer before they ask again, and what is measured of them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use hdrhistogram::Histogram;
+use serde::Serialize;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Error, Row, Statement};
+
+use crate::cluster::connect;
+use crate::cluster::usage::Usage;
+
+/// The percentiles of latency that are told.
+pub(super) const PERCENTILES: [f64; 4] = [50.0, 90.0, 99.0, 99.9];
+
+/// A system under load.
+#[derive(Clone, Debug)]
+pub(super) struct Target {
+    /// Where clients connect.
+    pub port: u16,
+    /// All of its processes are these, or were started by them.
+    pub processes: Vec<u32>,
+}
+
+/// What was measured.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Figures {
+    /// Operations that succeeded.
+    pub per_second: f64,
+    /// At each of [`PERCENTILES`], of all operations.
+    pub latency_us: [u64; 4],
+    /// Operations that ended in a serialization failure or a deadlock. None is tried again.
+    pub errors: u64,
+    /// What the system's processes used for each operation that succeeded.
+    pub each: Usage,
+}
+
+/// A connection that prepares each statement when it first meets it.
+pub(super) struct Connection {
+    pub client: Client,
+    prepared: BTreeMap<&'static str, Statement>,
+}
+
+impl Connection {
+    pub async fn query(&mut self, text: &'static str, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, Error> {
+        if !self.prepared.contains_key(text) {
+            self.prepared.insert(text, self.client.prepare(text).await?);
+        }
+        self.client.query(&self.prepared[text], values).await
+    }
+}
+
+/// What one client does, over and over.
+pub(super) trait Operation: Send + 'static {
+    fn once(&mut self, connection: &mut Connection) -> impl Future<Output = Result<(), Error>> + Send;
+}
+
+/// Runs each on a connection of its own, in which `prelude` is executed first.
+///
+/// # Errors
+/// Any of an operation's but a serialization failure and a deadlock.
+pub(super) async fn run<O: Operation>(
+    target: &Target,
+    prelude: &str,
+    operations: Vec<O>,
+    time: Duration,
+) -> Result<Figures> {
+    let mut clients = Vec::new();
+    for operation in operations {
+        let client = connect(target.port).await?;
+        client.batch_execute(prelude).await?;
+        clients.push((operation, Connection { client, prepared: BTreeMap::new() }));
+    }
+    let (before, start) = (Usage::of(&target.processes), Instant::now());
+    // Each client is a task of its own, so that the load uses all processors.
+    let tasks =
+        clients.into_iter().map(|(operation, connection)| tokio::spawn(repeat(operation, connection, start + time)));
+    let results = try_join_all(tasks).await?;
+    let (elapsed, after) = (start.elapsed(), Usage::of(&target.processes));
+    let (mut latencies, mut errors) = (Histogram::<u64>::new(3)?, 0);
+    for result in results {
+        let (own, failed, _) = result?;
+        latencies.add(own)?;
+        errors += failed;
+    }
+    let done = latencies.len() - errors;
+    Ok(Figures {
+        per_second: done as f64 / elapsed.as_secs_f64(),
+        latency_us: PERCENTILES.map(|percentile| latencies.value_at_percentile(percentile)),
+        errors,
+        each: after.each_since(&before, done),
+    })
+}
+
+/// Answers latencies and errors, and the connection: PostgreSQL's process for it must still be there when it is looked at.
+async fn repeat(
+    mut operation: impl Operation,
+    mut connection: Connection,
+    end: Instant,
+) -> Result<(Histogram<u64>, u64, Connection)> {
+    const CONFLICTS: [SqlState; 2] = [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::T_R_DEADLOCK_DETECTED];
+    let (mut latencies, mut errors) = (Histogram::<u64>::new(3)?, 0);
+    while Instant::now() < end {
+        let begun = Instant::now();
+        match operation.once(&mut connection).await {
+            Err(error) if error.code().is_some_and(|code| CONFLICTS.contains(code)) => {
+                errors += 1;
+                connection.client.batch_execute("ROLLBACK").await?;
+            }
+            done => done?,
+        }
+        latencies.record(begun.elapsed().as_micros() as u64)?;
+    }
+    Ok((latencies, errors, connection))
+}
+
+impl fmt::Display for Figures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Figures { per_second, latency_us: [p50, _, p99, _], errors, each } = self;
+        let Usage { processor_us, threads_us, context_switches, bytes_written, disk_flushes, tcp_segments } = each;
+        let threads = Vec::from_iter(threads_us.iter().map(|(name, us)| format!("{name} {us:.0}"))).join(", ");
+        writeln!(f, "{per_second:.0}/s, p50 {p50} µs, p99 {p99} µs, {errors} errors")?;
+        write!(f, "    each: {processor_us:.0} µs ({threads}), {context_switches:.1} context switches, ")?;
+        write!(f, "{bytes_written:.0} bytes written, {disk_flushes:.2} flushes, {tcp_segments:.1} TCP segments")
+    }
+}
