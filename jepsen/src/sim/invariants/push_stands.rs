@@ -64,7 +64,11 @@ impl PushStands {
             (Told::Moved, Told::Committed) => heard.at >= former.at,
             (Told::Aborted | Told::Presumed, Told::Aborted | Told::Presumed) => true,
             (Told::Aborted | Told::Committed, Told::Moved) if heard.by != former.by && heard.at <= former.at => true,
-            (Told::Aborted | Told::Committed, Told::Moved) => may_be_forgotten,
+            (Told::Aborted, Told::Moved) => may_be_forgotten,
+            // Its record is kept from the commit on, which may be long before anybody asks.
+            (Told::Committed, Told::Moved) => {
+                may_be_forgotten || former.at.plus(self.retention).wall_ns < heard.since_ns
+            }
             // Its record is kept from when it was presumed, a retention after `at`. That may be long before a quorum lets it be told.
             (Told::Presumed, Told::Moved) => {
                 may_be_forgotten || former.at.plus(2 * self.retention).wall_ns < heard.since_ns
