@@ -38,6 +38,7 @@
 
 mod descriptor;
 pub mod dropped;
+mod entry_columns;
 mod index_keys;
 mod keys;
 mod lease;
@@ -70,6 +71,7 @@ pub use descriptor::{
     Extension, ExtensionDescriptor, Language, PG_TRGM, PLPGSQL, Parameter, ParameterMode, PlannerHints,
     RoutineDescriptor, RoutineType, RoutineVolatility,
 };
+pub use entry_columns::EntryColumns;
 pub use index_keys::IndexKeys;
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};

@@ -2,6 +2,7 @@
 
 mod access;
 mod estimate;
+mod index_only;
 mod joins;
 mod order;
 mod prune;
@@ -34,7 +35,16 @@ pub struct QueryPlan {
 
 impl QueryPlan {
     /// Plans a bound query, whose statement has these columns.
-    pub fn new(rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
+    pub fn new(rel: Rel, outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
+        Self::plan(rel, outputs, columns, false)
+    }
+
+    /// The same, for the query that finds the rows which its statement locks and changes.
+    pub fn for_change(rel: Rel, outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
+        Self::plan(rel, outputs, columns, true)
+    }
+
+    fn plan(rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>, locks_rows: bool) -> Arc<QueryPlan> {
         let mut planner = Planner { columns: &columns, subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
         let mut needed = Columns::new();
         outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
@@ -44,6 +54,7 @@ impl QueryPlan {
             prune::prune(&mut rel, &outputs.iter().flat_map(Expr::columns).collect());
             joins::batch_lookups(&mut rel);
         }
+        index_only::mark(&mut rel, locks_rows);
         let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
         Arc::new(QueryPlan { rel, outputs, columns, traits })
     }
@@ -68,6 +79,7 @@ impl Planner<'_> {
         unnest::join_tests(&mut rel);
         unordered::prefer_bulk(&mut rel, false);
         prune::prune(&mut rel, needed);
+        index_only::mark(&mut rel, false);
         choose_engine(&mut rel, is_correlated);
         joins::batch_lookups(&mut rel);
         rel

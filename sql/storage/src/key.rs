@@ -65,7 +65,7 @@ pub fn is_key_type(ty: PgType) -> bool {
 pub fn key_keeps_value(ty: PgType) -> bool {
     match ty.element().or(ty.subtype()) {
         Some(element) => key_keeps_value(element),
-        None if ty.user_oid().is_some() => false,
+        None if ty.user_oid().is_some() || ty.is_special() => false,
         None => !matches!(ty, PgType::Numeric | PgType::Interval | PgType::Float4 | PgType::Float8) && is_key_type(ty),
     }
 }

@@ -13,6 +13,8 @@ pub struct Access {
     pub reverse: bool,
     /// No condition relies on it: it may read more than its paths say.
     pub is_rechecked: bool,
+    /// The one secondary index of all its paths, if its entries have all that is asked of the rows: those are not read then.
+    pub covering_index: Option<usize>,
     /// How many rows are likely to be asked for, as terms of a sum; empty for all.
     pub wanted: Vec<Expr>,
 }
@@ -110,7 +112,13 @@ impl SearchOperator {
 impl Default for Access {
     /// The whole table.
     fn default() -> Self {
-        Access { paths: vec![Path::default()], reverse: false, is_rechecked: true, wanted: Vec::new() }
+        Access {
+            paths: vec![Path::default()],
+            reverse: false,
+            is_rechecked: true,
+            covering_index: None,
+            wanted: Vec::new(),
+        }
     }
 }
 

@@ -123,7 +123,7 @@ impl ChangePlan {
                 (key.chain(values).chain(others).collect(), None)
             }
         };
-        let source = QueryPlan::new(rel, outputs, binder.columns.clone());
+        let source = QueryPlan::for_change(rel, outputs, binder.columns.clone());
         Ok(ChangePlan { table, source, direct, change, current_of, returning })
     }
 

@@ -92,7 +92,7 @@ impl MergePlan {
             actions.push((action, first..outputs.len()));
         }
         let rel = rel.filter(vec![Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![chosen])])]);
-        Ok(MergePlan { table, source: QueryPlan::new(rel, outputs, binder.columns.clone()), actions })
+        Ok(MergePlan { table, source: QueryPlan::for_change(rel, outputs, binder.columns.clone()), actions })
     }
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {

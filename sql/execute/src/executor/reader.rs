@@ -5,16 +5,18 @@
 //!        └─▶ page of entries ─▶ rows' keys ─▶ rows ─┘
 //! ```
 //!
-//! Pages grow, so that the first row comes soon and a long scan takes few requests. One page is held at a time.
+//! Where the entries have all that is asked for, they stand in for the rows. Pages grow, so that the first row comes soon and a long scan takes few requests.
+//! One page is held at a time.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
 use sql_bind::tree::{Path, Scan};
-use sql_catalog::Table;
+use sql_catalog::{EntryColumns, Table};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
+use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, OwnWrites, ReadKind, ScanRequest, Transaction};
 
 use super::spans::Span;
@@ -44,6 +46,8 @@ pub struct Reader<'p> {
     spans: VecDeque<Span>,
     /// The span that is being read, and whether it is of a secondary index.
     scan: Option<(IndexScan, bool)>,
+    /// The place of the index whose entries stand in for the rows.
+    covering_index: Option<usize>,
     /// The keys of the rows that come next.
     keys: VecDeque<Bytes>,
     /// Those of all rows so far, where several entries may lead to one.
@@ -81,6 +85,7 @@ impl<'p> Reader<'p> {
                 && !is_skipping
                 && matches!(&spans[..], [only] if only.is_row()),
             scan: None,
+            covering_index: access.covering_index,
             keys: VecDeque::new(),
             seen: (is_search || spans.iter().any(|span| span.index != spans[0].index)).then(BTreeSet::new),
             spans: spans.into(),
@@ -191,13 +196,28 @@ impl<'p> Reader<'p> {
     }
 
     async fn read_on(&mut self, mut scan: IndexScan, is_secondary: bool) -> Result<Vec<KeyValue>> {
-        let most = self.page_rows.min(if is_secondary { KEYS_MAX } else { u64::from(u32::MAX) });
+        let fetches = is_secondary && self.covering_index.is_none();
+        let most = self.page_rows.min(if fetches { KEYS_MAX } else { u64::from(u32::MAX) });
         let mut page = scan.next(self.transaction, most, self.page_bytes).await?;
         self.scan = (!scan.is_done()).then_some((scan, is_secondary));
-        if is_secondary {
+        if fetches {
             self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
+        } else if let Some(index) = self.covering_index.filter(|_| is_secondary) {
+            self.entries_to_rows(index, &mut page)?;
         }
         Ok(page)
+    }
+
+    /// Gives each entry the value of a row that has only those columns which the entry has.
+    fn entries_to_rows(&self, index: usize, entries: &mut [KeyValue]) -> Result<()> {
+        let held = EntryColumns::of(self.table, &self.table.indexes[index]);
+        let codec = self.table.codec.only(|position| held.has(position));
+        let mut row = vec![Datum::Null; self.table.columns.len()];
+        for entry in entries {
+            held.decode_into(&entry.key, &entry.value, &mut row)?;
+            entry.value = codec.encode(&row).into();
+        }
+        Ok(())
     }
 
     /// The rows of the first keys: as many as make about a page.

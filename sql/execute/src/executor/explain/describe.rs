@@ -76,8 +76,9 @@ impl Printer<'_, '_> {
             paths => {
                 let indexes: BTreeSet<&str> = paths.iter().map(|path| &*path.index_in(table).name).collect();
                 let indexes = Vec::from_iter(indexes).join(", ");
-                PlanNode::new("Index Scan")
-                    .titled(format!("Index Scan{} using {indexes}", if access.reverse { " Backward" } else { "" }))
+                let kind = if access.covering_index.is_some() { "Index Only Scan" } else { "Index Scan" };
+                PlanNode::new(kind)
+                    .titled(format!("{kind}{} using {indexes}", if access.reverse { " Backward" } else { "" }))
                     .with("Scan Direction", if access.reverse { "Backward" } else { "Forward" })
                     .with("Index Name", &indexes)
                     .on(&table.name)

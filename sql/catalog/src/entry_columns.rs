@@ -1,0 +1,62 @@
+//! The columns of a row that its entry in a secondary index gives back, so that the row need not be read.
+//!
+//! ```text
+//!   key:    prefix [bucket] the index's columns …
+//!   value:  the primary key's columns
+//! ```
+//!
+//! Either is read up to its first column whose key loses something, as that of `1.50` loses a zero.
+
+use sql_error::SqlError;
+use sql_storage::{KeyColumn, decode_key, key_keeps_value};
+use sql_types::Datum;
+
+use crate::{IndexColumn, IndexDescriptor, Table};
+
+/// Reads the entries of one index.
+pub struct EntryColumns {
+    prefix_len: usize,
+    has_bucket: bool,
+    /// Each with its position in the table.
+    in_key: Vec<(usize, KeyColumn)>,
+    in_value: Vec<(usize, KeyColumn)>,
+}
+
+impl EntryColumns {
+    /// REQUIRES: a secondary index that is not inverted.
+    pub fn of(table: &Table, index: &IndexDescriptor) -> Self {
+        let exact = |&IndexColumn { column_id, descending, nulls_first }: &IndexColumn| {
+            let position = table.position_of_id(column_id)?;
+            let ty = table.columns[position].ty;
+            key_keeps_value(ty).then_some((position, KeyColumn { ty, descending, nulls_first }))
+        };
+        EntryColumns {
+            prefix_len: table.keys(index).prefix().len(),
+            has_bucket: index.bucket_count.is_some(),
+            in_key: index.columns.iter().map_while(exact).collect(),
+            in_value: table.primary.columns.iter().map_while(exact).collect(),
+        }
+    }
+
+    /// Whether the table's column at this position is among them.
+    pub fn has(&self, position: usize) -> bool {
+        self.in_key.iter().chain(&self.in_value).any(|(at, _)| *at == position)
+    }
+
+    /// Puts them in their places in a row of the table.
+    ///
+    /// # Errors
+    /// XX001 when the bytes are no such entry.
+    pub fn decode_into(&self, key: &[u8], value: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
+        let mut key = key.get(self.prefix_len..).unwrap_or_default();
+        if self.has_bucket && kv::encoding::take_u64(&mut key).is_err() {
+            return Err(SqlError::new("XX001", "an index entry has no bucket"));
+        }
+        for (columns, mut rest) in [(&self.in_key, key), (&self.in_value, value)] {
+            for (position, column) in columns {
+                row[*position] = decode_key(&mut rest, column)?;
+            }
+        }
+        Ok(())
+    }
+}
