@@ -84,7 +84,7 @@ impl Replica {
 
     /// Counts what the right side of a split holds, on a thread that may block and under no latch; once more while too much is
     /// written meanwhile.
-    async fn count_from(&self, key: &Bytes) -> Result<Counted, KvError> {
+    pub(super) async fn count_from(&self, key: &Bytes) -> Result<Counted, KvError> {
         let mut counted = self.count_once(key).await?;
         for _ in 1..COUNTS_MAX {
             if counted.watch.len() <= TOUCHED_MAX {
@@ -96,6 +96,8 @@ impl Replica {
     }
 
     async fn count_once(&self, key: &Bytes) -> Result<Counted, KvError> {
+        // No write may be under way when the watch begins: see `touched`.
+        let latches = self.concurrency.latch(whole()).await;
         let end = self.descriptor().end;
         let replica = self.handle();
         let watch = replica.touched.watch(key.clone(), end.clone());
@@ -106,6 +108,7 @@ impl Replica {
                 return Err(error);
             }
         };
+        drop(latches);
         let mut counted = Counted { replica, watch, reader, end, rewrites, stats: MvccStats::default() };
         let start = key.clone();
         let count = move || {
@@ -200,7 +203,7 @@ impl Replica {
 }
 
 /// What the right side of a split held at some time, and what was touched there since.
-struct Counted {
+pub(super) struct Counted {
     replica: Arc<Replica>,
     watch: Arc<Watch>,
     reader: Box<dyn Reader>,
@@ -211,7 +214,7 @@ struct Counted {
 
 impl Counted {
     /// What it holds now. REQUIRES: latches on all of it.
-    fn now(&self, reader: &dyn Reader) -> Result<MvccStats, EngineError> {
+    pub fn now(&self, reader: &dyn Reader) -> Result<MvccStats, EngineError> {
         let mut stats = self.stats;
         stats.add(&self.watch.change(&*self.reader, reader)?);
         Ok(stats)

@@ -1,12 +1,16 @@
 //! Which keys are written while a long count of them is under way.
 //!
 //! ```text
-//!   watch ─▶ snapshot ─▶ count it, under no latch ─▶ latch ─▶ count once more what was touched since, before and now
+//!   watch and snapshot ─▶ count it, under no latch ─▶ latch ─▶ count once more what was touched since, before and now
 //!      └───────── each command that applies notes its keys ──────────┘
 //! ```
 //!
-//! So the count is exact at the latch, and the latch is short. Watched before the snapshot is taken: what applies in between is
-//! touched, and in the snapshot, which does no harm.
+//! So the count is exact at the latch, and the latch is short. A command notes its keys before the engine has them, so the watch
+//! begins under a latch too, when no write is under way. Otherwise:
+//!
+//! ```text
+//!   a command finds no watch ─▶ watch and snapshot ─▶ the engine has the command ─▶ its bytes count for the left side for ever
+//! ```
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

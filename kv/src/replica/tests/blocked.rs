@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
+use futures::FutureExt;
 use prost::Message;
 use raft_groups::{CommittedEntry, EntryKind, LogPosition, StateMachine};
 
+use super::super::admin::whole;
 use super::super::{NoEvents, Replica, ReplicaContext, first_range_state};
-use crate::api::{BatchRequest, BatchResponse, KvError, Sender};
+use crate::api::{BatchRequest, BatchResponse, Ingest, KvError, Sender};
 use crate::command::{Command, GcThreshold, Trigger};
 use crate::engine::{Door, Engine, EngineWriter, WriteBatch};
+use crate::mvcc::{self, MvccStats};
 use crate::settings::Settings;
 
 /// How long a test waits for what must happen, before it fails.
@@ -83,4 +86,30 @@ fn an_entry_that_changes_the_view_and_waits_for_the_engine_holds_no_thread() {
     let command = Command { trigger: Some(Trigger::GcThreshold(GcThreshold { threshold })), ..Command::default() };
     let replica = apply_blocked(EntryKind::Command(Bytes::from(command.encode_to_vec())));
     assert_eq!(replica.gc_threshold(), threshold);
+}
+
+#[test]
+fn a_split_counts_a_write_that_waits_for_the_engine() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let runtime = runtime.expect("a thread starts");
+    let (door, tasks) = (Arc::new(Door::default()), Tasks::on(runtime.handle().clone()));
+    let (replica, key) = (open(&door, &tasks), Bytes::from_static(b"\x03k"));
+    let mut command = Command { lease_sequence: replica.lease().sequence, ..Command::default() };
+    let (run, mut written) = (Ingest::of([(&key[..], &b"v"[..])].into_iter()).expect("a row"), MvccStats::default());
+    mvcc::ingest(&*door.snapshot(), &run, Timestamp::new(5, 0), &mut command.batch, &mut written).expect("read");
+    let kind = EntryKind::Command(command.encode_to_vec().into());
+    let entry = CommittedEntry { position: LogPosition { term: 1, leader: 1, index: 7 }, kind };
+    door.shut();
+    let proposer = replica.clone();
+    let writing = tasks.spawn("write", async move {
+        let _latches = proposer.concurrency.latch(whole()).await;
+        proposer.apply(vec![entry]).await
+    });
+    door.wait_for(2);
+    runtime.block_on(async {
+        let opening = async { door.open() }.then(|()| writing);
+        let (counted, applied) = futures::future::join(replica.count_from(&key), opening).await;
+        applied.expect("the task ends").expect("it applies");
+        assert_eq!(counted.expect("counted").now(&*door.snapshot()).expect("read"), written, "stats_exact");
+    });
 }
