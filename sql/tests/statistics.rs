@@ -15,7 +15,7 @@ fn a_table_that_was_filled_is_analyzed_and_another_node_plans_anew() {
     in_runtime(async {
         let nodes = support::nodes(2, 31, SqlSettings { dropped_poll_ms: 100, ..SqlSettings::default() }).await;
         let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
-        let tables = "CREATE TABLE manual (id int) WITH (autovacuum_enabled = false);
+        let tables = "CREATE TABLE manual (id int) WITH (autovacuum_enabled = 'f');
             CREATE TABLE t (kind int, owner int); CREATE INDEX by_kind ON t (kind); CREATE INDEX by_owner ON t (owner)";
         run(&mut a, tables).await.expect("made");
         run(&mut b, "PREPARE q (int, int) AS SELECT * FROM t WHERE kind = $1 AND owner = $2").await.expect("prepared");

@@ -510,8 +510,13 @@ impl TableDescriptor {
 
     /// Whether this option of a view is on.
     pub fn has_option(&self, name: &str) -> bool {
-        let is_on = |value: &str| sql_context::settings::boolean(name, value.trim_matches('\'')) == Ok(true);
-        self.options.iter().any(|(own, value)| own == name && is_on(value))
+        self.boolean_option(name) == Some(true)
+    }
+
+    /// What an option says, if it is given and is a boolean.
+    pub fn boolean_option(&self, name: &str) -> Option<bool> {
+        let (_, value) = self.options.iter().rfind(|(own, _)| own == name)?;
+        sql_context::settings::boolean(name, value.trim_matches('\'')).ok()
     }
 
     /// Of a view WITH CHECK OPTION: `local` or `cascaded`.

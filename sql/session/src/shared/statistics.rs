@@ -92,6 +92,5 @@ impl Shared {
 
 /// Unless it has PostgreSQL's storage parameter `autovacuum_enabled = false`.
 fn is_automatic(table: &Table) -> bool {
-    let is_off = |value: &str| ["false", "off", "no", "0"].iter().any(|off| value.eq_ignore_ascii_case(off));
-    !table.options.iter().any(|(name, value)| name == "autovacuum_enabled" && is_off(value))
+    table.boolean_option("autovacuum_enabled") != Some(false)
 }
