@@ -36,7 +36,8 @@ async fn observe(observer: &Client, holds: i32, waits: i32) -> Result<()> {
         anyhow::Ok(row.get::<_, Vec<i32>>(0) == [holds])
     };
     until("the waiter is shown as blocked by the holder", is_blocked).await?;
-    let rows = observer.query("SELECT pid, granted FROM pg_locks WHERE relation = 'contended'::regclass", &[]).await?;
+    let of_rows = "SELECT pid, granted FROM pg_locks WHERE locktype = 'tuple' AND relation = 'contended'::regclass";
+    let rows = observer.query(of_rows, &[]).await?;
     let listed: Vec<(i32, bool)> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
     ensure!(listed == [(holds, true), (waits, false)], "pg_locks has {listed:?}");
     let rows = observer.query("SHOW LOCKS", &[]).await?;

@@ -52,13 +52,18 @@ impl PeerNetwork for View {
         let locks = self.0.upgrade().map(|admin| admin.locks()).unwrap_or_default();
         let report = |lock: kv::api::LockInfo| LockReport {
             key: lock.key.to_vec(),
+            table: None,
             transaction: lock.txn.to_bytes(),
             strength: lock.strength as i32,
             is_granted: lock.granted,
             age_micros: i64::try_from(lock.since.as_micros()).unwrap_or(i64::MAX),
             backend_pid: None,
         };
-        NodeLocks { is_cut: locks.len() >= LISTED_LOCKS_MAX, locks: locks.into_iter().map(report).collect() }
+        NodeLocks {
+            is_cut: locks.len() >= LISTED_LOCKS_MAX,
+            locks: locks.into_iter().map(report).collect(),
+            tables: Vec::new(),
+        }
     }
 
     fn set_peer_handler(&self, handler: PeerHandler) {

@@ -43,6 +43,11 @@ impl LockMode {
         }
     }
 
+    /// As `pg_locks` names it.
+    pub fn name(self) -> String {
+        format!("{self:?}Lock")
+    }
+
     /// Whether it is one of those that statements take.
     pub fn is_weak(self) -> bool {
         self <= LockMode::RowExclusive

@@ -1,40 +1,66 @@
-//! The locks on keys as users see them: who holds what, and who waits for whom.
-//!
-//! Knows nothing of the locks on tables that definitions take, which stand in their descriptors.
+//! The locks on keys and tables as users see them: who holds what, and who waits for whom.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use txn::{LockStrength, TxnId};
 
+use crate::{AdvisoryKey, LockMode, TableUse};
+
 /// A lock that is held or waited for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockReport {
-    /// On what.
+    /// On what. For a whole table, what its keys begin with.
     pub key: Vec<u8>,
+    /// The table and the mode, if it is on a whole table.
+    #[serde(default)]
+    pub table: Option<TableUse>,
     /// By which transaction, as [`TxnId::to_bytes`] gives it.
     pub transaction: [u8; 16],
-    /// A [`LockStrength`].
+    /// A [`LockStrength`], if it is on a key.
     pub strength: i32,
     /// It is held, not waited for.
     pub is_granted: bool,
-    /// For how long its leaseholder has known of it.
+    /// For how long its node has known of it.
     pub age_micros: i64,
     /// The session of the transaction, once that is looked for, and if it is found.
     pub backend_pid: Option<u32>,
 }
 
-/// The locks at the leaseholders of one node.
+/// The locks at the leaseholders of one node, and those that its sessions have on tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLocks {
     /// Those of one key together: its holders, then those who wait, in the order of their turns.
     pub locks: Vec<LockReport>,
     /// There may be more, for which nobody waits.
     pub is_cut: bool,
+    /// Those on whole tables, in no order.
+    #[serde(default)]
+    pub tables: Vec<LockReport>,
 }
 
 impl LockReport {
     /// How strongly; `None` for a read that waits for a write to be decided.
     pub fn strength(&self) -> LockStrength {
         LockStrength::try_from(self.strength).unwrap_or(LockStrength::Exclusive)
+    }
+
+    /// The mode that PostgreSQL shows for a lock on a table, for an advisory one, or for one who waits for a row.
+    pub fn mode(&self) -> LockMode {
+        let is_advisory = AdvisoryKey::decode(&self.key).is_some();
+        match self.strength() {
+            _ if let Some((_, mode)) = self.table => mode,
+            LockStrength::Share if is_advisory => LockMode::Share,
+            _ if is_advisory => LockMode::Exclusive,
+            LockStrength::None | LockStrength::KeyShare => LockMode::AccessShare,
+            LockStrength::Share => LockMode::RowShare,
+            LockStrength::NoKeyUpdate => LockMode::Exclusive,
+            LockStrength::Exclusive => LockMode::AccessExclusive,
+        }
     }
 
     /// The transaction, as `SHOW TRANSACTIONS` names it.
@@ -44,6 +70,9 @@ impl LockReport {
 
     /// Whether it is in the way of a later one on the same key.
     fn blocks(&self, later: &LockReport) -> bool {
+        if let (Some((_, own)), Some((_, wanted))) = (self.table, later.table) {
+            return own.conflicts_with(wanted) && !later.is_granted && later.backend_pid != self.backend_pid;
+        }
         let conflicts = match later.strength() {
             LockStrength::None => self.is_granted && self.strength() == LockStrength::Exclusive,
             wanted => wanted.conflicts_with(self.strength()),
@@ -64,16 +93,64 @@ pub fn waiting_pids(of_key: &[LockReport], place: usize) -> impl Iterator<Item =
     waiting.map(|later| later.backend_pid.unwrap_or(0))
 }
 
+/// The locks on tables of all nodes, in the order of [`NodeLocks::locks`]. One that waits only for the nodes to hear of it is left out.
+pub fn in_turns(mut tables: Vec<LockReport>) -> Vec<LockReport> {
+    tables.sort_by_key(|lock| (lock.table.map(|(id, _)| id), !lock.is_granted, Reverse(lock.age_micros)));
+    let shown = by_key(&tables).flat_map(|of_key| {
+        let is_shown =
+            |(place, lock): &(usize, &LockReport)| lock.is_granted || blockers(of_key, *place).next().is_some();
+        of_key.iter().enumerate().filter(is_shown).map(|(_, lock)| lock.clone())
+    });
+    shown.collect()
+}
+
+/// The locks in the way of the one at a place among those of one key. Nobody queues behind one who waits for him.
+fn blockers(of_key: &[LockReport], place: usize) -> impl Iterator<Item = &LockReport> {
+    let own = &of_key[place];
+    let held = of_key.iter().take_while(|lock| lock.is_granted).filter(|lock| lock.transaction == own.transaction);
+    of_key[..place].iter().filter(move |earlier| earlier.blocks(own) && !held.clone().any(|held| held.blocks(earlier)))
+}
+
+/// One session's wait for another.
+#[derive(Clone, Copy, Debug)]
+pub struct Wait<'a> {
+    /// What the one wants.
+    pub waiter: &'a LockReport,
+    /// What the other holds, or wants with an earlier turn.
+    pub blocker: &'a LockReport,
+}
+
+fn waits_of(locks: &[LockReport], backend_pid: u32) -> impl Iterator<Item = Wait<'_>> {
+    by_key(locks).flat_map(move |of_key| {
+        let own = of_key.iter().enumerate().filter(move |(_, lock)| lock.backend_pid == Some(backend_pid));
+        own.flat_map(|(place, waiter)| blockers(of_key, place).map(|blocker| Wait { waiter, blocker }))
+    })
+}
+
 /// `pg_blocking_pids`: the sessions that hold what a session waits for, or wait for it with an earlier turn. 0 as in [`waiting_pids`].
 pub fn blocking_pids(locks: &[LockReport], backend_pid: u32) -> Vec<u32> {
-    let mut blocking = Vec::new();
-    for of_key in by_key(locks) {
-        for (place, own) in of_key.iter().enumerate().filter(|(_, lock)| lock.backend_pid == Some(backend_pid)) {
-            let earlier = of_key[..place].iter().filter(|earlier| earlier.blocks(own));
-            blocking.extend(earlier.map(|earlier| earlier.backend_pid.unwrap_or(0)));
-        }
-    }
+    let mut blocking = Vec::from_iter(waits_of(locks, backend_pid).map(|wait| wait.blocker.backend_pid.unwrap_or(0)));
     blocking.sort_unstable();
     blocking.dedup();
     blocking
+}
+
+/// A cycle of waits whose victim a session is, from its own wait on: of those in it that wait for a table, it has the highest process ID
+/// (`deterministic_victim`). For a table only holders count, since those who wait for one keep no certain order.
+pub fn deadlock_of(locks: &[LockReport], victim: u32) -> Option<Vec<Wait<'_>>> {
+    let (mut reached, mut open) = (BTreeMap::new(), VecDeque::from([victim]));
+    while !reached.contains_key(&victim) {
+        let pid = open.pop_front()?;
+        let counts = |wait: &Wait<'_>| wait.waiter.table.is_none() || (wait.blocker.is_granted && pid <= victim);
+        for wait in waits_of(locks, pid).filter(counts) {
+            if let Some(next) = wait.blocker.backend_pid.filter(|next| !reached.contains_key(next)) {
+                reached.insert(next, (pid, wait));
+                open.push_back(next);
+            }
+        }
+    }
+    let back = std::iter::successors(reached.get(&victim), |(pid, _)| reached.get(pid).filter(|_| *pid != victim));
+    let mut cycle = Vec::from_iter(back.map(|(_, wait)| *wait));
+    cycle.reverse();
+    Some(cycle)
 }

@@ -1,6 +1,7 @@
 //! Keeps a node's catalog current, and its lease good.
 
 mod explicit_locks;
+mod lock_reports;
 mod locks;
 mod statistics;
 
@@ -19,6 +20,7 @@ use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, 
 
 use super::lease::{Lease, OlderPin};
 use super::{Catalog, LockMode, TableUse, keys, store};
+pub use lock_reports::LockRequest;
 
 /// How many OIDs a node takes ahead, so that a definition seldom waits for a round of consensus to get one.
 const SPARE_IDS: u32 = 64;
@@ -45,6 +47,8 @@ pub struct CatalogManager {
     changed: watch::Sender<u64>,
     /// What running transactions use.
     pins: Mutex<Pins>,
+    /// Locked before `pins`.
+    requests: Mutex<lock_reports::Requests>,
     /// The lease as last written; also makes reloads and renewals take turns.
     written: tokio::sync::Mutex<Lease>,
     /// What the last attempt to read the catalog or to renew the lease met, unless it went well.
@@ -178,6 +182,7 @@ impl CatalogManager {
             current: ArcSwap::from_pointee(Catalog::default()),
             changed: watch::Sender::new(0),
             pins: Mutex::default(),
+            requests: Mutex::default(),
             written: tokio::sync::Mutex::default(),
             obstacle: Mutex::default(),
             wake: Arc::default(),

@@ -28,9 +28,9 @@ pub enum Question {
         /// Somebody waits for its lease to say that it knows.
         is_awaited: bool,
     },
-    /// Which locks are there at your leaseholders?
+    /// Which locks are there at your leaseholders, and which do your sessions have on tables?
     Locks {
-        /// Only those at keys where somebody waits.
+        /// Of the former, only those at keys where somebody waits.
         only_contended: bool,
     },
     /// Which of these transactions belong to sessions of yours?

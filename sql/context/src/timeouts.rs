@@ -21,6 +21,8 @@ pub struct Timeouts {
     pub statement: Option<Duration>,
     /// `lock_timeout`: for each wait.
     pub lock: Option<Duration>,
+    /// `deadlock_timeout`, if it was set.
+    pub deadlock: Option<Duration>,
     /// `idle_in_transaction_session_timeout`.
     pub idle_in_transaction: Option<Duration>,
     /// `idle_session_timeout`.
@@ -35,6 +37,7 @@ impl Timeouts {
         match name {
             "statement_timeout" => Some(&mut self.statement),
             "lock_timeout" => Some(&mut self.lock),
+            "deadlock_timeout" => Some(&mut self.deadlock),
             "idle_in_transaction_session_timeout" => Some(&mut self.idle_in_transaction),
             "idle_session_timeout" => Some(&mut self.idle_session),
             "transaction_timeout" => Some(&mut self.transaction),

@@ -131,7 +131,7 @@ impl Peers {
 
     /// The sessions of all nodes, by node and age. `asker` is warned of each node that does not answer.
     pub async fn sessions(&self, asker: &Activity) -> Vec<SessionReport> {
-        let answers = self.ask_all(&Question::Sessions, "Its sessions are left out.", asker).await;
+        let answers = self.ask_all(&Question::Sessions, "Its sessions are left out.", Some(asker)).await;
         answers.into_iter().flat_map(into_sessions).collect()
     }
 
@@ -226,9 +226,9 @@ impl Peers {
     }
 
     /// The answers of all nodes that give one. Of each other one `asker` is warned, and told `what_is_missing`.
-    async fn ask_all(&self, question: &Question, what_is_missing: &str, asker: &Activity) -> Vec<Answer> {
+    async fn ask_all(&self, question: &Question, what_is_missing: &str, asker: Option<&Activity>) -> Vec<Answer> {
         let answers = join_all(self.all().into_iter().map(|peer| self.ask(peer, question))).await;
-        let warn = |silence: SqlError| asker.warn(silence.detail(what_is_missing));
+        let warn = |silence: SqlError| asker.map(|asker| asker.warn(silence.detail(what_is_missing)));
         answers.into_iter().filter_map(|answer| answer.map_err(warn).ok()).collect()
     }
 

@@ -21,6 +21,7 @@ mod settings;
 mod signals;
 mod table_locks;
 mod table_use;
+mod table_wait;
 mod transaction;
 mod turns;
 mod utility;

@@ -1,5 +1,7 @@
 //! LOCK TABLE keeps out what PostgreSQL's does, and nothing else.
 
+use std::time::Duration;
+
 use sql::Session;
 use sql::types::Datum;
 
@@ -101,6 +103,66 @@ fn a_statement_is_planned_by_what_another_node_has_just_made_of_its_table() {
         ] {
             run(&mut a, change).await.expect(change);
             run(&mut b, statement).await.expect(statement);
+        }
+    });
+}
+
+/// Returns the locks on `t` once so many wait for it.
+async fn locks_with_waiters(observer: &mut Session, waiters: usize) -> Vec<String> {
+    let text = "SELECT format('%s %s', mode, cardinality(pg_blocking_pids(pid))), granted FROM pg_locks
+        WHERE locktype = 'relation' AND relation = 't'::regclass";
+    let waiting = async {
+        loop {
+            let rows = run(observer, text).await.expect("shown");
+            if rows.iter().filter(|row| row[1] == Datum::Bool(false)).count() == waiters {
+                return rows.iter().map(|row| row[0].as_str().expect("text").to_owned()).collect();
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), waiting).await.expect("they wait")
+}
+
+#[test]
+fn a_definition_is_seen_to_wait_for_a_writer_of_another_node() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b, mut observer) = (session(&one).await, session(&two).await, session(&one).await);
+        run(&mut a, "CREATE TABLE t (n int)").await.expect("created");
+        run(&mut a, "BEGIN; INSERT INTO t VALUES (1)").await.expect("written");
+        let observed = async {
+            assert_eq!(locks_with_waiters(&mut observer, 1).await, ["RowExclusiveLock 0", "AccessExclusiveLock 1"]);
+            run(&mut a, "COMMIT").await
+        };
+        let alter = "BEGIN; SET deadlock_timeout = 1; SET lock_timeout = '1min'; ALTER TABLE t ADD COLUMN m int";
+        tokio::try_join!(run(&mut b, alter), observed).expect("it is no deadlock");
+        assert_eq!(locks_with_waiters(&mut observer, 0).await, ["AccessExclusiveLock 0"]);
+        run(&mut b, "COMMIT").await.expect("altered");
+        assert!(locks_with_waiters(&mut observer, 0).await.is_empty());
+    });
+}
+
+#[test]
+fn a_deadlock_over_tables_ends_one_transaction() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, "CREATE TABLE t (n int); CREATE TABLE u (n int)").await.expect("created");
+        for [a_holds, b_holds, a_wants, b_wants] in [
+            ["LOCK t", "LOCK u", "LOCK u", "LOCK t"],
+            ["LOCK t IN SHARE MODE", "LOCK t IN SHARE MODE", "INSERT INTO t VALUES (1)", "DELETE FROM t"],
+            ["TABLE t", "TABLE t", "LOCK t", "TRUNCATE t"],
+        ] {
+            for (session, holds) in [(&mut a, a_holds), (&mut b, b_holds)] {
+                let begin = format!("BEGIN; SET deadlock_timeout = 100; SET lock_timeout = '1min'; {holds}");
+                run(session, &begin).await.expect(holds);
+            }
+            let (survivor, victim) = tokio::join!(run(&mut a, a_wants), run(&mut b, b_wants));
+            survivor.expect(a_wants);
+            let error = victim.expect_err(b_wants);
+            assert_eq!(error.code, "40P01", "{error}");
+            assert!(error.detail.as_ref().is_some_and(|detail| detail.contains(a_wants)), "{error:?}");
+            tokio::try_join!(run(&mut a, "ROLLBACK"), run(&mut b, "ROLLBACK")).expect("they end");
         }
     });
 }

@@ -166,7 +166,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::BlockingPids => {
-            let locks = running.resources.peers.locks(&running.view.activity, true).await;
+            let locks = running.resources.peers.locks(Some(&running.view.activity), true).await;
             let pids = blocking_pids(&locks, number(0) as u32).into_iter().map(|pid| Datum::Int4(pid as i32));
             return Ok(Datum::array(PgType::Int4, pids.collect()));
         }

@@ -45,7 +45,7 @@ pub(super) async fn system<'p>(
     let whole = match table.name {
         "pg_stat_activity" => pg_stat_activity(table, &context, peers.sessions(&context.session.activity).await),
         "pg_locks" => {
-            let locks = peers.locks(&context.session.activity, false).await;
+            let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
         }
         _ => table.rows(&context),

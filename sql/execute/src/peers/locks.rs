@@ -1,10 +1,10 @@
-//! The locks of all nodes. A lock is known at its range's leaseholder, and its session at its gateway: so all are asked twice.
+//! The locks of all nodes. A lock on a key is known at its range's leaseholder, and its session at its gateway: so all are asked twice.
 //!
 //! The answers are not of one moment: a transaction that ends in between may have a lock and no session.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_catalog::locks::{LockReport, by_key};
+use sql_catalog::locks::{LockReport, by_key, in_turns};
 use sql_catalog::peer_message::{Answer, Question};
 use sql_context::activity::Activity;
 use txn::TxnId;
@@ -12,20 +12,21 @@ use txn::TxnId;
 use super::{Peers, warning};
 
 impl Peers {
-    /// The locks of all nodes with their sessions, those of one key together; with `only_contended`, only at keys where somebody waits.
+    /// The locks of all nodes with their sessions, those of one key together; with `only_contended`, none on keys where nobody waits.
     /// `asker` is warned of what is left out.
-    pub async fn locks(&self, asker: &Activity, only_contended: bool) -> Vec<LockReport> {
+    pub async fn locks(&self, asker: Option<&Activity>, only_contended: bool) -> Vec<LockReport> {
         const MISSING: &str = "The locks that it serves, and which ones its sessions have, are left out.";
-        let mut locks = Vec::new();
+        let (mut locks, mut tables) = (Vec::new(), Vec::new());
         for answer in self.ask_all(&Question::Locks { only_contended }, MISSING, asker).await {
             let Answer::Locks(mut of_node) = answer else { continue };
-            if of_node.is_cut {
+            if let Some(asker) = asker.filter(|_| of_node.is_cut) {
                 asker.warn(warning("there are too many locks to show all for which nobody waits".to_owned()));
             }
             locks.append(&mut of_node.locks);
+            tables.append(&mut of_node.tables);
         }
         if locks.is_empty() {
-            return locks;
+            return in_turns(tables);
         }
         let question = Question::Processes(locks.iter().map(|lock| lock.transaction).collect());
         let mut processes = BTreeMap::new();
@@ -35,6 +36,7 @@ impl Peers {
             }
         }
         locks.iter_mut().for_each(|lock| lock.backend_pid = processes.get(&lock.transaction).copied());
+        locks.extend(in_turns(tables));
         locks
     }
 
@@ -44,6 +46,7 @@ impl Peers {
             let contended = by_key(&own.locks).filter(|of_key| of_key.iter().any(|lock| !lock.is_granted));
             (own.locks, own.is_cut) = (contended.flatten().cloned().collect(), false);
         }
+        own.tables = self.manager.table_locks();
         Answer::Locks(own)
     }
 

@@ -75,7 +75,7 @@ impl Session {
         (sentences, table)
     }
 
-    fn key_words(&self, key: &[u8]) -> (String, Option<String>) {
+    pub(super) fn key_words(&self, key: &[u8]) -> (String, Option<String>) {
         let (catalog, roles) = (self.shared.manager.current(), self.roles());
         match key_in_words(&catalog, key) {
             (_, Some(name))
@@ -89,7 +89,7 @@ impl Session {
     }
 
     /// Another transaction, by what it runs.
-    async fn transaction_words(&self, other: TxnId) -> String {
+    pub(super) async fn transaction_words(&self, other: TxnId) -> String {
         let Some(session) = self.shared.resources.peers.who_runs(other).await else {
             return "a transaction that has ended or whose node does not answer".to_owned();
         };

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Tasks;
-use sql_catalog::{CatalogManager, ExplicitLock, LockMode, Pin, Table, TableLock, TableUse};
+use sql_catalog::{CatalogManager, ExplicitLock, LockMode, LockRequest, Pin, Table, TableLock, TableUse};
 use sql_error::SqlError;
 
 use crate::shared::Shared;
@@ -33,6 +33,8 @@ pub(crate) struct TableLocks {
     held: Vec<(u32, TableLock)>,
     explicit: Vec<ExplicitLock>,
     unlocker: Option<Unlocker>,
+    /// What has them shown to others.
+    reported: Vec<LockRequest>,
 }
 
 /// What unlocks tables.
@@ -43,10 +45,6 @@ struct Unlocker {
 }
 
 impl Unlocker {
-    fn of(shared: &Shared) -> Option<Unlocker> {
-        Some(Unlocker { manager: shared.manager.clone(), tasks: shared.tasks.clone() })
-    }
-
     async fn unlock(&self, held: &[(u32, TableLock)], explicit: &[ExplicitLock]) -> Result<(), SqlError> {
         if !held.is_empty() {
             self.manager.unlock_tables(held).await?;
@@ -62,29 +60,33 @@ impl Unlocker {
 impl TableLocks {
     /// A lock on a table that is going to be asked for.
     pub fn ask(shared: &Shared, table: u32) -> TableLocks {
-        TableLocks { held: vec![(table, shared.new_lock())], explicit: Vec::new(), unlocker: Unlocker::of(shared) }
+        TableLocks::of(shared, vec![(table, shared.new_lock())], Vec::new())
     }
 
-    /// Takes an explicit lock, unless it is held; as [`CatalogManager::lock_explicitly`].
+    fn of(shared: &Shared, held: Vec<(u32, TableLock)>, explicit: Vec<ExplicitLock>) -> TableLocks {
+        let unlocker = Unlocker { manager: shared.manager.clone(), tasks: shared.tasks.clone() };
+        TableLocks { held, explicit, unlocker: Some(unlocker), reported: Vec::new() }
+    }
+
+    /// Takes an explicit lock, to be joined to these, unless it is held; as [`CatalogManager::lock_explicitly`].
     pub async fn lock_explicitly(
-        &mut self,
+        &self,
         shared: &Shared,
         (table, mode): (&Table, LockMode),
         own: &Pin,
         lock_timeout: Option<Duration>,
-    ) -> Result<(), SqlError> {
+    ) -> Result<TableLocks, SqlError> {
         if self.contains(table.id) || self.explicit.iter().any(|held| held.table == table.id && held.mode == mode) {
-            return Ok(());
+            return Ok(TableLocks::default());
         }
         let lock = ExplicitLock { table: table.id, mode, holder: shared.new_lock() };
-        let asked = TableLocks { held: Vec::new(), explicit: vec![lock.clone()], unlocker: Unlocker::of(shared) };
+        let asked = TableLocks::of(shared, Vec::new(), vec![lock.clone()]);
         let is_in_the_way = |other: &ExplicitLock| self.must_wait_for(other, own.noted(), &[(table.id, mode)]);
-        let taken = shared.manager.lock_explicitly(table, &lock, &is_in_the_way, own, lock_timeout).await;
-        match taken {
-            Ok(()) => self.join(asked),
-            Err(_) => asked.release().await,
+        if let Err(error) = shared.manager.lock_explicitly(table, &lock, &is_in_the_way, own, lock_timeout).await {
+            asked.release().await;
+            return Err(error);
         }
-        taken
+        Ok(asked)
     }
 
     /// Whether a transaction that has these locks, and has used tables so, must wait for a lock before it gets what it wants. It does
@@ -102,8 +104,10 @@ impl TableLocks {
         }
     }
 
-    /// Takes over the locks of another.
-    pub fn join(&mut self, mut more: TableLocks) {
+    /// Takes over the lock that a request was granted.
+    pub fn join(&mut self, mut more: TableLocks, request: LockRequest) {
+        request.grant();
+        self.reported.extend((!more.is_empty()).then_some(request));
         self.held.append(&mut more.held);
         self.explicit.append(&mut more.explicit);
         self.unlocker = self.unlocker.take().or(more.unlocker.take());

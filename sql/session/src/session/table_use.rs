@@ -35,7 +35,7 @@ impl Session {
     pub(crate) async fn use_tables(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<(), SqlError> {
         loop {
             match self.try_use_tables(tables, row_modes).await? {
-                Some(Obstacle::Locked(lock)) => Box::pin(self.wait_behind(&lock)).await?,
+                Some(Obstacle::Locked(lock)) => Box::pin(self.wait_behind(&lock, row_modes)).await?,
                 Some(Obstacle::Altered(table)) => return Err(Box::pin(self.restart_behind(&table)).await?),
                 None => return Ok(()),
             }
@@ -82,8 +82,10 @@ impl Session {
     }
 
     /// Waits until a lock is gone. A transaction that has read nothing yet sees what its holder has written.
-    async fn wait_behind(&mut self, lock: &ExplicitLock) -> Result<(), SqlError> {
-        self.shared.manager.wait_released(lock, self.settings.timeouts().lock).await?;
+    async fn wait_behind(&mut self, lock: &ExplicitLock, row_modes: &[TableUse]) -> Result<(), SqlError> {
+        let wanted = row_modes.iter().filter(|(table, _)| *table == lock.table).max();
+        let request = self.report_wait(wanted.copied().unwrap_or((lock.table, LockMode::AccessShare)));
+        self.wait_for_table(&request, self.shared.manager.wait_released(lock, self.settings.timeouts().lock)).await?;
         if !self.calls.is_within() {
             self.open_handle().transaction.renew_unused_snapshot();
         }
@@ -97,7 +99,8 @@ impl Session {
             if let Some(handle) = self.open.handle.take() {
                 handle.transaction.rollback().await;
             }
-            Box::pin(self.shared.manager.wait_unlocked(table, self.settings.timeouts().lock)).await?;
+            let unlocked = self.shared.manager.wait_unlocked(table, self.settings.timeouts().lock);
+            self.wait_for_table(&self.report_wait((table.id, LockMode::AccessShare)), unlocked).await?;
         }
         Ok(altered_since_begin(table))
     }
@@ -121,30 +124,36 @@ impl Session {
         if self.open.locked.contains(table.id) {
             return self.take_in_locked(table.id).await;
         }
-        // Whoever has it by LOCK TABLE may want to alter it too, and must not find it locked for that.
-        let (current, patience) = (self.shared.manager.current(), self.settings.timeouts().lock);
-        for lock in &current.explicit_locks {
-            if self.open.locked.must_wait_for(lock, handle.pin.noted(), &[(table.id, LockMode::AccessExclusive)]) {
-                self.shared.manager.wait_released(lock, patience).await?;
-            }
-        }
-        let before = handle.pin.noted().len();
-        handle.pin.note((table.id, LockMode::AccessShare));
-        let lock = TableLocks::ask(&self.shared, table.id);
-        if let Err(error) = lock.take(table, &handle.pin, patience).await {
-            handle.pin.truncate(before);
-            // The lock may stand all the same: the answer to writing it was lost, or what should have removed it failed.
-            lock.release().await;
-            return Err(error);
-        }
-        self.open.locked.join(lock);
-        if is_first && handle.ddl.is_none() {
+        Box::pin(self.lock_descriptor(table)).await?;
+        if is_first && self.open_handle().ddl.is_none() {
             // Nothing was done yet: a snapshot above the lock saves going over it again.
             let old = self.open.handle.take();
             self.discard(old).await;
             self.handle().await?;
         }
         self.take_in_locked(table.id).await
+    }
+
+    async fn lock_descriptor(&mut self, table: &Table) -> Result<(), SqlError> {
+        let (wanted, used) = ((table.id, LockMode::AccessExclusive), self.open_handle().pin.noted().to_vec());
+        let (request, patience) = (self.report_wait(wanted), self.settings.timeouts().lock);
+        // Whoever has it by LOCK TABLE may want to alter it too, and must not find it locked for that.
+        for lock in &self.shared.manager.current().explicit_locks {
+            if self.open.locked.must_wait_for(lock, &used, &[wanted]) {
+                self.wait_for_table(&request, self.shared.manager.wait_released(lock, patience)).await?;
+            }
+        }
+        self.open_handle().pin.note((table.id, LockMode::AccessShare));
+        let handle = self.open.handle.as_ref().expect("the statement in hand has begun the transaction");
+        let lock = TableLocks::ask(&self.shared, table.id);
+        if let Err(error) = self.wait_for_table(&request, lock.take(table, &handle.pin, patience)).await {
+            self.open_handle().pin.truncate(used.len());
+            // The lock may stand all the same: the answer to writing it was lost, or what should have removed it failed.
+            lock.release().await;
+            return Err(error);
+        }
+        self.open.locked.join(lock, request);
+        Ok(())
     }
 
     /// Reads a locked table as it is now.

@@ -1,8 +1,7 @@
-//! `pg_locks`. Unlike PostgreSQL's it has a row for each lock on a row, and none for tables and transactions.
+//! `pg_locks`. Unlike PostgreSQL's it has a row for each lock on a row, and none for indexes and transactions.
 
 use sql_context::Row;
 use sql_types::Datum;
-use txn::LockStrength;
 
 use super::super::{Context, SystemTable};
 use super::{FALSE, Rows, oid, text};
@@ -31,6 +30,7 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
     for lock in locks {
         let advisory = AdvisoryKey::decode(&lock.key);
         let (kind, database, relation) = match (advisory, kv::keys::decode_index_prefix(&lock.key)) {
+            _ if let Some((id, _)) = lock.table => ("relation", database_of(&context.catalog, id), Some(id)),
             (Some(key), _) => ("advisory", Some(key.database), None),
             (_, Some((id, ..))) => ("tuple", database_of(&context.catalog, id as u32), Some(id as u32)),
             _ => ("object", None, None),
@@ -44,7 +44,7 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
             advisory.map_or(Datum::Null, |key| Datum::Int2(key.parts.into())),
             text(lock.transaction_id()),
             lock.backend_pid.map_or(Datum::Null, |pid| Datum::Int4(pid as i32)),
-            text(mode(lock.strength(), advisory.is_some())),
+            text(lock.mode().name()),
             Datum::Bool(lock.is_granted),
             FALSE,
             if lock.is_granted { Datum::Null } else { Datum::TimestampTz(now_micros - lock.age_micros) },
@@ -55,16 +55,4 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
 
 fn database_of(catalog: &Catalog, table_id: u32) -> Option<u32> {
     Some(catalog.schema_by_id(catalog.table(table_id)?.schema_id)?.database_id)
-}
-
-/// The mode that PostgreSQL shows for an advisory lock, or for one who waits for a row.
-fn mode(strength: LockStrength, is_advisory: bool) -> &'static str {
-    match strength {
-        LockStrength::Share if is_advisory => "ShareLock",
-        _ if is_advisory => "ExclusiveLock",
-        LockStrength::None | LockStrength::KeyShare => "AccessShareLock",
-        LockStrength::Share => "RowShareLock",
-        LockStrength::NoKeyUpdate => "ExclusiveLock",
-        LockStrength::Exclusive => "AccessExclusiveLock",
-    }
 }

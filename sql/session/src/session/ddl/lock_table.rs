@@ -77,9 +77,11 @@ impl Session {
     pub(super) async fn lock_strongly(&mut self, table: &Table, mode: LockMode, nowait: bool) -> Result<(), SqlError> {
         let patience = if nowait { Some(Duration::ZERO) } else { self.settings.timeouts().lock };
         let handle = self.open.handle.as_ref().expect("the statement in hand has begun the transaction");
-        match self.open.locked.lock_explicitly(&self.shared, (table, mode), &handle.pin, patience).await {
+        let request = self.report_wait((table.id, mode));
+        let locked = self.open.locked.lock_explicitly(&self.shared, (table, mode), &handle.pin, patience);
+        match self.wait_for_table(&request, locked).await {
             Err(error) if nowait && error.code == code::LOCK_NOT_AVAILABLE => return Err(not_available(table)),
-            locked => locked?,
+            locked => self.open.locked.join(locked?, request),
         }
         if self.calls.is_within() {
             // A routine reads at its caller's snapshot, which is moved if what that has read still holds.

@@ -69,9 +69,9 @@ impl Session {
             SessionsStatement::ShowSessions => {
                 peers.sessions(&self.activity).await.into_iter().map(|session| self.session_row(session)).collect()
             }
-            SessionsStatement::ShowLocks => {
-                by_key(&peers.locks(&self.activity, false).await).flat_map(|of_key| self.lock_rows(of_key)).collect()
-            }
+            SessionsStatement::ShowLocks => by_key(&peers.locks(Some(&self.activity), false).await)
+                .flat_map(|of_key| self.lock_rows(of_key))
+                .collect(),
             SessionsStatement::ShowTransactions => {
                 let open = peers.sessions(&self.activity).await.into_iter().filter(|session| session.is_in_transaction);
                 open.map(|session| self.transaction_row(session)).collect()
@@ -130,8 +130,14 @@ impl Session {
     }
 
     /// A row for each who holds a key or waits for it. Only holders list their waiters: else a queue would be shown again in each row.
+    /// Tables that statements merely use are left out.
     fn lock_rows(&self, of_key: &[LockReport]) -> Vec<Row> {
-        let (key, table) = key_in_words(&self.shared.manager.current(), &of_key[0].key);
+        let catalog = self.shared.manager.current();
+        let (key, table) = match of_key[0].table {
+            Some(_) if of_key.iter().all(|lock| lock.mode().is_weak()) => return Vec::new(),
+            Some((id, _)) => ("the whole table".to_owned(), catalog.table(id).map(|table| table.name.clone())),
+            None => key_in_words(&catalog, &of_key[0].key),
+        };
         let row = |(place, lock): (usize, &LockReport)| {
             let waiters = lock.is_granted.then(|| waiting_pids(of_key, place)).into_iter().flatten();
             let mode = match lock.strength() {
@@ -144,7 +150,7 @@ impl Session {
             vec![
                 table.clone().map_or(Datum::Null, Datum::Text),
                 Datum::Text(key.clone()),
-                Datum::from(mode),
+                lock.table.map_or(mode.into(), |(_, mode)| Datum::Text(mode.name())),
                 Datum::Bool(lock.is_granted),
                 lock.backend_pid.map_or(Datum::Null, |pid| Datum::Int4(pid as i32)),
                 Datum::Text(lock.transaction_id()),
