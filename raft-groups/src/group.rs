@@ -46,7 +46,7 @@ use openraft::{ChangeMembers, Instant, RaftMetrics, RaftTypeConfig, ServerState}
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-pub(crate) use batching::SpareNode;
+pub(crate) use batching::NodeBatching;
 pub use codec::initial_state;
 pub use describe::describe_message;
 pub use end::GroupEnd;

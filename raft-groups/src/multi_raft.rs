@@ -20,8 +20,8 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use crate::group::{
-    Group, GroupEnd, GroupError, GroupParts, Heartbeats, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest, SpareNode,
-    gather_answers, raft_config, start,
+    Group, GroupEnd, GroupError, GroupParts, Heartbeats, NodeBatching, RaftAnswer, RaftCall, RaftRequest,
+    SnapshotRequest, gather_answers, raft_config, start,
 };
 use crate::network::{Class, Handler, Transport};
 use crate::state_machine::StateMachine;
@@ -41,7 +41,7 @@ pub struct MultiRaft {
     wal: Wal,
     transport: Arc<dyn Transport>,
     heartbeats: Arc<Heartbeats>,
-    spare_node: SpareNode,
+    batching: NodeBatching,
     tasks: Tasks,
     random: Random,
     config: GroupConfig,
@@ -80,7 +80,7 @@ impl MultiRaft {
             node,
             wal,
             transport: transport.clone(),
-            spare_node: SpareNode::default(),
+            batching: NodeBatching::default(),
             heartbeats: Heartbeats::new(transport.clone(), tasks.clone()),
             tasks,
             random,
@@ -161,7 +161,7 @@ impl MultiRaft {
             state_machine,
             transport: self.transport.clone(),
             heartbeats: self.heartbeats.clone(),
-            spare_node: self.spare_node.clone(),
+            batching: self.batching.clone(),
             tasks: self.tasks.clone(),
             random: self.random.fork(&format!("{group} {replica}")),
             config: self.config.clone(),

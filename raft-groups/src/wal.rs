@@ -141,6 +141,8 @@ impl Wal {
                 .name("wal-writer".to_owned())
                 .spawn(move || writer.run_as_thread())
                 .map_err(|error| WalError::io("start a thread for", "the log", error))?;
+            let relayed = shared.clone();
+            tasks.spawn("wal-relay", async move { relayed.queue.relay_wake_ups().await });
         } else {
             tasks.spawn("wal-writer", writer.run_as_task());
         }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A follower is *spare* when entries have lately been committed before its answers came. Its entries are held back for as long as the
-//! others commit them. When one stays uncommitted for twice the follower's round trip, it is sent, and the follower is spare no more.
+//! others commit them. When one stays uncommitted for over twice the follower's round trip, it is sent, and the follower is spare no more.
 //! So a write costs the messages and syncs of a quorum, and all followers apply many entries at a time.
 //!
 //! To Raft this is a slow link, so that its safety is not in question. Nothing is held back until a command that
@@ -48,17 +48,34 @@ const LATE_ANSWERS: u32 = 5;
 /// For so long. Then it races the others again: it may be the quicker one by now.
 const SPARE_FOR: Duration = Duration::from_secs(1);
 
+/// What a busy machine adds to a round trip now and then: a turn of its scheduler.
+const JITTER: Duration = Duration::from_millis(5);
+
 type Append = AppendEntriesRequest<Types>;
 
-/// The node that was last found spare by any group of this one. The others take it for spare at its first late answer: where all choose
-/// alike, their entries share messages and syncs.
+/// What the groups of one node choose alike, so that their entries share messages and syncs.
 #[derive(Clone, Default)]
-pub(crate) struct SpareNode(Arc<Mutex<Option<NodeId>>>);
+pub(crate) struct NodeBatching(Arc<Mutex<Choices>>);
+
+#[derive(Default)]
+struct Choices {
+    /// The node that any of them has last found spare. The others take it for spare at its first late answer.
+    spare: Option<NodeId>,
+    /// When they send what they hold back.
+    due: Option<Instant>,
+}
+
+impl NodeBatching {
+    fn due_after(&self, now: Instant) -> Instant {
+        let due = &mut self.0.lock().due;
+        *due.insert(due.filter(|due| now < *due).unwrap_or(now + DELAY))
+    }
+}
 
 /// The follower of one session.
 pub(super) struct Follower {
     node: NodeId,
-    spare_node: SpareNode,
+    batching: NodeBatching,
     answers: Mutex<Answers>,
 }
 
@@ -70,11 +87,11 @@ struct Answers {
 }
 
 impl Follower {
-    pub fn new(node: NodeId, spare_node: SpareNode) -> Arc<Self> {
-        Arc::new(Follower { node, spare_node, answers: Mutex::default() })
+    pub fn new(node: NodeId, batching: NodeBatching) -> Arc<Self> {
+        Arc::new(Follower { node, batching, answers: Mutex::default() })
     }
 
-    /// It has answered an append that ended with this entry.
+    /// It has accepted an append that ended with this entry.
     pub fn answered(&self, last: LogId, took: Duration) {
         let mut answers = self.answers.lock();
         answers.matched = answers.matched.max(Some(last));
@@ -83,7 +100,7 @@ impl Follower {
 
     /// How long the others are given to commit an entry.
     fn patience(&self) -> Duration {
-        self.answers.lock().round_trip.map_or(DELAY, |round_trip| 2 * round_trip + Duration::from_millis(1))
+        self.answers.lock().round_trip.map_or(DELAY, |round_trip| 2 * round_trip + JITTER)
     }
 }
 
@@ -125,8 +142,9 @@ impl<S: Stream<Item = Append> + Unpin, F: Fn(&[u8]) -> bool> Batcher<S, F> {
         let mut append = self.appends.next().await?;
         let mut now = Instant::now();
         // The last entry of each append that is held and not committed, with the time of its arrival.
-        let (due, mut open) = (now + DELAY, VecDeque::from_iter(self.take_in(&append, now)));
+        let (mut open, mut due) = (VecDeque::from_iter(self.take_in(&append, now)), None);
         while self.may_hold(&append, now) {
+            let due = *due.get_or_insert_with(|| self.follower.batching.due_after(now));
             open.retain(|(last, _)| Some(*last) > self.committed);
             let deadline = open.front().map_or(due, |(_, since)| due.min(*since + self.follower.patience()));
             let later = timeout_at(deadline, self.appends.next()).await;
@@ -165,16 +183,16 @@ impl<S: Stream<Item = Append> + Unpin, F: Fn(&[u8]) -> bool> Batcher<S, F> {
 
     /// More is committed: with this follower, or without it.
     fn judge(&mut self, now: Instant) {
-        let Follower { node, spare_node: SpareNode(spare_node), answers } = &*self.follower;
+        let Follower { node, batching, answers } = &*self.follower;
         // One that is far away is never spare: to find out that it is needed would take too long.
         if answers.lock().matched >= self.committed || self.follower.patience() >= DELAY {
             self.late_answers = 0;
             return;
         }
         self.late_answers += 1;
-        let mut spare_node = spare_node.lock();
-        if self.late_answers >= LATE_ANSWERS || *spare_node == Some(*node) {
-            (*spare_node, self.spare_until, self.late_answers) = (Some(*node), Some(now + SPARE_FOR), 0);
+        let spare = &mut batching.0.lock().spare;
+        if self.late_answers >= LATE_ANSWERS || *spare == Some(*node) {
+            (*spare, self.spare_until, self.late_answers) = (Some(*node), Some(now + SPARE_FOR), 0);
         }
     }
 

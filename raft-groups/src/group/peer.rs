@@ -24,7 +24,7 @@ use openraft::raft::{
 use openraft::storage::Snapshot;
 use prost::Message;
 
-use super::batching::{Follower, SpareNode, batched, last_of};
+use super::batching::{Follower, NodeBatching, batched, last_of};
 use super::heartbeats::Heartbeats;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
@@ -48,7 +48,7 @@ pub(crate) struct PeerContext {
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
     pub heartbeats: Arc<Heartbeats>,
-    pub spare_node: SpareNode,
+    pub batching: NodeBatching,
     /// Only asked which commands are urgent.
     pub state_machine: Weak<dyn StateMachine>,
     pub random: clock::Random,
@@ -195,14 +195,18 @@ impl RaftNetworkV2<Types> for PeerClient {
         let timeout = self.append_timeout(&option);
         let state_machine = self.context.state_machine.clone();
         let is_urgent = move |command: &[u8]| state_machine.upgrade().is_none_or(|machine| machine.is_urgent(command));
-        let follower = Follower::new(self.node, self.context.spare_node.clone());
+        let follower = Follower::new(self.node, self.context.batching.clone());
         let answers = batched(input, follower.clone(), is_urgent)
             .map(move |request| {
                 let (previous, last) = (request.prev_log_id, last_of(&request));
                 let (client, follower, sent) = (client.clone(), follower.clone(), tokio::time::Instant::now());
                 async move {
                     let response = client.append(request, timeout).await;
-                    last.filter(|_| last > previous).inspect(|last| follower.answered(*last, sent.elapsed()));
+                    if let (Ok(AppendEntriesResponse::Success), Some(last)) =
+                        (&response, last.filter(|_| last > previous))
+                    {
+                        follower.answered(last, sent.elapsed());
+                    }
                     (previous, last, response)
                 }
             })

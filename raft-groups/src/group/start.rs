@@ -8,7 +8,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use parking_lot::Mutex;
 
-use super::batching::SpareNode;
+use super::batching::NodeBatching;
 use super::compaction::{self, Applied};
 use super::durability::Durability;
 use super::end::EndCause;
@@ -33,7 +33,7 @@ pub(crate) struct GroupParts {
     pub state_machine: Arc<dyn StateMachine>,
     pub transport: Arc<dyn Transport>,
     pub heartbeats: Arc<Heartbeats>,
-    pub spare_node: SpareNode,
+    pub batching: NodeBatching,
     pub tasks: Tasks,
     pub random: Random,
     pub config: GroupConfig,
@@ -72,7 +72,7 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
 
 /// Starts a group from what its log and its state machine hold.
 pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, GroupError> {
-    let GroupParts { group, replica, log, state_machine, transport, heartbeats, spare_node, tasks, random, config } =
+    let GroupParts { group, replica, log, state_machine, transport, heartbeats, batching, tasks, random, config } =
         parts;
     let unreadable = |error: std::io::Error| GroupError::Stopped(format!("its log cannot be read: {error}"));
     let (durability, in_use) = Durability::new(state_machine.clone());
@@ -88,7 +88,7 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
         replica,
         transport,
         heartbeats,
-        spare_node,
+        batching,
         state_machine: Arc::downgrade(&state_machine),
         random,
         config: config.clone(),

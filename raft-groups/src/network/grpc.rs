@@ -10,6 +10,7 @@
 //! link fails what waits on it, stays down for its backoff, during which calls fail at once, and is opened
 //! again by the next call. The service is written by hand, so that no compiler of protocols is needed.
 
+mod cork;
 mod link;
 mod server;
 mod tls;

@@ -62,7 +62,7 @@ pub(super) struct Queue {
     state: Mutex<State>,
     /// Wakes a writer that is a thread.
     thread: Condvar,
-    /// Wakes a writer that is a task.
+    /// Wakes a writer that is a task, or the relay to one that is a thread.
     task: Notify,
 }
 
@@ -70,6 +70,8 @@ pub(super) struct Queue {
 struct State {
     items: VecDeque<Item>,
     urgent: bool,
+    /// See [`Queue::relay_wake_ups`].
+    is_relayed: bool,
     weight: usize,
     /// Why nothing more is taken.
     refusal: Option<WalError>,
@@ -90,13 +92,34 @@ impl Queue {
         }
         state.weight += item.weight();
         state.urgent |= item.is_urgent() || state.weight > PATIENCE_BYTES;
-        let wake = state.urgent;
+        let (wake, is_relayed) = (state.urgent, state.is_relayed);
         state.items.push_back(item);
         drop(state);
-        if wake {
+        if wake && is_relayed {
+            self.task.notify_one();
+        } else if wake {
             self.wake();
         }
         Ok(())
+    }
+
+    /// For as long as this runs, a writer that is a thread is woken only after the tasks that are ready have had their turn: what they
+    /// append shares its sync.
+    pub(super) async fn relay_wake_ups(&self) {
+        struct Relay<'a>(&'a Queue);
+        impl Drop for Relay<'_> {
+            fn drop(&mut self) {
+                self.0.state.lock().is_relayed = false;
+                self.0.wake();
+            }
+        }
+        let _relay = Relay(self);
+        self.state.lock().is_relayed = true;
+        while !self.state.lock().closing {
+            self.task.notified().await;
+            tokio::task::yield_now().await;
+            self.thread.notify_one();
+        }
     }
 
     fn wake(&self) {

@@ -7,7 +7,7 @@
 //!     └─────────┴── meanwhile the next batch gathers
 //! ```
 //!
-//! In production it is a thread, woken by the first item and never waiting for more; in simulation, a task.
+//! In production it is a thread, woken once the tasks that were ready beside the first item have run; in simulation, a task.
 //!
 //! Invariants: `log_recycles_dead` (a segment is given up only after a synced batch says it is not needed,
 //! which carries the newest votes that were in it), `log_answers_synced` (an answer comes after the sync).

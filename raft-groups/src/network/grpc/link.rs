@@ -9,13 +9,13 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::Streaming;
 use tonic::transport::Endpoint as TonicEndpoint;
 use tonic_prost::ProstCodec;
 
 use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
+use super::cork::corked;
 use super::{Class, FRAME_BYTES_MAX, Inner, METHOD, STREAM_WINDOW_BYTES};
 use crate::NodeId;
 use crate::network::NetworkError;
@@ -231,7 +231,7 @@ impl Link {
         outgoing.try_send(first).expect("a new channel has room");
         let codec = ProstCodec::<Frame, Frame>::default();
         let path = http::uri::PathAndQuery::from_static(METHOD);
-        let request = tonic::Request::new(ReceiverStream::new(frames));
+        let request = tonic::Request::new(corked(frames));
         let response = grpc.streaming(request, path, codec).await.map_err(|status| status.message().to_owned())?;
         let mut incoming = response.into_inner();
         let first = incoming.message().await.map_err(|status| status.message().to_owned())?;

@@ -8,9 +8,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::Streaming;
 use tonic::server::{Grpc, NamedService};
 use tonic::transport::Server;
@@ -21,6 +21,7 @@ use tower_service::Service;
 
 use super::super::endpoint::Identity;
 use super::super::frame::{Content, Frame, Greeting};
+use super::cork::corked;
 use super::{Class, FRAME_BYTES_MAX, Inner, MESSAGE_BYTES_MAX, METHOD, STREAM_WINDOW_BYTES, tls};
 use crate::NodeId;
 use crate::network::NetworkError;
@@ -28,7 +29,7 @@ use crate::network::NetworkError;
 /// Answers queued for a stream before their handlers wait.
 const ANSWER_FRAMES: usize = 256;
 
-type Answers = ReceiverStream<Result<Frame, Status>>;
+type Answers = BoxStream<'static, Result<Frame, Status>>;
 
 /// The service, as tonic calls it.
 #[derive(Clone)]
@@ -111,7 +112,7 @@ impl Service<Request<Streaming<Frame>>> for ExchangeMethod {
         let (answers, queued) = mpsc::channel(ANSWER_FRAMES);
         let inner = self.inner.clone();
         drop(self.inner.tasks.spawn("node stream", serve_stream(inner, request.into_inner(), answers)));
-        std::future::ready(Ok(Response::new(ReceiverStream::new(queued))))
+        std::future::ready(Ok(Response::new(corked(queued))))
     }
 }
 
