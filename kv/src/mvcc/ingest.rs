@@ -34,6 +34,7 @@ pub fn ingest<'a>(
     let mut cursor = reader.cursor(&from, &to, false);
     let mut has_entry = cursor.advance()?;
     let (mut existing, mut encoded, mut buffer) = (Vec::new(), Vec::new(), BytesMut::new());
+    batch.ops.reserve(run.entries().count());
     for (key, value) in run.entries() {
         encoded.clear();
         key::put_prefix(&mut encoded, key);

@@ -10,7 +10,7 @@
 //! round trips and the waking of hibernating ranges overlap. Answers are taken in order. What was read ahead and fails, or meets a lock,
 //! is asked for again in its turn: nothing that the scan would not have reached can fail it or hold it up.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use futures::StreamExt;
@@ -41,22 +41,22 @@ pub(super) async fn send(
     spans: &[Span],
     state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
-    let mut batch = batch.clone();
+    let mut batch = Cow::Borrowed(batch);
     let reads = !batch.requests.iter().all(spans::is_write);
     if reads && batch.header.txn.is_none() && batch.header.read_timestamp.is_min() {
-        batch.header.read_timestamp = router.hlc.now().map_err(|error| KvError::invalid(error.to_string()))?;
+        batch.to_mut().header.read_timestamp = router.hlc.now().map_err(|error| KvError::invalid(error.to_string()))?;
     }
     if batch.header.max_rows == 0 && batch.header.max_bytes == 0 {
         send_unlimited(router, &batch, spans, state).await
     } else {
-        send_limited(router, &batch, state).await
+        Box::pin(send_limited(router, &batch, state)).await
     }
 }
 
 /// The pieces of one range.
 struct Share {
-    batch: BatchRequest,
-    /// For each request of the share, which request of the whole it is part of.
+    range: Arc<RangeDescriptor>,
+    /// The requests of the whole that they are parts of.
     origins: Vec<usize>,
 }
 
@@ -66,33 +66,14 @@ async fn send_unlimited(
     spans: &[Span],
     state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
-    let mut shares: BTreeMap<bytes::Bytes, Share> = BTreeMap::new();
-    let mut ranges: BTreeMap<bytes::Bytes, Arc<RangeDescriptor>> = BTreeMap::new();
-    for (origin, (request, span)) in batch.requests.iter().zip(spans).enumerate() {
-        let mut position = span.start.clone();
-        loop {
-            let descriptor = match ranges.range(..=position.clone()).next_back() {
-                Some((_, known)) if known.contains(&position) => known.clone(),
-                _ => apart_from(&ranges, &position, &router.range_of(&position, state).await?.descriptor),
-            };
-            ranges.insert(descriptor.start.clone(), descriptor.clone());
-            let share = shares.entry(descriptor.start.clone()).or_insert_with(|| Share {
-                batch: BatchRequest { header: batch.header.clone(), requests: Vec::new() },
-                origins: Vec::new(),
-            });
-            share.batch.requests.push(spans::within(request, &descriptor));
-            share.origins.push(origin);
-            let ends_here = span.end.is_empty() || descriptor.end.is_empty() || span.end <= descriptor.end;
-            if ends_here {
-                break;
-            }
-            position = descriptor.end.clone();
-        }
-    }
+    let shares = divide(router, spans, state).await?;
     may_be_split(batch, &shares)?;
-    let (mut whole, shares) = (Merge::new(batch), shares.into_values().collect::<Vec<_>>());
+    let mut whole = Merge::new(batch);
     for some in shares.chunks(RANGES_AT_ONCE) {
-        let calls = some.iter().map(|share| route_again(router, share.batch.clone(), state));
+        let calls = some.iter().map(|Share { range, origins }| {
+            let requests = origins.iter().map(|origin| spans::within(&batch.requests[*origin], range)).collect();
+            route_again(router, BatchRequest { header: batch.header.clone(), requests }, state)
+        });
         let begun = whole.whole.cost;
         for (share, answer) in some.iter().zip(futures::future::join_all(calls).await) {
             whole.add(&share.origins, begun, answer?)?;
@@ -102,21 +83,38 @@ async fn send_unlimited(
     whole.finish()
 }
 
-/// The part of a range around `position` that none of the known ones has: a merge that is learnt of while a batch is cut must not give
-/// a key to two pieces. REQUIRES: no known one contains `position`.
-fn apart_from(
-    known: &BTreeMap<bytes::Bytes, Arc<RangeDescriptor>>,
-    position: &bytes::Bytes,
-    range: &Arc<RangeDescriptor>,
-) -> Arc<RangeDescriptor> {
-    let mut part = range.clone();
-    if let Some((_, before)) = known.range(..position.clone()).next_back().filter(|(_, known)| known.overlaps(range)) {
-        Arc::make_mut(&mut part).start = before.end.clone();
+/// The shares of the ranges that the spans reach, in the order of their keys.
+async fn divide(router: &Router, spans: &[Span], state: &RequestState) -> Result<Vec<Share>, KvError> {
+    let mut shares: Vec<Share> = Vec::new();
+    for (origin, span) in spans.iter().enumerate() {
+        let mut position = span.start.clone();
+        loop {
+            let at = shares.partition_point(|share| !share.range.end.is_empty() && share.range.end <= position);
+            if shares.get(at).is_none_or(|share| !share.range.contains(&position)) {
+                let range = between(shares.split_at(at), router.range_of(&position, state).await?.descriptor);
+                shares.insert(at, Share { range, origins: Vec::new() });
+            }
+            let Share { range, origins } = &mut shares[at];
+            origins.push(origin);
+            if span.end.is_empty() || range.end.is_empty() || span.end <= range.end {
+                break;
+            }
+            position = range.end.clone();
+        }
     }
-    if let Some((after, _)) = known.range(position.clone()..).next().filter(|(_, known)| known.overlaps(range)) {
-        Arc::make_mut(&mut part).end = after.clone();
+    Ok(shares)
+}
+
+/// The part of a range that neither the shares before a key nor those after it have: a merge that is learnt of while a batch is cut must
+/// not give a key to two pieces.
+fn between((before, after): (&[Share], &[Share]), mut range: Arc<RangeDescriptor>) -> Arc<RangeDescriptor> {
+    if let Some(before) = before.last().filter(|known| known.range.overlaps(&range)) {
+        Arc::make_mut(&mut range).start = before.range.end.clone();
     }
-    part
+    if let Some(after) = after.first().filter(|known| known.range.overlaps(&range)) {
+        Arc::make_mut(&mut range).end = after.range.start.clone();
+    }
+    range
 }
 
 /// The shares are routed like any batch, since their ranges may change meanwhile.
@@ -129,14 +127,14 @@ pub(super) fn route_again<'r>(
 }
 
 /// A batch is atomic only within a range: refuses those for which that matters.
-fn may_be_split(batch: &BatchRequest, shares: &BTreeMap<bytes::Bytes, Share>) -> Result<(), KvError> {
+fn may_be_split(batch: &BatchRequest, shares: &[Share]) -> Result<(), KvError> {
     if shares.len() < 2 {
         return Ok(());
     }
     let ends = batch.requests.iter().any(|r| matches!(&r.kind, Some(RequestKind::EndTxn(end)) if !end.stage));
     if ends {
-        let writing = shares.values().filter(|share| share.batch.requests.iter().any(spans::is_write)).count();
-        if writing > 1 {
+        let writes = |share: &&Share| share.origins.iter().any(|origin| spans::is_write(&batch.requests[*origin]));
+        if shares.iter().filter(writes).count() > 1 {
             return Err(KvError::not_one_phase("the writes and the record lie in several ranges"));
         }
     }
@@ -404,8 +402,8 @@ mod tests {
         let range = |start: &'static str, end: &'static str| {
             Arc::new(RangeDescriptor { start: start.into(), end: end.into(), ..RangeDescriptor::default() })
         };
-        let known = [range("a", "f"), range("p", "t")].map(|range| (range.start.clone(), range)).into();
-        assert_eq!(apart_from(&known, &"f".into(), &range("a", "")), range("f", "p"));
-        assert_eq!(apart_from(&known, &"h".into(), &range("g", "k")), range("g", "k"));
+        let known = [range("a", "f"), range("p", "t")].map(|range| Share { range, origins: Vec::new() });
+        assert_eq!(between(known.split_at(1), range("a", "")), range("f", "p"));
+        assert_eq!(between(known.split_at(1), range("g", "k")), range("g", "k"));
     }
 }
