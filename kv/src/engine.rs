@@ -1,7 +1,7 @@
 //! One ordered keyspace on one store, behind a seam narrow enough to swap.
 //!
 //! ```text
-//!   WriteBatch ──▶ Engine::write ──▶ (journal, unsynced) ──▶ Engine::sync ──▶ on stable storage
+//!   WriteBatch ──▶ Engine::write ──▶ (buffer, journal)   ──▶ Engine::sync ──▶ on stable storage
 //!                       │
 //!   Engine::snapshot ──▶ Reader ──▶ get / cursor        a consistent view, however long it is held
 //!                          ▲
@@ -18,8 +18,10 @@
 //! The engine knows nothing of versions, transactions or ranges.
 
 mod batch;
+mod buffered;
 mod fjall_engine;
 mod memory;
+mod merged;
 mod overlay;
 #[cfg(test)]
 mod tests;
@@ -28,6 +30,7 @@ mod writer;
 use bytes::Bytes;
 
 pub use batch::{WriteBatch, WriteOp};
+pub use buffered::BufferedEngine;
 pub use fjall_engine::{FjallEngine, FjallOptions};
 pub use memory::{CallOutcome, EngineCall, Interference, MemoryEngine};
 pub use overlay::Overlay;
@@ -51,7 +54,7 @@ pub trait Engine: Send + Sync + 'static {
     /// A consistent view of everything written so far. Cheap; but what it sees cannot be reclaimed while it lives.
     fn snapshot(&self) -> Box<dyn Reader>;
 
-    /// Applies the batch atomically. It survives the death of the process, but not yet a loss of power.
+    /// Applies the batch atomically. Until the next sync it may be lost with the process.
     ///
     /// # Errors
     /// [`EngineError::Storage`]; whether the batch took effect is then unknown, and the store must be reopened.

@@ -23,7 +23,7 @@ use std::fs::File;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use fjall::compaction::Leveled;
@@ -89,6 +89,8 @@ pub struct FjallEngine {
     path: PathBuf,
     /// How many are at something that holds the journal's lock for long.
     long_writers: AtomicUsize,
+    /// Tables were dropped whose files a reader of that moment may have kept.
+    has_dropped: AtomicBool,
 }
 
 impl FjallEngine {
@@ -110,7 +112,7 @@ impl FjallEngine {
             settings.with_kv_separation(Some(apart.clone()))
         };
         let keyspace = database.keyspace("meridian", settings).map_err(storage)?;
-        Ok(FjallEngine { keyspace, database, path: path.to_owned(), long_writers: AtomicUsize::new(0) })
+        Ok(FjallEngine { keyspace, database, path: path.to_owned(), long_writers: 0.into(), has_dropped: false.into() })
     }
 
     /// Does what has writers wait.
@@ -207,6 +209,7 @@ impl Engine for FjallEngine {
         self.write_run(&newest).map_err(storage)?;
         tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
         // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
+        self.has_dropped.store(true, Ordering::SeqCst);
         self.flush()
     }
 
@@ -226,7 +229,10 @@ impl Engine for FjallEngine {
     fn compact_if_due(&self) -> Result<(), EngineError> {
         let is_idle = self.database.active_compactions() == 0 && self.keyspace.sealed_memtable_count() == 0;
         // fjall looks for work only after a flush: what came in during the last compaction of a load would stay as it is.
-        if is_idle && self.keyspace.tree.l0_run_count() >= COMPACTED_RUNS_MIN { self.flush() } else { Ok(()) }
+        let is_due = || {
+            self.has_dropped.swap(false, Ordering::SeqCst) || self.keyspace.tree.l0_run_count() >= COMPACTED_RUNS_MIN
+        };
+        if is_idle && is_due() { self.flush() } else { Ok(()) }
     }
 
     fn sync(&self) -> Result<(), EngineError> {

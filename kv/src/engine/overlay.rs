@@ -9,13 +9,12 @@
 //! seek in a log-structured merge tree costs more than all else about a row that is loaded.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map;
-use std::iter::Rev;
 use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::{Cursor, EngineError, Head, Reader, WriteBatch};
+use super::merged::merged;
+use super::{Cursor, EngineError, Head, Reader, WriteBatch, WriteOp};
 
 const PREFETCHED_BYTES_MAX: usize = 4 << 20;
 
@@ -114,7 +113,7 @@ impl<'a> Overlay<'a> {
 
     /// The writes in key order, one a key.
     pub fn into_batch(self) -> WriteBatch {
-        let ops = self.writes.into_iter().map(|(key, value)| super::WriteOp { key, value }).collect();
+        let ops = self.writes.into_iter().map(|(key, value)| WriteOp { key, value }).collect();
         WriteBatch { ops }
     }
 }
@@ -156,92 +155,7 @@ impl Reader for Overlay<'_> {
         }
         let upper = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) };
         let range = self.writes.range::<[u8], _>((Bound::Included(start), upper));
-        let above = if reverse { Above::Reverse(range.rev()) } else { Above::Forward(range) };
-        Box::new(Merged { below, above, reverse, below_valid: false, top: None, at: At::Start })
-    }
-}
-
-enum Above<'a> {
-    Forward(btree_map::Range<'a, Bytes, Option<Bytes>>),
-    Reverse(Rev<btree_map::Range<'a, Bytes, Option<Bytes>>>),
-}
-
-impl<'a> Above<'a> {
-    fn next(&mut self) -> Option<(&'a Bytes, &'a Option<Bytes>)> {
-        match self {
-            Above::Forward(range) => range.next(),
-            Above::Reverse(range) => range.next(),
-        }
-    }
-}
-
-/// Where a merged cursor stands.
-#[derive(PartialEq)]
-enum At {
-    Start,
-    Below,
-    Above,
-}
-
-struct Merged<'a> {
-    below: Box<dyn Cursor + 'a>,
-    above: Above<'a>,
-    reverse: bool,
-    below_valid: bool,
-    top: Option<(&'a Bytes, &'a Option<Bytes>)>,
-    at: At,
-}
-
-impl Cursor for Merged<'_> {
-    fn advance(&mut self) -> Result<bool, EngineError> {
-        if self.at != At::Above {
-            self.below_valid = self.below.advance()?;
-        }
-        if self.at != At::Below {
-            self.top = self.above.next();
-        }
-        loop {
-            let Some((key, value)) = self.top else {
-                self.at = At::Below;
-                return Ok(self.below_valid);
-            };
-            if self.below_valid {
-                let order = self.below.key().cmp(&key[..]);
-                let order = if self.reverse { order.reverse() } else { order };
-                if order.is_lt() {
-                    self.at = At::Below;
-                    return Ok(true);
-                }
-                if order.is_eq() {
-                    self.below_valid = self.below.advance()?;
-                }
-            }
-            if value.is_some() {
-                self.at = At::Above;
-                return Ok(true);
-            }
-            self.top = self.above.next();
-        }
-    }
-
-    fn key(&self) -> &[u8] {
-        match (&self.at, self.top) {
-            (At::Above, Some((key, _))) => key,
-            _ => self.below.key(),
-        }
-    }
-
-    fn value(&self) -> &[u8] {
-        match (&self.at, self.top) {
-            (At::Above, Some((_, Some(value)))) => value,
-            _ => self.below.value(),
-        }
-    }
-
-    fn value_bytes(&self) -> Bytes {
-        match (&self.at, self.top) {
-            (At::Above, Some((_, Some(value)))) => value.clone(),
-            _ => self.below.value_bytes(),
-        }
+        let above = range.map(|(key, value)| WriteOp { key: key.clone(), value: value.clone() });
+        if reverse { merged(below, above.rev(), reverse) } else { merged(below, above, reverse) }
     }
 }

@@ -1,4 +1,4 @@
-//! Both engines, and overlays on both, against a plain ordered map; the memory engine through losses of power.
+//! All engines, and overlays on them, against a plain ordered map; the memory engine through losses of power.
 
 use std::collections::BTreeMap;
 
@@ -95,6 +95,37 @@ proptest! {
     }
 
     #[test]
+    fn a_buffer_conforms(
+        batches in prop::collection::vec(batch(), 0..24),
+        (start, end) in (key(), key()),
+        capacity_bytes in 0usize..4_000,
+    ) {
+        conforms(&BufferedEngine::new(MemoryEngine::new(), capacity_bytes), &batches, &start, &end);
+    }
+
+    #[test]
+    fn a_crash_behind_a_buffer_loses_a_suffix_too(
+        batches in prop::collection::vec((batch(), prop::bool::weighted(0.1)), 0..24),
+        capacity_bytes in 0usize..4_000,
+        surviving in 0usize..12,
+    ) {
+        let below = MemoryEngine::new();
+        let (engine, mut model) = (BufferedEngine::new(below.clone(), capacity_bytes), Model::new());
+        let mut states = vec![model.clone()];
+        for (batch, sync) in batches {
+            apply(&mut model, &batch);
+            engine.write(batch).expect("writes");
+            if sync {
+                engine.sync().expect("syncs");
+                states.clear();
+            }
+            states.push(model.clone());
+        }
+        let found = Model::from_iter(collect(&*below.crash(surviving).snapshot(), b"", b"", false));
+        prop_assert!(states.contains(&found), "prefix_survives");
+    }
+
+    #[test]
     fn a_crash_loses_a_suffix_of_what_was_not_synced(
         batches in prop::collection::vec((batch(), prop::bool::weighted(0.2)), 0..12),
         surviving in 0usize..12,
@@ -127,6 +158,40 @@ proptest! {
         let dir = tempfile::tempdir().expect("a directory");
         conforms(&FjallEngine::open(dir.path(), FjallOptions::default()).expect("opens"), &batches, &start, &end);
     }
+}
+
+#[test]
+fn a_buffer_that_was_not_flushed_is_still_read_and_takes_no_more() {
+    let (below, mut batch) = (MemoryEngine::new(), WriteBatch::new());
+    let failure = CallOutcome::Fails { error: std::io::ErrorKind::StorageFull, survives: false };
+    below.interfere(Some(std::sync::Arc::new(move |_| failure)));
+    batch.put("key", "value");
+    let engine = BufferedEngine::new(below, 1 << 20);
+    engine.write(batch.clone()).expect("it is only buffered");
+    assert!(engine.sync().is_err() && engine.write(batch).is_err());
+    assert_eq!(engine.snapshot().get(b"key").expect("reads"), Some("value".into()));
+}
+
+#[test]
+fn writers_through_and_past_a_buffer_see_their_own_batches_and_others_whole() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine =
+        BufferedEngine::new(FjallEngine::open(directory.path(), FjallOptions::default()).expect("opens"), 4_000);
+    let write = |keys: u8| {
+        for round in (0..300u32).map(|round| round.to_be_bytes().to_vec()) {
+            let mut batch = WriteBatch::new();
+            (0..keys).for_each(|key| batch.put(vec![keys, key], round.clone()));
+            engine.write(batch).expect("writes");
+            let reader = engine.snapshot();
+            assert_eq!(reader.get(&[keys, 0]).expect("reads"), Some(round.into()));
+            for found in
+                collect(&*reader, b"\x01", b"", false).chunk_by(|one, next| one.1 == next.1 && one.0[0] == next.0[0])
+            {
+                assert_eq!(found.len(), usize::from(found[0].0[0]), "batch_atomic");
+            }
+        }
+    };
+    std::thread::scope(|threads| [2, 3, 20].into_iter().for_each(|keys| drop(threads.spawn(move || write(keys)))));
 }
 
 #[test]

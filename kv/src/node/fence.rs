@@ -100,6 +100,7 @@ pub(super) async fn until_clocks_agree(config: &NodeConfig, registry: &Registry,
         tracing::error!(%fault, "clock_fencing: this node's clock is still wrong: it does not serve");
         config.waiting.tell(|| format!("its clock must not be relied on: {fault}"));
         fencings = count_fencing(&config.hlc, &*config.engine)?;
+        config.engine.sync()?;
     }
     config.waiting.end();
     Ok(())

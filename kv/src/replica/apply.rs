@@ -105,6 +105,8 @@ impl StateMachine for Replica {
     }
 
     async fn make_durable(&self) -> Result<(), StateMachineError> {
+        // A sync writes what the engine has buffered.
+        self.until_room().await?;
         let engine = self.engine.clone();
         self.tasks.blocking(move || engine.sync()).await.map_err(StateMachineError::new)
     }

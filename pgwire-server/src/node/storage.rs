@@ -13,10 +13,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clock::{Hlc, TimeSource};
-use kv::engine::{FjallEngine, FjallOptions};
+use kv::engine::{BufferedEngine, Engine, FjallEngine, FjallOptions};
 use raft_groups::disk::{CeilingCell, Dir, DirLock, DurableCell, OsDir};
 
 use super::memory::MemoryBudget;
+
+/// Long enough under load for most intents to be resolved in it, and flushed in some milliseconds.
+const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
 /// A data directory, opened.
 pub struct Storage {
@@ -29,7 +32,7 @@ pub struct Storage {
     /// The node's clock, above everything its former life issued.
     pub hlc: Arc<Hlc>,
     /// The storage engine.
-    pub engine: Arc<FjallEngine>,
+    pub engine: Arc<dyn Engine>,
 }
 
 impl Storage {
@@ -62,6 +65,6 @@ impl Storage {
         let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
         let former = ceiling.read().with_context(place)?;
         let hlc = Arc::new(Hlc::new(source, max_clock_error, Arc::new(ceiling), former));
-        Ok(Storage { lock, dir, log_dir, hlc, engine: Arc::new(engine) })
+        Ok(Storage { lock, dir, log_dir, hlc, engine: Arc::new(BufferedEngine::new(engine, WRITE_BUFFER_BYTES)) })
     }
 }
