@@ -31,6 +31,7 @@ mod closed_timestamp;
 mod events;
 mod follower_read;
 mod gc;
+mod group_commit;
 mod lease;
 mod load;
 mod load_split;
@@ -56,6 +57,7 @@ pub use audit::{RecordStatus, checksum as audit_checksum, record_status};
 pub use check::CheckAnswer;
 pub use closed_timestamp::ClosedTimestamp;
 pub use events::{NoEvents, ReplicaEvents, RequestCounts};
+pub use group_commit::GroupCommit;
 pub use load::Served;
 pub use local::{first_range_state, local_range};
 pub use proposer::{LocalProposer, Proposer};
@@ -82,6 +84,8 @@ pub struct ReplicaContext {
     pub engine: Arc<dyn Engine>,
     /// The way to write to it from Raft's threads.
     pub writer: Arc<EngineWriter>,
+    /// Where its proposals meet those of the other replicas.
+    pub group_commit: GroupCommit,
     /// This node's clock.
     pub hlc: Arc<Hlc>,
     /// Where tasks are started.
@@ -143,6 +147,7 @@ pub struct Replica {
     node_id: u64,
     engine: Arc<dyn Engine>,
     writer: Arc<EngineWriter>,
+    group_commit: GroupCommit,
     hlc: Arc<Hlc>,
     tasks: Tasks,
     random: Random,
@@ -177,8 +182,20 @@ impl Replica {
     /// # Errors
     /// [`ReplicaError`].
     pub fn open(context: ReplicaContext) -> Result<Arc<Replica>, ReplicaError> {
-        let ReplicaContext { range_id, node_id, engine, writer, hlc, tasks, random, settings, sender, events, limits } =
-            context;
+        let ReplicaContext {
+            range_id,
+            node_id,
+            engine,
+            writer,
+            group_commit,
+            hlc,
+            tasks,
+            random,
+            settings,
+            sender,
+            events,
+            limits,
+        } = context;
         let reader = engine.snapshot();
         let (record, state) = RangeState::load(&*reader, range_id)?.ok_or(ReplicaError::NoReplica(range_id))?;
         drop(reader);
@@ -205,6 +222,7 @@ impl Replica {
             node_id,
             engine,
             writer,
+            group_commit,
             hlc,
             tasks,
             random,

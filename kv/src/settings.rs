@@ -65,6 +65,8 @@ pub struct Settings {
     pub txn_heartbeat_ms: u64,
     /// How long a request waits for a lock before it pushes the holder.
     pub push_delay_ms: u64,
+    /// While so many proposals of the node are in flight, new ones gather for a moment: see [`crate::replica::GroupCommit`].
+    pub commit_siblings: usize,
     /// Bytes of the rows that were read or written by key lately, which a node keeps at hand.
     pub row_cache_bytes: u64,
     /// How often a node says that it lives, and what room it has.
@@ -121,6 +123,7 @@ impl Default for Settings {
             record_retention_ms: 600_000,
             txn_heartbeat_ms: 500,
             push_delay_ms: 50,
+            commit_siblings: 3,
             row_cache_bytes: 32 << 20,
             liveness_interval_ms: 1_000,
             node_suspect_after_ms: 4_000,

@@ -61,7 +61,7 @@ use crate::api::{BatchRequest, BatchResponse, KvError, error_detail};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
-use crate::replica::{Replica, RequestCounts};
+use crate::replica::{GroupCommit, Replica, RequestCounts};
 use crate::router::{LocalRanges, Router};
 use crate::settings::ClusterSettings;
 
@@ -94,6 +94,7 @@ pub struct Store {
     parts: StoreParts,
     /// The way of all replicas to the engine.
     writer: Arc<EngineWriter>,
+    group_commit: GroupCommit,
     held: RwLock<BTreeMap<u64, Held>>,
     /// Those of them whose groups run. Locked before `held`.
     awake: RwLock<BTreeSet<u64>>,

@@ -202,7 +202,12 @@ impl StartingNode {
             tasks: self.clients.clone(),
             raft_tasks: self.raft.clone(),
             random: self.random.clone(),
-            settings: kv::Settings { row_cache_bytes: memory.row_cache as u64, ..self.options.settings },
+            settings: kv::Settings {
+                row_cache_bytes: memory.row_cache as u64,
+                // Gathering spares processor time and costs latency, so it begins where processors are short.
+                commit_siblings: std::thread::available_parallelism().map_or(1, usize::from) + 1,
+                ..self.options.settings
+            },
             groups: GroupConfig::default(),
             wal: WalOptions { cache_bytes: memory.memtable, ..WalOptions::default() },
             locality: self.options.locality,

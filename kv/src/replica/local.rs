@@ -7,7 +7,7 @@ use clock::{Hlc, Random, Tasks};
 use raft_groups::{NodeId, ReplicaId, initial_state};
 
 use super::state::RangeState;
-use super::{LocalProposer, NoEvents, Replica, ReplicaContext};
+use super::{GroupCommit, LocalProposer, NoEvents, Replica, ReplicaContext};
 use crate::api::{BatchRequest, BatchResponse, KvError, RequestKind, Sender};
 use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -75,6 +75,7 @@ pub fn local_range(hlc: Arc<Hlc>, tasks: Tasks, random: Random, settings: Settin
         range_id: 1,
         node_id: 1,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
+        group_commit: GroupCommit::start(&tasks, usize::MAX),
         engine,
         hlc,
         tasks,

@@ -90,8 +90,8 @@ impl Replica {
             Pending { lease_sequence: held.sequence, command, latches: Some(latches), lock_updates, done: None };
         let mut outcome = self.register(proposal, pending);
         let replica = self.handle();
-        // A task of its own, so that a client that goes away does not take the proposal with it half-way.
-        self.tasks.spawn("propose", async move {
+        // In another task, so that a client that goes away does not take the proposal with it half-way.
+        self.group_commit.submit(async move {
             match proposer.propose(bytes.into(), held.term).await {
                 Ok(()) => {}
                 Err(ProposeError::Unknown) => {

@@ -24,7 +24,7 @@ use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, EngineWriter, WriteBatch};
 use crate::keys::{self, RangeLocal};
 use crate::mvcc::MvccStats;
-use crate::replica::{RangeState, Replica, ReplicaContext, ReplicaError};
+use crate::replica::{GroupCommit, RangeState, Replica, ReplicaContext, ReplicaError};
 
 /// The store cannot go on.
 #[derive(Debug, thiserror::Error)]
@@ -72,6 +72,7 @@ impl Store {
         let (work, worker) = mpsc::unbounded_channel();
         let store = Arc::new_cyclic(|this: &Weak<Store>| Store {
             cleanups: parts.tasks.scope(),
+            group_commit: GroupCommit::start(&parts.tasks, parts.settings.commit_siblings),
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
             settings: Arc::new(parts.settings.clone()),
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),
@@ -195,6 +196,7 @@ impl Store {
             node_id: parts.node_id,
             engine: parts.engine.clone(),
             writer: self.writer.clone(),
+            group_commit: self.group_commit.clone(),
             hlc: parts.hlc.clone(),
             tasks: parts.tasks.clone(),
             random: parts.random.fork(&format!("replica {range_id} {}", parts.random.next_u64())),

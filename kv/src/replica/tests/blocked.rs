@@ -10,7 +10,7 @@ use prost::Message;
 use raft_groups::{CommittedEntry, EntryKind, LogPosition, StateMachine};
 
 use super::super::admin::whole;
-use super::super::{NoEvents, Replica, ReplicaContext, first_range_state};
+use super::super::{GroupCommit, NoEvents, Replica, ReplicaContext, first_range_state};
 use crate::api::{BatchRequest, BatchResponse, Ingest, KvError, Sender};
 use crate::command::{Command, GcThreshold, Trigger};
 use crate::engine::{Door, Engine, EngineWriter, WriteBatch};
@@ -39,6 +39,7 @@ fn open(door: &Arc<Door>, tasks: &Tasks) -> Arc<Replica> {
         range_id: 1,
         node_id: 1,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
+        group_commit: GroupCommit::start(tasks, usize::MAX),
         engine,
         hlc: Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), Timestamp::MIN)),
         tasks: tasks.clone(),

@@ -11,7 +11,7 @@ use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 
 use crate::api::*;
 use crate::engine::{Engine, EngineWriter, MemoryEngine, WriteBatch};
-use crate::replica::{LocalProposer, NoEvents, Replica, ReplicaContext, first_range_state};
+use crate::replica::{GroupCommit, LocalProposer, NoEvents, Replica, ReplicaContext, first_range_state};
 use crate::settings::Settings;
 
 /// Counts what the replica asks of ranges, itself among them.
@@ -52,6 +52,7 @@ fn open_range(tasks: &Tasks) -> Range {
         range_id: 1,
         node_id: 1,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
+        group_commit: GroupCommit::start(tasks, usize::MAX),
         engine,
         hlc: hlc.clone(),
         tasks: tasks.clone(),

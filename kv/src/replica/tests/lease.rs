@@ -14,7 +14,7 @@ use raft_groups::{
 
 use crate::api::*;
 use crate::engine::{Engine, EngineWriter, MemoryEngine, WriteBatch};
-use crate::replica::{NoEvents, Proposer, Replica, ReplicaContext, first_range_state};
+use crate::replica::{GroupCommit, NoEvents, Proposer, Replica, ReplicaContext, first_range_state};
 use crate::settings::Settings;
 
 /// A log that two replicas share: the test says who leads, and may hold entries back.
@@ -130,6 +130,7 @@ fn pair() -> Pair {
             range_id: 1,
             node_id: node,
             writer: EngineWriter::new(engine.clone(), tasks.clone()),
+            group_commit: GroupCommit::start(&tasks, usize::MAX),
             engine,
             hlc: Arc::new(Hlc::new(source, error, Arc::new(VolatileCeiling), Timestamp::MIN)),
             tasks,

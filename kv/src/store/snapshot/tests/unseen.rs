@@ -13,7 +13,7 @@ use super::*;
 use crate::Settings;
 use crate::api::{BatchHeader, BatchRequest, BatchResponse, Get, KvError, RequestKind, ResponseKind, Sender};
 use crate::engine::{EngineError, EngineWriter, Reader};
-use crate::replica::{NoEvents, Proposer, Replica, ReplicaContext};
+use crate::replica::{GroupCommit, NoEvents, Proposer, Replica, ReplicaContext};
 
 /// A log that applies what is proposed at once, until its replica no longer leads.
 struct Log {
@@ -102,6 +102,7 @@ fn open(engine: Arc<dyn Engine>) -> (Arc<Replica>, Arc<AtomicBool>) {
         range_id: 2,
         node_id: 2,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
+        group_commit: GroupCommit::start(&tasks, usize::MAX),
         engine,
         hlc: Arc::new(hlc),
         tasks,

@@ -1,0 +1,100 @@
+//! Group commit over the ranges of a node: while many proposals are in flight, new ones gather, and go to their logs together.
+//!
+//! ```text
+//!   few in flight   a ─▶      b ─▶         each at once
+//!   many            [a b c] ──────▶        one wake-up, one message and one sync carry them all
+//!                      d  e f  g   [d e f g] ──────▶
+//! ```
+//!
+//! One Raft group batches by itself under load. The same load over many groups gives each too little for that.
+//!
+//! A proposal counts as in flight for a moment only, so that a range that is far away or has lost its quorum holds up no other for longer.
+//! It waits under its latches, as it would on a slow way to its log: no rule depends on when it arrives there.
+//!
+//! Source: PostgreSQL's `commit_siblings`; Nagle's algorithm.
+
+use std::time::Duration;
+
+use clock::Tasks;
+use futures::future::{BoxFuture, join_all};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::sync::mpsc;
+
+/// For how long a proposal counts as in flight at most.
+const PATIENCE: Duration = Duration::from_millis(3);
+
+/// Hands a command to its log when it is first polled, and ends with its outcome.
+type Proposal = BoxFuture<'static, ()>;
+
+/// See the module. Clones share it.
+#[derive(Clone)]
+pub struct GroupCommit(mpsc::UnboundedSender<Proposal>);
+
+impl GroupCommit {
+    /// Proposals gather while `siblings` are in flight, at least one. They run among these tasks, and end with them.
+    pub fn start(tasks: &Tasks, siblings: usize) -> Self {
+        let (submit, submitted) = mpsc::unbounded_channel();
+        tasks.spawn("group commit", run(tasks.clone(), submitted, siblings.max(1)));
+        GroupCommit(submit)
+    }
+
+    pub(super) fn submit(&self, proposal: impl Future<Output = ()> + Send + 'static) {
+        // Only a node that stops takes none.
+        let _ = self.0.send(proposal.boxed());
+    }
+}
+
+async fn run(tasks: Tasks, mut submitted: mpsc::UnboundedReceiver<Proposal>, siblings: usize) {
+    let (mut groups, mut in_flight) = (FuturesUnordered::new(), 0);
+    loop {
+        let mut group = Vec::new();
+        tokio::select! {
+            biased;
+            Some(count) = groups.next() => in_flight -= count,
+            count = submitted.recv_many(&mut group, usize::MAX), if in_flight < siblings => {
+                if count == 0 {
+                    return;
+                }
+                in_flight += count;
+                groups.push(tokio::time::timeout(PATIENCE, tasks.spawn("propose", join_all(group))).map(move |_| count));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    /// Submits proposals a millisecond apart that take so long. Answers when each began, once all have ended.
+    async fn starts(siblings: usize, takes_ms: [u64; 4]) -> Vec<u128> {
+        let group_commit = GroupCommit::start(&Tasks::deterministic(tokio::runtime::Handle::current()), siblings);
+        let (begun, mut all) = (Instant::now(), Vec::new());
+        for takes in takes_ms.map(Duration::from_millis) {
+            let (end, ended) = oneshot::channel();
+            group_commit.submit(async move {
+                let start = begun.elapsed().as_millis();
+                sleep(takes).await;
+                end.send(start).expect("it is waited for");
+            });
+            all.push(ended);
+            sleep(Duration::from_millis(1)).await;
+        }
+        futures::future::try_join_all(all).await.expect("none is dropped")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn few_go_at_once() {
+        assert_eq!(starts(3, [2; 4]).await, [0, 1, 2, 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn others_gather_until_those_in_flight_end_or_take_too_long() {
+        assert_eq!(starts(1, [2, 0, 0, 0]).await, [0, 2, 2, 3]);
+        assert_eq!(starts(1, [60_000, 0, 0, 0]).await, [0, 3, 3, 3]);
+    }
+}
