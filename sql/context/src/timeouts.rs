@@ -15,13 +15,13 @@ use tokio::time::{Instant, Sleep};
 use crate::CancelToken;
 
 /// The limits in force; `None` for none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     /// `statement_timeout`.
     pub statement: Option<Duration>,
     /// `lock_timeout`: for each wait.
     pub lock: Option<Duration>,
-    /// `deadlock_timeout`, if it was set.
+    /// `deadlock_timeout`, which cannot be turned off.
     pub deadlock: Option<Duration>,
     /// `idle_in_transaction_session_timeout`.
     pub idle_in_transaction: Option<Duration>,
@@ -29,6 +29,20 @@ pub struct Timeouts {
     pub idle_session: Option<Duration>,
     /// `transaction_timeout`, as PostgreSQL 17 has it.
     pub transaction: Option<Duration>,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        let deadlock = Some(Duration::from_secs(1));
+        Timeouts {
+            statement: None,
+            lock: None,
+            deadlock,
+            idle_in_transaction: None,
+            idle_session: None,
+            transaction: None,
+        }
+    }
 }
 
 impl Timeouts {

@@ -84,8 +84,8 @@ impl Session {
     /// Waits until a lock is gone. A transaction that has read nothing yet sees what its holder has written.
     async fn wait_behind(&mut self, lock: &ExplicitLock, row_modes: &[TableUse]) -> Result<(), SqlError> {
         let wanted = row_modes.iter().filter(|(table, _)| *table == lock.table).max();
-        let request = self.report_wait(wanted.copied().unwrap_or((lock.table, LockMode::AccessShare)));
-        self.wait_for_table(&request, self.shared.manager.wait_released(lock, self.settings.timeouts().lock)).await?;
+        let _reported = self.report_wait(wanted.copied().unwrap_or((lock.table, LockMode::AccessShare)));
+        self.wait_for_table(self.shared.manager.wait_released(lock, self.settings.timeouts().lock)).await?;
         if !self.calls.is_within() {
             self.open_handle().transaction.renew_unused_snapshot();
         }
@@ -100,7 +100,8 @@ impl Session {
                 handle.transaction.rollback().await;
             }
             let unlocked = self.shared.manager.wait_unlocked(table, self.settings.timeouts().lock);
-            self.wait_for_table(&self.report_wait((table.id, LockMode::AccessShare)), unlocked).await?;
+            let _reported = self.report_wait((table.id, LockMode::AccessShare));
+            self.wait_for_table(unlocked).await?;
         }
         Ok(altered_since_begin(table))
     }
@@ -140,13 +141,13 @@ impl Session {
         // Whoever has it by LOCK TABLE may want to alter it too, and must not find it locked for that.
         for lock in &self.shared.manager.current().explicit_locks {
             if self.open.locked.must_wait_for(lock, &used, &[wanted]) {
-                self.wait_for_table(&request, self.shared.manager.wait_released(lock, patience)).await?;
+                self.wait_for_table(self.shared.manager.wait_released(lock, patience)).await?;
             }
         }
         self.open_handle().pin.note((table.id, LockMode::AccessShare));
         let handle = self.open.handle.as_ref().expect("the statement in hand has begun the transaction");
         let lock = TableLocks::ask(&self.shared, table.id);
-        if let Err(error) = self.wait_for_table(&request, lock.take(table, &handle.pin, patience)).await {
+        if let Err(error) = self.wait_for_table(lock.take(table, &handle.pin, patience)).await {
             self.open_handle().pin.truncate(used.len());
             // The lock may stand all the same: the answer to writing it was lost, or what should have removed it failed.
             lock.release().await;

@@ -16,8 +16,8 @@ use txn::TxnId;
 
 use super::Session;
 
-/// The default of `deadlock_timeout`, and how often it is looked again.
-const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a deadlock is looked for after the first time.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Session {
     /// Has the session shown as waiting for a table.
@@ -26,13 +26,12 @@ impl Session {
         self.shared.manager.report_wait(&self.activity, wanted, has_used)
     }
 
-    /// Waits for a table until `granted` says that it has it, or it is the victim of a deadlock.
+    /// Waits for a table until `granted` says that it has it, or it is the victim of a deadlock. REQUIRES: the wait is reported.
     ///
     /// # Errors
     /// 40P01, and what `granted` meets.
     pub(super) async fn wait_for_table<T>(
         &self,
-        _reported: &LockRequest,
         granted: impl Future<Output = Result<T, SqlError>>,
     ) -> Result<T, SqlError> {
         tokio::select! {
@@ -45,7 +44,7 @@ impl Session {
     async fn find_deadlock(&self) -> SqlError {
         let (peers, own) = (&self.shared.resources.peers, self.activity.backend_pid);
         let ends = |wait: &Wait<'_>| (wait.waiter.transaction, wait.blocker.transaction, wait.waiter.key.clone());
-        tokio::time::sleep(self.settings.timeouts().deadlock.unwrap_or(DEADLOCK_TIMEOUT)).await;
+        tokio::time::sleep(self.settings.timeouts().deadlock.unwrap_or_default()).await;
         loop {
             if let Some(cycle) = deadlock_of(&peers.locks(None, true).await, own)
                 && let Some(again) = deadlock_of(&peers.locks(None, true).await, own)
@@ -53,7 +52,7 @@ impl Session {
             {
                 return self.deadlock_error(&cycle).await;
             }
-            tokio::time::sleep(DEADLOCK_TIMEOUT).await;
+            tokio::time::sleep(SEARCH_INTERVAL).await;
         }
     }
 

@@ -79,7 +79,7 @@ impl Session {
         let handle = self.open.handle.as_ref().expect("the statement in hand has begun the transaction");
         let request = self.report_wait((table.id, mode));
         let locked = self.open.locked.lock_explicitly(&self.shared, (table, mode), &handle.pin, patience);
-        match self.wait_for_table(&request, locked).await {
+        match self.wait_for_table(locked).await {
             Err(error) if nowait && error.code == code::LOCK_NOT_AVAILABLE => return Err(not_available(table)),
             locked => self.open.locked.join(locked?, request),
         }
