@@ -3,11 +3,18 @@
 //! ```text
 //!   [puts, EndTxn] ─▶ sent, answer lost ─▶ sent again ─▶ refused, or the ranges are others by now
 //!                                            └▶ the record at the anchor ─┬─ committed ─▶ the answer that was lost
+//!                                                                         ├─ aborted ─▶ the refusal
 //!                                                                         └─ anything else ─▶ Ambiguous
 //! ```
 //!
 //! A record that says committed is the last word. One that says nothing is none: the first attempt may still be under way.
 //! Whoever needs to know then writes the record itself, by rolling back; that is the coordinator's to decide.
+//!
+//! Nor is an abort that is only presumed:
+//!
+//! ```text
+//!   committed, answer lost ─▶ record forgotten ─▶ a late pusher presumes it aborted ─▶ the client is told that it failed
+//! ```
 
 use clock::Timestamp;
 
@@ -65,7 +72,9 @@ async fn read_record(router: &Router, txn: &TxnMeta, state: &RequestState) -> Op
     let batch = BatchRequest { header, requests: vec![RequestKind::QueryTxn(query).into()] };
     let answer = batch_splitter::route_again(router, batch, state).await.ok()?;
     match answer.responses.into_iter().next()?.kind? {
-        ResponseKind::Record(record) if record.exists => Some((record.status(), record.txn.write_timestamp)),
+        ResponseKind::Record(record) if record.exists && record.presumed_at.is_none() => {
+            Some((record.status(), record.txn.write_timestamp))
+        }
         _ => None,
     }
 }
