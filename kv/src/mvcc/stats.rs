@@ -82,11 +82,12 @@ pub(super) fn walk(
 pub fn compute_stats(reader: &dyn Reader, start: &[u8], end: &[u8]) -> Result<MvccStats, EngineError> {
     let mut stats = MvccStats::default();
     let mut newest_is_ahead = true;
-    let mut key_len = 0;
+    let mut key = Vec::new();
     walk(reader, start, end, |entry| {
         if entry.first_of_key {
-            key_len = key::unescaped(entry.prefix).len();
-            stats.key(1, key_len);
+            key.clear();
+            key::put_unescaped(&mut key, entry.prefix);
+            stats.key(1, key.len());
             newest_is_ahead = true;
         }
         if entry.timestamp.is_none() {
@@ -95,7 +96,7 @@ pub fn compute_stats(reader: &dyn Reader, start: &[u8], end: &[u8]) -> Result<Mv
         }
         stats.version(1, entry.value.len());
         if newest_is_ahead && !VersionRef::decode(entry.value)?.is_tombstone() {
-            stats.live(1, key_len, entry.value.len());
+            stats.live(1, key.len(), entry.value.len());
         }
         newest_is_ahead = false;
         Ok(true)

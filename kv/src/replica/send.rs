@@ -79,6 +79,8 @@ struct Attempt<'a> {
     floor: Timestamp,
     /// The lease that a former round held.
     held: Option<HeldLease>,
+    /// It has waited for a split once, and does not again.
+    was_held_back: bool,
     cost: Cost,
 }
 
@@ -105,14 +107,18 @@ impl Replica {
     pub async fn serve(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         evaluate::check_shape(batch)?;
         self.absorb(batch)?;
-        let timeout = match batch.header.timeout_ms {
-            0 => self.settings.request_timeout(),
-            timeout_ms => Duration::from_millis(timeout_ms),
-        };
+        let timeout = self.timeout_of(batch);
         let phase = Mutex::new(Phase::Begun);
         match tokio::time::timeout(timeout, self.run(batch, &phase)).await {
             Ok(result) => result,
             Err(_) => Err(self.timed_out(phase.into_inner(), timeout)),
+        }
+    }
+
+    fn timeout_of(&self, batch: &BatchRequest) -> Duration {
+        match batch.header.timeout_ms {
+            0 => self.settings.request_timeout(),
+            timeout_ms => Duration::from_millis(timeout_ms),
         }
     }
 
@@ -222,6 +228,13 @@ impl Replica {
             }
         }
         let guard = self.concurrency.latch(latches).await;
+        if writes && !attempt.was_held_back && !self.touched.admits(batch) {
+            drop(guard);
+            attempt.was_held_back = true;
+            // A split that takes longer is held up rather than this batch failed.
+            let _ = Box::pin(tokio::time::timeout(self.timeout_of(batch) / 2, self.touched.unwatched())).await;
+            return Ok(Round::Again);
+        }
         let held = self.lease.lock().serve(at).or(attempt.trusted_lease());
         // A commit resolves the intents that the range has, and has latched those that it had before a merge.
         let Some(held) = held.filter(|_| self.view.read().rewrites == view.rewrites) else { return Ok(Round::Again) };

@@ -11,6 +11,12 @@
 //! ```text
 //!   a command finds no watch ─▶ watch and snapshot ─▶ the engine has the command ─▶ its bytes count for the left side for ever
 //! ```
+//!
+//! The latch is short only if few keys were touched, so large writes wait until the watch has ended. Otherwise:
+//!
+//! ```text
+//!   a load touches a million keys ─▶ each is sought twice under the latch ─▶ all writers of the range time out
+//! ```
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,15 +24,26 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
+use crate::api::{BatchRequest, Request, RequestKind};
 use crate::engine::{EngineError, Reader, WriteBatch};
 use crate::mvcc::{self, MvccStats};
+
+/// A batch of no more keys never waits for a watch.
+const SMALL_BATCH_KEYS: usize = 64;
+
+/// How many keys larger ones may write during a watch, all together.
+const ADMITTED_KEYS_MAX: usize = 5_000;
 
 /// The watches of a replica.
 #[derive(Debug, Default)]
 pub(super) struct Touched {
     watches: Mutex<Vec<Arc<Watch>>>,
     count: AtomicUsize,
+    /// The keys of the large batches that have come since the newest watch began.
+    asked: AtomicUsize,
+    ended: Notify,
 }
 
 /// The keys in `[start, end)` that were written since it began.
@@ -43,6 +60,7 @@ impl Touched {
         let watch = Arc::new(Watch { start, end, keys: Mutex::default() });
         let mut watches = self.watches.lock();
         watches.push(watch.clone());
+        self.asked.store(0, Ordering::Relaxed);
         self.count.store(watches.len(), Ordering::Release);
         watch
     }
@@ -52,6 +70,31 @@ impl Touched {
         let mut watches = self.watches.lock();
         watches.retain(|other| !Arc::ptr_eq(other, watch));
         self.count.store(watches.len(), Ordering::Release);
+        self.ended.notify_waiters();
+    }
+
+    /// Whether a batch that writes may go on now, rather than wait until the range is [`Touched::unwatched`].
+    pub fn admits(&self, batch: &BatchRequest) -> bool {
+        if self.count.load(Ordering::Acquire) == 0 {
+            return true;
+        }
+        let keys_of = |request: &Request| match &request.kind {
+            Some(RequestKind::Ingest(run)) => run.entries().take(ADMITTED_KEYS_MAX + 1).count(),
+            Some(RequestKind::ClearSpan(_)) => ADMITTED_KEYS_MAX + 1,
+            _ => 1,
+        };
+        let keys: usize = batch.requests.iter().map(keys_of).sum();
+        keys <= SMALL_BATCH_KEYS
+            || (keys <= ADMITTED_KEYS_MAX && self.asked.fetch_add(keys, Ordering::Relaxed) + keys <= ADMITTED_KEYS_MAX)
+    }
+
+    /// Returns when there is no watch.
+    pub async fn unwatched(&self) {
+        while let ended = self.ended.notified()
+            && self.count.load(Ordering::Acquire) > 0
+        {
+            ended.await;
+        }
     }
 
     /// A command is about to apply.

@@ -34,13 +34,13 @@ impl Sender for Counting {
 /// From a client to the range, and from the range to another.
 const TRIP: Duration = Duration::from_micros(500);
 
-struct Range {
-    replica: Arc<Replica>,
+pub(super) struct Range {
+    pub replica: Arc<Replica>,
     counting: Arc<Counting>,
     hlc: Arc<Hlc>,
 }
 
-fn open_range(tasks: &Tasks) -> Range {
+pub(super) fn open_range(tasks: &Tasks) -> Range {
     let time = SimulatedTime::starting_at(1_000_000_000_000, Duration::ZERO);
     let hlc = Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), Timestamp::MIN));
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
