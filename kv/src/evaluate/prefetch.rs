@@ -4,7 +4,7 @@ use super::{Evaluation, Refusal};
 use crate::api::*;
 use crate::{keys, mvcc};
 
-/// From how many requests on it is tried: of writes, which often go to where nothing is yet; and of others, whose keys are more often
+/// From how many requests on it is tried: of writes, which often go to where nothing is yet, and their resolution; and of others, whose keys are more often
 /// scattered, or in the row cache.
 const WRITES_MIN: usize = 16;
 const OTHERS_MIN: usize = 512;
@@ -15,8 +15,9 @@ const ENTRIES_A_KEY: usize = 4;
 impl Evaluation<'_> {
     pub(super) fn prefetch(&mut self) -> Result<(), Refusal> {
         let requests = &self.input.batch.requests;
+        let first = requests.first().and_then(|request| request.kind.as_ref());
         let is_write =
-            matches!(requests.first(), Some(Request { kind: Some(RequestKind::Put(_) | RequestKind::Delete(_)) }));
+            matches!(first, Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::ResolveIntents(_)));
         if requests.len() < if is_write { WRITES_MIN } else { OTHERS_MIN } {
             return Ok(());
         }
