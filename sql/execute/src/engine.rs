@@ -86,6 +86,11 @@ impl MemoryPool for QueryPool {
     }
 }
 
+/// An error of ours, to pass through DataFusion.
+pub(crate) fn to_datafusion(error: SqlError) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
 /// What a client is told of an error of DataFusion's, or of one of ours that has passed through it.
 pub(crate) fn from_datafusion(error: DataFusionError) -> SqlError {
     match error.find_root() {

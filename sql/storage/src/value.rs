@@ -14,7 +14,10 @@
 //! the length of each dimension follow. Those of a range or a multirange are its bounds in order, each as a column whose ID is 1 if the
 //! bound is inclusive; one that is infinite is NULL.
 
+mod decimal;
 mod user;
+
+pub use decimal::Decimal;
 
 use std::sync::Arc;
 
@@ -24,6 +27,8 @@ use sql_types::{
     ArrayValue, Cut, Datum, Dimension, Domain, EnumValue, Field, Interval, Network, Numeric, PgType, Span, Special,
     TsVector, Type, UserKind, UserTypes, bits,
 };
+
+use decimal::{SCALE_OFFSET, small_integer};
 
 const NULL: u64 = 0;
 const VARINT: u64 = 1;
@@ -392,7 +397,7 @@ fn numeric_bytes(value: &Numeric) -> Vec<u8> {
     match value {
         Numeric::Finite { unscaled, scale } => {
             let mut out = Vec::with_capacity(12);
-            put_varint(&mut out, u64::from(*scale) + 3);
+            put_varint(&mut out, u64::from(*scale) + SCALE_OFFSET);
             out.extend_from_slice(&unscaled.to_signed_bytes_le());
             out
         }
@@ -408,12 +413,10 @@ fn numeric_from(bytes: &[u8]) -> Result<Numeric, SqlError> {
         0 => Numeric::NaN,
         1 => Numeric::Infinity,
         2 => Numeric::NegativeInfinity,
-        scale if input.len() <= 8 => {
-            let mut wide = [if input.last().is_some_and(|byte| byte & 0x80 != 0) { 0xff } else { 0 }; 8];
-            wide[..input.len()].copy_from_slice(input);
-            Numeric::new(i64::from_le_bytes(wide), (scale - 3) as u32)
+        scale => {
+            let unscaled = small_integer(input).map_or_else(|| BigInt::from_signed_bytes_le(input), BigInt::from);
+            Numeric::new(unscaled, (scale - SCALE_OFFSET) as u32)
         }
-        scale => Numeric::new(BigInt::from_signed_bytes_le(input), (scale - 3) as u32),
     })
 }
 

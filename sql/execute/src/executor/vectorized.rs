@@ -8,8 +8,10 @@
 //! Only what DataFusion computes exactly as PostgreSQL does is left to it. Every expression is ours, as one of its functions; and where
 //! equal values may differ in their bytes, it sorts and joins by their keys.
 
+mod decimal;
 mod function;
 mod lower;
+mod sum;
 
 pub(super) use lower::takes;
 

@@ -19,6 +19,7 @@ impl PgType {
     }
 
     /// The number that it is stored as: the OID, and above its 32 bits the kind of a type that a user has made.
+    #[inline]
     pub fn code(self) -> u64 {
         match self {
             PgType::User(kind, oid) => (2 * kind as u64 + 1) << 32 | u64::from(oid),

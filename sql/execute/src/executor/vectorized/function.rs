@@ -12,8 +12,10 @@ use sql_storage::pack;
 use sql_types::{Datum, PgType};
 
 use super::Result;
+use super::decimal::Operands;
 use crate::Running;
 use crate::columns::{ColumnBuilder, data_type, load_datum};
+use crate::engine::{from_datafusion, to_datafusion};
 use crate::executor::buffer::key_of;
 
 pub(super) struct Function {
@@ -34,7 +36,18 @@ impl Function {
         if let Some(Datum::Bool(value)) = self.expr.as_const() {
             return Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(*value))));
         }
-        let arrays = ColumnarValue::values_to_arrays(&args.args).map_err(crate::engine::from_datafusion)?;
+        let arrays = ColumnarValue::values_to_arrays(&args.args).map_err(from_datafusion)?;
+        let operands = Operands {
+            columns: &self.columns,
+            arrays: &arrays,
+            rows: args.number_rows,
+            context: self.running.eval_context(),
+        };
+        if !self.gives_keys
+            && let Some(values) = operands.compute(&self.expr)
+        {
+            return Ok(ColumnarValue::Array(values));
+        }
         let encode: fn(&mut Vec<u8>, &Datum) =
             if self.gives_keys { |bytes, value| *bytes = key_of([value]) } else { pack };
         let mut builder = ColumnBuilder::new(args.return_type(), encode);
@@ -64,7 +77,7 @@ impl ScalarUDFImpl for Function {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue, DataFusionError> {
-        self.compute(&args).map_err(|error| DataFusionError::External(Box::new(error)))
+        self.compute(&args).map_err(to_datafusion)
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Column, JoinType};
 use datafusion::datasource::provider_as_source;
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::functions_aggregate::expr_fn::{count, max, min, sum};
 use datafusion::logical_expr::{self as logical, LogicalPlanBuilder, ScalarUDF, Signature, Volatility, ident, lit};
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
@@ -15,8 +15,10 @@ use sql_types::PgType;
 use tokio::sync::mpsc;
 
 use super::function::Function;
+use super::sum::{exact_average, exact_sum};
 use super::{Cursor, Execution, Leaf, LeafStream, Request};
 use crate::columns::{BatchBuilder, is_plain};
+use crate::engine::to_datafusion;
 use crate::executor::scan;
 
 /// A sort for more rows than these is a whole one, which can spill.
@@ -58,12 +60,14 @@ fn has(rel: &Rel, traits: Traits) -> bool {
     found
 }
 
-/// DataFusion's aggregate, where it gives what PostgreSQL's does.
+/// An aggregate for DataFusion, where there is one that gives what PostgreSQL's does.
 fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
     match (call.function.name, call.args.first().map(|arg| arg.ty.base)) {
         _ if call.is_distinct || call.filter.is_some() || !call.order.is_empty() => None,
         ("count", _) => Some(count),
         ("sum", Some(PgType::Int2 | PgType::Int4)) => Some(sum),
+        ("sum", Some(PgType::Int8 | PgType::Numeric)) => Some(exact_sum),
+        ("avg", Some(PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Numeric)) => Some(exact_average),
         ("min", Some(ty)) if is_plain(ty) => Some(min),
         ("max", Some(ty)) if is_plain(ty) => Some(max),
         _ => None,
@@ -102,7 +106,7 @@ impl<'p> Lowering<'_, 'p> {
                 input.project(computed.chain(columns(&rel.inputs[0].columns)))?
             }
             Node::Sort(keys, needed) => {
-                let needed = self.run.row_count(needed).map_err(|error| DataFusionError::External(Box::new(error)))?;
+                let needed = self.run.row_count(needed).map_err(to_datafusion)?;
                 let needed = needed.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
                 self.sort(input, keys, needed, None)?
             }
