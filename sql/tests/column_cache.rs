@@ -3,6 +3,7 @@
 
 use sql::types::Datum;
 use sql::{Session, SqlSettings};
+use tokio::runtime::Handle;
 
 mod support;
 
@@ -73,5 +74,66 @@ fn write_skew_over_cached_pages_is_refused() {
         run(&mut b, "BEGIN; SELECT sum(v) FROM t; UPDATE t SET v = 0 WHERE id = 19002").await.expect("written");
         let ends = [run(&mut a, "COMMIT").await, run(&mut b, "COMMIT").await];
         assert_eq!(ends.iter().filter_map(|end| end.as_ref().err()).filter(|error| error.code == "40001").count(), 1);
+    });
+}
+
+const PARALLEL: &str = "ANALYZE; SET min_parallel_table_scan_size = 0; SET max_parallel_workers_per_gather = 3";
+
+async fn plan_of(session: &mut Session, query: &str) -> String {
+    format!("{:?}", run(session, &format!("EXPLAIN ANALYZE {query}")).await.expect(query))
+}
+
+#[test]
+fn workers_and_exact_sums_give_what_one_row_after_the_other_does() {
+    in_runtime(async {
+        let (inline, threads) = (clock::Tasks::deterministic(Handle::current()), clock::Tasks::on(Handle::current()));
+        let nodes = support::nodes_on(1, 29, SqlSettings::default(), inline, threads).await;
+        let mut a = session(&nodes[0]).await;
+        let table = "CREATE TABLE m (id int PRIMARY KEY, k int, big bigint, price numeric(9, 2), wild numeric);
+            INSERT INTO m SELECT g, g % 7, 9223372036854775807 - g, nullif(g % 999, 5) / 7.0 - 50, CASE WHEN g = 7 THEN 'NaN'
+                WHEN g = 8 THEN 'Infinity' WHEN g = 9 THEN 1e40 WHEN g % 7 < 6 THEN round(g / 3.0, g % 4) END FROM generate_series(1, 12000) g";
+        let own_writes = "BEGIN; DELETE FROM m WHERE id % 1000 = 1; INSERT INTO m VALUES (0, 1), (20000, 2)";
+        for statements in [table, PARALLEL, own_writes] {
+            run(&mut a, statements).await.expect(statements);
+        }
+        for (query, has_workers) in [
+            (
+                "SELECT k, count(*), sum(big), avg(id), sum(wild), avg(wild), sum(big * price) FROM m GROUP BY k ORDER BY k",
+                true,
+            ),
+            (
+                "SELECT sum(price * (1 - price) + k), avg(wild - 0.5), sum((price * 1.07)::numeric(9, 1)) FROM m WHERE id > 9 AND k < 5",
+                true,
+            ),
+            ("SELECT sum(price), avg(big) FROM m WHERE k > 0 AND 7 / k > 7", true),
+            ("SELECT count(*) FILTER (WHERE k = 1), max(price) FROM m WHERE price > 3", true),
+            ("SELECT id FROM m WHERE price > 92 ORDER BY price * 2 DESC, id", true),
+            ("SELECT count(*), sum(id) FROM m WHERE NOT EXISTS (SELECT FROM m o WHERE o.price = m.wild)", true),
+            ("SELECT id FROM m WHERE price > 92 ORDER BY id", false),
+            ("SELECT array_agg(id) FROM (SELECT id FROM m WHERE price > 92 ORDER BY id) s", false),
+        ] {
+            let expected = run(&mut a, &format!("SET vectorize = off; {query}")).await.expect(query);
+            assert_eq!(
+                run(&mut a, &format!("SET vectorize = always; {query}")).await.expect(query),
+                expected,
+                "{query}"
+            );
+            assert_eq!(plan_of(&mut a, query).await.contains("Workers Launched: 3"), has_workers, "{query}");
+        }
+        let error = run(&mut a, "SELECT count(*) FROM m WHERE 1 / (id - 11000) = 0").await.expect_err("a worker fails");
+        assert_eq!(error.code, "22012");
+    });
+}
+
+#[test]
+fn workers_use_the_cached_pages_and_what_they_read_conflicts() {
+    with_sessions(async |[mut a, mut b, _]| {
+        run(&mut a, &format!("{PARALLEL}; SET max_parallel_workers_per_gather = 8")).await.expect("set");
+        let plan = plan_of(&mut a, "SELECT sum(v) FROM t").await;
+        assert!(plan.contains("Workers Launched: 2") && plan.contains("Column Cache: 20000"), "{plan}");
+        run(&mut a, "BEGIN; SELECT sum(v) FROM t").await.expect("read");
+        run(&mut b, "UPDATE t SET v = (SELECT v + 1 FROM t WHERE id = 1) WHERE id = 19999").await.expect("written");
+        let error = run(&mut a, "UPDATE t SET v = 0 WHERE id = 1; COMMIT").await.expect_err("write skew");
+        assert_eq!(error.code, "40001");
     });
 }

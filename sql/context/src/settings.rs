@@ -84,6 +84,11 @@ impl Settings {
         self.changed.get(name).map(String::as_str)
     }
 
+    /// The value of a setting in its base unit; `None` unless that is a whole number from zero up.
+    pub fn integer(&self, name: &str) -> Option<usize> {
+        definition(name)?.in_base_unit(self.show(name).ok()?).parse().ok()
+    }
+
     /// What RESET makes of a setting.
     pub fn reset_value(&self, name: &str) -> &str {
         let initial = self.initial.as_ref().and_then(|initial| initial.get(&shown_name(name)));

@@ -10,6 +10,7 @@ use sql_context::memory::{ClientMemory, Pool};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
+use tokio::sync::Semaphore;
 use txn::Transaction;
 
 use crate::column_cache::ColumnCache;
@@ -20,6 +21,10 @@ use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::routines::{Invocation, Routines};
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
+
+/// A node has so many workers at most, and one for so many bytes that statements may hold: a worker's pages are not counted there.
+const WORKERS_MAX: usize = 32;
+const BYTES_A_WORKER: usize = 32 << 20;
 
 /// What the statements of a node share.
 pub struct Resources {
@@ -35,6 +40,8 @@ pub struct Resources {
     pub(crate) tasks: clock::Tasks,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
+    /// A permit for each worker of a parallel scan.
+    pub(crate) workers: Arc<Semaphore>,
 }
 
 impl Resources {
@@ -58,6 +65,7 @@ impl Resources {
             tasks,
             engine: Engine::new()?,
             columns: ColumnCache::new(column_cache_bytes),
+            workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),
         })
     }
 }

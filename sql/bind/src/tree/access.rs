@@ -13,6 +13,8 @@ pub struct Access {
     pub reverse: bool,
     /// No condition relies on it: it may read more than its paths say.
     pub is_rechecked: bool,
+    /// All its rows are needed, in whatever order.
+    pub is_unordered: bool,
     /// The one secondary index of all its paths, if its entries have all that is asked of the rows: those are not read then.
     pub covering_index: Option<usize>,
     /// How many rows are likely to be asked for, as terms of a sum; empty for all.
@@ -116,6 +118,7 @@ impl Default for Access {
             paths: vec![Path::default()],
             reverse: false,
             is_rechecked: true,
+            is_unordered: false,
             covering_index: None,
             wanted: Vec::new(),
         }

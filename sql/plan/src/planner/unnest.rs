@@ -19,6 +19,7 @@ use sql_bind::ColumnInfo;
 use sql_bind::tree::{Comparison, Expr, JoinKind, Node, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
+use super::estimate::{TABLE_ROWS, estimate};
 use super::joins::is_lookup;
 
 /// Turns the correlated INs that a condition demands, or demands not to hold, into tests of existence. They are not planned yet.
@@ -75,9 +76,15 @@ fn as_join(condition: &Expr) -> Option<(JoinKind, Rel)> {
     let (kind, test) =
         if condition.op == Op::Not { (JoinKind::Anti, &condition.args[0]) } else { (JoinKind::Semi, condition) };
     let Op::Subquery(subquery) = &test.op else { return None };
-    let is_joined =
-        may_join(subquery, SubqueryKind::Exists) && is_lookup(&subquery.rel) && !needs_all_rows(&subquery.rel);
-    is_joined.then(|| (kind, subquery.rel.clone()))
+    let rows = &subquery.rel;
+    let gains = (is_lookup(rows) && !needs_all_rows(rows)) || is_large_hash_table(rows);
+    (may_join(subquery, SubqueryKind::Exists) && gains).then(|| (kind, rows.clone()))
+}
+
+/// A join may hash its other side instead. Only statistics tell of so many rows.
+fn is_large_hash_table(rel: &Rel) -> bool {
+    matches!(&rel.node, Node::Probe(probe) if !probe.keys.is_empty() && probe.outer.is_empty())
+        && estimate(&rel.inputs[0]) > TABLE_ROWS
 }
 
 /// Joins the planned subqueries that are outputs and find their one row by a key. Answers whether there was one.

@@ -1,10 +1,12 @@
 //! A condition on the rows of a page of columns. Rows are tested in their order and only when they are reached, as any scan does, so
-//! that both fail for the same ones.
+//! that both fail for the same ones. Only where all rows are needed anyway is a whole page tested at once.
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
 use datafusion::arrow::datatypes::{DataType, Int64Type};
-use sql_bind::tree::{ColumnId, Comparison, Expr, Op};
+use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op};
+use sql_types::{Datum, PgType};
 
+use crate::Running;
 use crate::columns::{data_type, integer_of, load_datum};
 use crate::executor::buffer::KeyMap;
 use crate::executor::{Execution, Result};
@@ -13,13 +15,15 @@ use crate::executor::{Execution, Result};
 const VERDICTS_MAX: usize = 4_096;
 const VALUE_BYTES_MAX: usize = 64;
 
-pub(super) struct Condition<'p> {
-    expr: &'p Expr,
-    /// The page's columns that it uses, each with its place there.
-    columns: Vec<(ColumnId, usize)>,
+#[derive(Clone)]
+pub(super) struct Condition {
+    expr: Expr,
+    /// The page's columns that it uses, each with its type and its place there.
+    columns: Vec<(ColumnId, PgType, usize)>,
     shortcut: Option<Shortcut>,
 }
 
+#[derive(Clone)]
 enum Shortcut {
     /// It compares values that are held as integers.
     Integers(Comparison, [Operand; 2]),
@@ -33,23 +37,55 @@ enum Operand {
     Value(i64),
 }
 
-impl<'p> Condition<'p> {
+impl Condition {
     /// For pages of these columns.
-    pub fn new(expr: &'p Expr, ids: &[ColumnId], run: &Execution<'p>) -> Self {
+    pub fn new(expr: &Expr, ids: &[ColumnId], run: &Execution<'_>) -> Self {
         let used = expr.columns();
-        let columns: Vec<_> = ids.iter().copied().zip(0..).filter(|(id, _)| used.contains(id)).collect();
+        let columns = ids.iter().zip(0..).filter(|(id, _)| used.contains(id));
+        let columns = Vec::from_iter(columns.map(|(id, place)| (*id, run.plan.columns[*id].ty.base, place)));
         let is_of_one = used.len() == 1 && columns.len() == 1 && !expr.is_volatile();
         let shortcut = of_integers(expr, ids, run).or_else(|| is_of_one.then(|| Shortcut::Verdicts(KeyMap::default())));
-        Condition { expr, columns, shortcut }
+        Condition { expr: expr.clone(), columns, shortcut }
     }
 
-    pub fn holds(&mut self, page: &[ArrayRef], at: usize, run: &mut Execution<'p>) -> Result<bool> {
-        let mut evaluate = || {
-            for (id, place) in &self.columns {
-                load_datum(run.plan.columns[*id].ty.base, &page[*place], at, &mut run.row[*id])?;
+    /// Whether all hold for the row at a place. `row` has the outer columns, and room for the page's.
+    pub fn all_hold(
+        all: &mut [Self],
+        page: &[ArrayRef],
+        at: usize,
+        row: &mut [Datum],
+        running: &Running,
+    ) -> Result<bool> {
+        for condition in all {
+            if !condition.holds(page, at, row, running)? {
+                return Ok(false);
             }
-            run.spend(0)?;
-            run.all_hold_now(std::slice::from_ref(self.expr))
+        }
+        Ok(true)
+    }
+
+    /// Keeps of these places those of the rows for which it holds.
+    pub fn retain(
+        &mut self,
+        places: &mut Vec<u32>,
+        page: &[ArrayRef],
+        row: &mut [Datum],
+        running: &Running,
+    ) -> Result<()> {
+        if let Some(Shortcut::Integers(by, [Operand::Column(place), Operand::Value(value)])) = self.shortcut {
+            let column = page[place].as_primitive::<Int64Type>();
+            return retain(places, |at| Ok(column.is_valid(at) && by.holds(column.value(at).cmp(&value))));
+        }
+        retain(places, |at| self.holds(page, at, row, running))
+    }
+
+    fn holds(&mut self, page: &[ArrayRef], at: usize, row: &mut [Datum], running: &Running) -> Result<bool> {
+        let mut evaluate = || {
+            for (id, ty, place) in &self.columns {
+                load_datum(*ty, &page[*place], at, &mut row[*id])?;
+            }
+            sql_context::interrupt::check()?;
+            Ok(self.expr.eval_ref(&EvalContext { row, ..running.eval_context() })?.as_bool() == Some(true))
         };
         match &mut self.shortcut {
             Some(Shortcut::Integers(by, operands)) => {
@@ -63,7 +99,7 @@ impl<'p> Condition<'p> {
                 Ok(left.zip(right).is_some_and(|(left, right)| by.holds(left.cmp(&right))))
             }
             Some(Shortcut::Verdicts(verdicts)) if verdicts.len() < VERDICTS_MAX => {
-                let value = bytes_at(&page[self.columns[0].1], at).filter(|value| value.len() <= VALUE_BYTES_MAX);
+                let value = bytes_at(&page[self.columns[0].2], at).filter(|value| value.len() <= VALUE_BYTES_MAX);
                 if let Some(verdict) = value.and_then(|value| verdicts.get(value)) {
                     return Ok(*verdict);
                 }
@@ -72,6 +108,17 @@ impl<'p> Condition<'p> {
             _ => evaluate(),
         }
     }
+}
+
+/// Without a branch on the answers, which no processor could predict.
+fn retain(places: &mut Vec<u32>, mut holds: impl FnMut(usize) -> Result<bool>) -> Result<()> {
+    let mut kept = 0;
+    for at in 0..places.len() {
+        places[kept] = places[at];
+        kept += usize::from(holds(places[at] as usize)?);
+    }
+    places.truncate(kept);
+    Ok(())
 }
 
 fn of_integers(expr: &Expr, ids: &[ColumnId], run: &Execution<'_>) -> Option<Shortcut> {

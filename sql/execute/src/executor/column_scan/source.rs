@@ -1,0 +1,86 @@
+//! The pages of a span: from the column cache where its range says that they are unchanged, else read and decoded.
+
+use bytes::Bytes;
+use datafusion::arrow::array::ArrayRef;
+use sql_error::SqlError;
+use sql_storage::RowCodec;
+use txn::{KeyValue, Page, Revalidated, ScanRequest, Span};
+
+use crate::Running;
+use crate::column_cache::{CachedPage, ColumnKey, Found};
+use crate::columns::BatchBuilder;
+use crate::executor::Result;
+
+/// How large a new page is. One that is read again may have grown to twice that before it is cut.
+const PAGE_ROWS: u64 = 16_384;
+const PAGE_BYTES: u64 = 1 << 20;
+
+#[derive(Default)]
+pub(super) struct ColumnPage {
+    pub rows: usize,
+    pub columns: Vec<ArrayRef>,
+    pub was_cached: bool,
+    /// The places of the rows for which the conditions hold, if a worker has tested them.
+    pub selected: Option<Vec<u32>>,
+}
+
+/// Where pages come from.
+#[derive(Clone)]
+pub(super) struct Source {
+    /// What is not read yet.
+    pub rest: ScanRequest,
+    /// Of a page's columns.
+    pub codec: RowCodec,
+    pub keys: Vec<ColumnKey>,
+}
+
+impl Source {
+    /// `None` at the end.
+    pub async fn next(&mut self, running: &Running) -> Result<Option<ColumnPage>> {
+        if self.rest.start >= self.rest.end {
+            return Ok(None);
+        }
+        tokio::task::coop::consume_budget().await;
+        let (cache, ScanRequest { start, end, .. }) = (&running.resources.columns, &self.rest);
+        let (former, stop) = match cache.find(&Span { start: start.clone(), end: end.clone() }) {
+            Found::Page(page) => (Some(page.clone()), page.span.end.clone()),
+            Found::Gap(next) => (None, next.unwrap_or_else(|| end.clone())),
+        };
+        let growth = if former.is_some() { 2 } else { 1 };
+        let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * PAGE_ROWS, growth * PAGE_BYTES);
+        let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
+        // A page of which only some rows are wanted is neither used nor replaced.
+        let is_part = former.as_ref().is_some_and(|page| page.keys[0] < request.start || request.end <= page.keys[1]);
+        let kept = former.and_then(|page| {
+            let columns = self.keys.iter().map(|key| page.columns.get(key).cloned()).collect::<Option<_>>()?;
+            Some((page.validator, ColumnPage { rows: page.rows, columns, was_cached: true, selected: None }))
+        });
+        let answer = match is_part {
+            true => Revalidated::Read(running.transaction.scan(&request).await?, None),
+            false => running.transaction.revalidate(&request, kept.as_ref().map(|(validator, _)| *validator)).await?,
+        };
+        let Revalidated::Read(Page { rows, resume }, validator) = answer else {
+            self.rest.start = request.end;
+            return kept
+                .map(|(_, page)| Some(page))
+                .ok_or_else(|| SqlError::internal("a page is unchanged that nobody has"));
+        };
+        self.rest.start = resume.map_or(request.end, |rest| rest.start);
+        let columns = self.decode(&rows)?;
+        if let (Some(validator), Some(first), Some(last)) = (validator, rows.first(), rows.last()) {
+            // Copied: each may be a piece of a whole message.
+            let [start, end, keys @ ..] =
+                [&request.start, &self.rest.start, &first.key, &last.key].map(|key| Bytes::copy_from_slice(key));
+            let columns = self.keys.iter().cloned().zip(columns.clone()).collect();
+            cache.offer(CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns });
+        }
+        Ok(Some(ColumnPage { rows: rows.len(), columns, was_cached: false, selected: None }))
+    }
+
+    fn decode(&self, rows: &[KeyValue]) -> Result<Vec<ArrayRef>> {
+        let mut builder = BatchBuilder::new(self.codec.columns().map(|(column, _)| (column.id.to_string(), column.ty)));
+        let places = Vec::from_iter(0..self.codec.width());
+        rows.iter().try_for_each(|row| builder.push_stored(&self.codec, &row.value, &places))?;
+        Ok(builder.finish()?.columns().to_vec())
+    }
+}
