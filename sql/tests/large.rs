@@ -6,7 +6,7 @@ use sql::{SqlNode, SqlSettings};
 
 mod support;
 
-use support::{in_runtime, run, session};
+use support::{copy_in, in_runtime, run, session};
 
 async fn node() -> SqlNode {
     support::nodes(1, 19, SqlSettings::default()).await.remove(0)
@@ -80,5 +80,41 @@ fn readers_neither_wait_for_a_large_writer_nor_keep_it_from_committing() {
         }
         run(&mut writer, "COMMIT").await.expect("committed");
         assert_eq!(run(&mut reader, query).await.expect("read"), [[Datum::Int8(0)]]);
+    });
+}
+
+#[test]
+fn a_load_of_a_new_table_keeps_its_keys_unique() {
+    in_runtime(async {
+        let node = node().await;
+        let mut a = session(&node).await;
+        let lines = |ids: std::ops::Range<i32>| String::from_iter(ids.map(|id| format!("{id},{}\n", -id)));
+        let gone = "INSERT INTO t VALUES (5, -5); DELETE FROM t";
+        for (before, loads, expected) in [
+            ("", vec![lines(0..1_500), lines(-1_500..0) + "9000,\n9001,\n"], Ok(3_002)),
+            ("", vec![lines(0..3) + "2,\n"], Err("23505")),
+            ("", vec![lines(0..1_024) + "1023,\n"], Err("23505")),
+            ("", vec![lines(0..1_500) + "9000,-7\n"], Err("23505")),
+            ("", vec![lines(0..9), "8,\n".to_owned()], Err("23505")),
+            ("INSERT INTO t VALUES (5)", vec![lines(0..9)], Err("23505")),
+            (gone, vec![lines(0..9)], Ok(9)),
+        ] {
+            run(&mut a, &format!("BEGIN; CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE); {before}"))
+                .await
+                .expect("made");
+            let loaded: Result<_, sql::SqlError> = async {
+                for data in loads {
+                    let mut copy = copy_in(&mut a, "COPY t FROM STDIN CSV").await;
+                    copy.write(data.into()).await?;
+                    copy.finish().await?;
+                    a.sync().await?;
+                }
+                run(&mut a, "COMMIT").await?;
+                Ok(run(&mut a, "SELECT FROM t").await?.len())
+            }
+            .await;
+            assert_eq!(loaded.map_err(|error| error.code), expected);
+            run(&mut a, if expected.is_ok() { "DROP TABLE t" } else { "ROLLBACK" }).await.expect("gone");
+        }
     });
 }

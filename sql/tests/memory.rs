@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use sql::types::Datum;
-use sql::{CopyIn, ExecuteOptions, Outcome, RowStream, Session, SqlError, SqlNode, SqlSettings, Statement};
-use support::{in_runtime, run, session};
+use sql::{ExecuteOptions, Outcome, RowStream, Session, SqlError, SqlNode, SqlSettings, Statement};
+use support::{copy, copy_in, in_runtime, run, session};
 
 /// What a client may hold in any case, and what all of them may hold beyond that.
 const FREE_BYTES: usize = 1 << 20;
@@ -225,19 +225,6 @@ fn what_a_session_sets_is_counted() {
         drop(a);
         assert_eq!(node.held_bytes(), 0);
     });
-}
-
-async fn copy(session: &mut Session, sql: &str) -> Outcome {
-    let statement = parsed(session, sql.to_owned()).await.expect("parsed").remove(0);
-    let prepared = session.prepare(&statement, &[], &ExecuteOptions::default()).await.expect("prepared");
-    session.execute(&prepared, Vec::new(), ExecuteOptions::default()).await.expect("executed")
-}
-
-async fn copy_in(session: &mut Session, sql: &str) -> CopyIn {
-    match copy(session, sql).await {
-        Outcome::CopyIn(copy) => *copy,
-        other => panic!("{sql} came to {other:?}"),
-    }
 }
 
 #[test]

@@ -18,6 +18,7 @@
 //!
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
+pub mod bulk_load;
 pub mod change;
 pub mod clauses;
 pub mod constraints;

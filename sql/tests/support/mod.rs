@@ -172,3 +172,18 @@ pub async fn run(session: &mut Session, text: &str) -> Result<Vec<Row>, SqlError
 pub fn in_runtime(test: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime can be built").block_on(test);
 }
+
+/// Begins a COPY.
+pub async fn copy(session: &mut Session, sql: &str) -> Outcome {
+    let statement = session.parse_in_time(sql.to_owned(), &ExecuteOptions::default()).await.expect("parsed").remove(0);
+    let prepared = session.prepare(&statement, &[], &ExecuteOptions::default()).await.expect("prepared");
+    session.execute(&prepared, Vec::new(), ExecuteOptions::default()).await.expect("executed")
+}
+
+/// Begins a COPY FROM STDIN.
+pub async fn copy_in(session: &mut Session, sql: &str) -> sql::CopyIn {
+    match copy(session, sql).await {
+        Outcome::CopyIn(copy) => *copy,
+        other => panic!("{sql} came to {other:?}"),
+    }
+}

@@ -92,6 +92,18 @@ impl Transaction {
         Ok(())
     }
 
+    /// Whether it has put or deleted a key in `[start, end)`, or has forgotten that it did not. What it has loaded does not count.
+    pub fn may_have_written(&self, start: &[u8], end: &[u8]) -> bool {
+        let state = self.state.lock();
+        let overlaps = |(from, to): (Bytes, Bytes)| from < end && start < to;
+        state.buffer.has_any((start, end)) || state.intents.to_sorted().iter().map(kv::keys::bounds).any(overlaps)
+    }
+
+    /// Whether an earlier statement may still read. It would see what is loaded now.
+    pub fn is_reading_on(&self) -> bool {
+        self.state.lock().reading_on > 0
+    }
+
     /// Before a read of `key`, or of `[key, end)`, sees to it that the rows loaded there are there.
     pub(super) async fn flush_bulk_before_reading(&self, key: &Bytes, end: Option<&Bytes>) -> Result<(), Error> {
         if !self.bulk.busy.load(Ordering::Acquire) {

@@ -18,6 +18,7 @@ use super::binary::{BinaryCutter, Tuple};
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
 use crate::Running;
+use crate::dml::bulk_load::BulkLoad;
 use crate::dml::constraints::end_statement;
 use crate::dml::insert::NewRows;
 use crate::dml::pending::Pending;
@@ -51,8 +52,8 @@ pub struct CopyIn {
     cutter: AnyCutter,
     /// The first line names columns.
     header: bool,
-    /// Nobody else can see the table, and nothing of it is unique.
-    invisible: bool,
+    /// Where nobody else can see the table.
+    load: Option<BulkLoad>,
     pending: Vec<Fields>,
     pending_bytes: usize,
     /// What is not a row yet.
@@ -129,7 +130,7 @@ impl CopyIn {
         table: Arc<Table>,
         targets: Vec<usize>,
         options: CopyOptions,
-        invisible: bool,
+        load: Option<BulkLoad>,
     ) -> Result<CopyIn, SqlError> {
         let new_rows = NewRows::bind(&table, &targets, running.functions())?;
         let mut binder = Binder::new(running.functions(), "", &[]);
@@ -156,7 +157,7 @@ impl CopyIn {
             table,
             targets,
             new_rows,
-            invisible,
+            load,
             pending: Vec::new(),
             lines: 0,
             written: 0,
@@ -278,7 +279,7 @@ impl CopyIn {
             }
             self.written += rows.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
-            writer.is_invisible = self.invisible;
+            writer.load = self.load.as_mut();
             let first = self.lines + 1 - lines.len() as u64;
             writer.insert(&rows).await.map_err(|error| match lines.len() {
                 1 => error.context(format!("COPY {}, line {}", self.table.name, self.line_number(first))),

@@ -8,7 +8,9 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
+use txn::{GetOptions, ReadKind, Transaction};
 
+use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
 use super::foreign_key::{check_references, note_removal};
 use super::pending::Pending;
@@ -24,8 +26,8 @@ pub struct Writer<'a> {
     table: &'a Table,
     rules: &'a Rules,
     pending: &'a mut Pending,
-    /// Nobody else can see the table yet, and nothing of it is unique: rows go straight to the ranges.
-    pub is_invisible: bool,
+    /// Nobody else can see the table yet: rows go straight to the ranges.
+    pub load: Option<&'a mut BulkLoad>,
 }
 
 /// A row that is replaced.
@@ -48,7 +50,7 @@ struct Claim<'r> {
 impl<'a> Writer<'a> {
     /// For a statement that writes rows of a table which others may see.
     pub fn new(running: &'a Running, rules: &'a Rules, pending: &'a mut Pending) -> Self {
-        Writer { running, table: &rules.table, rules, pending, is_invisible: false }
+        Writer { running, table: &rules.table, rules, pending, load: None }
     }
 
     /// Writes new rows. Of each row's unique keys none may exist.
@@ -150,10 +152,10 @@ impl<'a> Writer<'a> {
         Ok(is_new)
     }
 
-    async fn put(&self, claims: &[Claim<'_>], puts: Vec<(Bytes, Bytes)>) -> Result<(), SqlError> {
+    async fn put(&mut self, claims: &[Claim<'_>], puts: Vec<(Bytes, Bytes)>) -> Result<(), SqlError> {
         self.verify_unique(claims).await?;
         for (key, value) in puts {
-            if self.is_invisible {
+            if self.load.is_some() {
                 self.running.transaction.put_invisible(&key, &value).await?;
             } else {
                 self.running.transaction.put(key, value).await?;
@@ -177,10 +179,11 @@ impl<'a> Writer<'a> {
     }
 
     /// Reads the keys that new rows take; none may exist, and none may be taken twice.
-    async fn verify_unique(&self, claims: &[Claim<'_>]) -> Result<(), SqlError> {
+    async fn verify_unique(&mut self, claims: &[Claim<'_>]) -> Result<(), SqlError> {
         let transaction = &self.running.transaction;
         let taken = match claims {
             [] => None,
+            _ if let Some(load) = &mut self.load => Box::pin(first_loaded(load, claims, transaction)).await?,
             [claim] => transaction.get(claim.key.clone(), transaction.lock_for_insert()).await?.map(|_| claim),
             _ if let Some(twice) = first_repeated(claims) => Some(twice),
             _ => {
@@ -191,6 +194,22 @@ impl<'a> Writer<'a> {
         };
         taken.map_or(Ok(()), |claim| Err(unique_violation(self.table, claim.index, claim.row, &self.running.view)))
     }
+}
+
+/// A key that a load has already, or gets twice.
+async fn first_loaded<'c, 'r>(
+    load: &mut BulkLoad,
+    claims: &'c [Claim<'r>],
+    transaction: &Transaction,
+) -> Result<Option<&'c Claim<'r>>, SqlError> {
+    let doubtful = Vec::from_iter(claims.iter().filter(|claim| !load.rises(claim.index, &claim.key)));
+    if doubtful.is_empty() {
+        return Ok(None);
+    }
+    let keys = Vec::from_iter(doubtful.iter().map(|claim| claim.key.clone()));
+    let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
+    let found = transaction.get_within(&keys, options, usize::MAX).await?;
+    Ok(first_repeated(claims).or_else(|| found.iter().position(Option::is_some).map(|at| doubtful[at])))
 }
 
 fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {

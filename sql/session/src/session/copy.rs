@@ -7,6 +7,7 @@ use sql_catalog::{Privileges, RelationRef, Table};
 use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
+use sql_execute::dml::bulk_load::BulkLoad;
 use sql_execute::dml::clauses::{find_column, written_table};
 use sql_execute::{RowStream, Running};
 use sql_parser::{Statement, select_from};
@@ -56,11 +57,12 @@ impl Session {
             used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
         let indexes: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
         let fresh = indexes.into_iter().all(|index| self.is_fresh(table.id, index));
-        let unique =
-            table.has_primary_key || table.indexes.iter().any(|index| index.unique || index.exclusion.is_some());
+        // A cursor that was opened before would see loaded rows.
+        let may_load = fresh && !calls_routines && !running.transaction.is_reading_on();
+        let load = if may_load { BulkLoad::begin(&table, &running.transaction).await? } else { None };
         self.note_copy(table.id);
         let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };
-        CopyIn::new(running, table, targets, options, fresh && !unique && !calls_routines)?
+        CopyIn::new(running, table, targets, options, load)?
             .only_where(clauses.condition.as_deref())
             .map(|copy| Outcome::CopyIn(Box::new(copy)))
     }
