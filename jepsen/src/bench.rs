@@ -15,6 +15,7 @@
 mod access_paths;
 mod bulk;
 mod closed_loop;
+mod counters;
 mod definitions;
 mod load;
 mod plot;
@@ -72,12 +73,15 @@ pub struct BenchArguments {
     /// How many mebibytes of CSV are copied.
     #[arg(long, default_value_t = 128)]
     copy_mib: usize,
-    /// Write the figures of loads and queries into this directory, as JSON and as plots.
+    /// Write the figures of loads and queries into this directory, as JSON and as plots: SVG, and PNG where `rsvg-convert` is installed.
     #[arg(long)]
     report: Option<PathBuf>,
     /// Files of SQL, such as the schemas of applications, whose loading is timed along with the definitions.
     #[arg(long, value_delimiter = ',')]
     schemas: Vec<PathBuf>,
+    /// Count the servers' system calls. It needs `perf` and the right to trace, and slows each call a little.
+    #[arg(long)]
+    system_calls: bool,
     /// Leave PostgreSQL out.
     #[arg(long)]
     no_postgres: bool,
@@ -288,7 +292,9 @@ impl Bench<'_> {
                 let random =
                     |number: usize| Random::from_seed(number as u64).fork(&format!("{name} {clients} {system:?}"));
                 let operations = (0..clients).map(|number| client(number, random(number))).collect();
-                let figures = closed_loop::run(&target, prelude, operations, self.arguments.time).await?;
+                let figures =
+                    closed_loop::run(&target, prelude, operations, self.arguments.time, self.arguments.system_calls)
+                        .await?;
                 println!("  {}: {name}, {clients} clients: {figures}", system.name());
                 self.report.add(name, clients, system, figures);
             }
@@ -301,12 +307,18 @@ impl Bench<'_> {
         let cluster = match self.subject {
             Subject::Meridian(cluster) => cluster,
             Subject::Postgres(system, server) => {
-                return Ok(vec![(system, Target { port: server.port(), processes: server.processes() })]);
+                return Ok(vec![(
+                    system,
+                    Target { port: server.port(), processes: server.processes(), http_ports: Vec::new() },
+                )]);
             }
         };
         let processes = || (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect();
-        let target =
-            |index: usize| Target { port: cluster.node(index % cluster.len()).ports().sql, processes: processes() };
+        let target = |index: usize| Target {
+            port: cluster.node(index % cluster.len()).ports().sql,
+            processes: processes(),
+            http_ports: (0..cluster.len()).map(|index| cluster.node(index).ports().http).collect(),
+        };
         let leaseholder = cluster.leaseholder(table).await?;
         Ok(vec![(System::LeaseholderGateway, target(leaseholder)), (System::OtherGateway, target(leaseholder + 1))])
     }

@@ -136,6 +136,7 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         clock_error: status.clock_error,
         gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),
         store: status.counts,
+        log: status.log,
         clock_fenced: status.clock_fault.is_some().into(),
         checks: [
             ("consistent", as_gauge(status.checks.consistent)),

@@ -3,7 +3,7 @@
 mod transactions;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -35,6 +35,8 @@ pub struct Metrics {
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
+    log_syncs: Counter,
+    log_entries: Counter,
     transactions: TransactionMetrics,
 }
 
@@ -82,12 +84,13 @@ pub struct Readings {
     pub gateway: txn::Counts,
     /// What its replicas have done.
     pub store: kv::replica::RequestCounts,
+    /// What its Raft log has written.
+    pub log: raft_groups::wal::WalStats,
 }
 
 impl Metrics {
     /// Counters at zero.
     pub fn new() -> Arc<Self> {
-        let mut registry = Registry::with_prefix("meridian");
         let metrics = Metrics {
             connections: Gauge::default(),
             connections_total: Counter::<u64, AtomicU64>::default(),
@@ -106,56 +109,62 @@ impl Metrics {
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
+            log_syncs: Counter::default(),
+            log_entries: Counter::default(),
             transactions: TransactionMetrics::default(),
             registry: Mutex::new(Registry::default()),
         };
-        registry.register("sql_connections", "Open SQL connections", metrics.connections.clone());
-        registry.register("sql_connections_opened", "SQL connections ever opened", metrics.connections_total.clone());
-        registry.register("sql_statements", "Statements that ended well", metrics.statements.clone());
+        *metrics.registry.lock() = metrics.registered();
+        Arc::new(metrics)
+    }
+
+    /// All of them under their names.
+    fn registered(&self) -> Registry {
+        let mut registry = Registry::with_prefix("meridian");
+        registry.register("sql_connections", "Open SQL connections", self.connections.clone());
+        registry.register("sql_connections_opened", "SQL connections ever opened", self.connections_total.clone());
+        registry.register("sql_statements", "Statements that ended well", self.statements.clone());
         registry.register(
             "sql_statement_seconds",
             "How long statements that ended well took, until their last row was on its way",
-            metrics.statement_seconds.clone(),
+            self.statement_seconds.clone(),
         );
-        registry.register("sql_errors", "Statements that failed, by SQLSTATE", metrics.errors.clone());
-        registry.register("replicas", "Replicas on this node", metrics.replicas.clone());
-        registry.register("leases", "Leases this node holds", metrics.leases.clone());
+        registry.register("sql_errors", "Statements that failed, by SQLSTATE", self.errors.clone());
+        registry.register("replicas", "Replicas on this node", self.replicas.clone());
+        registry.register("leases", "Leases this node holds", self.leases.clone());
         registry.register(
             "requests_per_second",
             "Requests to ranges that this node serves a second, under its leases",
-            metrics.requests.clone(),
+            self.requests.clone(),
         );
         registry.register(
             "range_actions",
             "What this node has begun to do about its ranges since it started, by kind",
-            metrics.actions.clone(),
+            self.actions.clone(),
         );
         registry.register(
             "ranges_underreplicated",
             "Ranges led from here with fewer voters that answer than wanted",
-            metrics.underreplicated.clone(),
+            self.underreplicated.clone(),
         );
-        registry.register(
-            "replicas_hibernating",
-            "Replicas whose Raft groups are stopped",
-            metrics.hibernating.clone(),
-        );
-        registry.register("disk_free_bytes", "Free room on the store's disk", metrics.disk_free_bytes.clone());
-        registry.register("live_nodes", "Nodes heard of lately", metrics.live_nodes.clone());
+        registry.register("replicas_hibernating", "Replicas whose Raft groups are stopped", self.hibernating.clone());
+        registry.register("disk_free_bytes", "Free room on the store's disk", self.disk_free_bytes.clone());
+        registry.register("live_nodes", "Nodes heard of lately", self.live_nodes.clone());
         registry.register(
             "replica_checks",
             "Ranges whose replicas this node has compared since it started, by result",
-            metrics.checks.clone(),
+            self.checks.clone(),
         );
         registry.register(
             "clock_fenced",
             "1 while the node serves nothing since its clock must not be relied on",
-            metrics.clock_fenced.clone(),
+            self.clock_fenced.clone(),
         );
-        registry.register("clock_error_seconds", "Half of what a commit waits, at most", metrics.clock_error.clone());
-        metrics.transactions.register(&mut registry);
-        *metrics.registry.lock() = registry;
-        Arc::new(metrics)
+        registry.register("clock_error_seconds", "Half of what a commit waits, at most", self.clock_error.clone());
+        registry.register("raft_log_syncs", "Syncs of the log that all replicas share", self.log_syncs.clone());
+        registry.register("raft_log_entries", "Entries appended to that log", self.log_entries.clone());
+        self.transactions.register(&mut registry);
+        registry
     }
 
     /// A connection was opened.
@@ -183,6 +192,8 @@ impl Metrics {
     /// The text that Prometheus reads.
     pub fn render(&self, readings: Readings) -> String {
         self.transactions.set(&readings.gateway, readings.store);
+        self.log_syncs.inner().store(readings.log.batches, Ordering::Relaxed);
+        self.log_entries.inner().store(readings.log.entries, Ordering::Relaxed);
         self.replicas.set(readings.replicas);
         self.leases.set(readings.leases);
         self.requests.set(readings.requests);

@@ -94,6 +94,8 @@ pub struct WalStats {
     pub batches: u64,
     /// Requests in them.
     pub requests: u64,
+    /// Raft entries in those.
+    pub entries: u64,
     /// Bytes written.
     pub bytes: u64,
     /// Segments the log consists of now.
@@ -183,6 +185,7 @@ impl Wal {
         WalStats {
             batches: counters.batches.load(Ordering::Relaxed),
             requests: counters.items.load(Ordering::Relaxed),
+            entries: counters.entries.load(Ordering::Relaxed),
             bytes: counters.bytes.load(Ordering::Relaxed),
             segments: counters.segments.load(Ordering::Relaxed),
             spares: counters.spares.load(Ordering::Relaxed),

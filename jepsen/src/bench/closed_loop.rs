@@ -5,13 +5,14 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use futures::future::try_join_all;
+use futures::future::{OptionFuture, try_join_all};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Error, Row, Statement};
 
+use super::counters;
 use crate::cluster::connect;
 use crate::cluster::usage::Usage;
 
@@ -25,6 +26,8 @@ pub(super) struct Target {
     pub port: u16,
     /// All of its processes are these, or were started by them.
     pub processes: Vec<u32>,
+    /// Where its nodes tell their metrics; none for PostgreSQL.
+    pub http_ports: Vec<u16>,
 }
 
 /// What was measured.
@@ -38,6 +41,10 @@ pub(super) struct Figures {
     pub errors: u64,
     /// What the system's processes used for each operation that succeeded.
     pub each: Usage,
+    /// Their system calls for each, where these were counted.
+    pub system_calls: Option<f64>,
+    /// Over all nodes' Raft logs, if they were synced.
+    pub entries_a_sync: Option<f64>,
 }
 
 /// A connection that prepares each statement when it first meets it.
@@ -69,6 +76,7 @@ pub(super) async fn run<O: Operation>(
     prelude: &str,
     operations: Vec<O>,
     time: Duration,
+    counts_calls: bool,
 ) -> Result<Figures> {
     let mut clients = Vec::new();
     for operation in operations {
@@ -76,14 +84,17 @@ pub(super) async fn run<O: Operation>(
         client.batch_execute(prelude).await?;
         clients.push((operation, Connection { client, prepared: BTreeMap::new() }));
     }
+    let log_before = counters::log_writes(&target.http_ports).await;
     let (before, start) = (Usage::of(&target.processes), Instant::now());
     // Each client is a task of its own, so that the load uses all processors.
     let tasks =
         clients.into_iter().map(|(operation, connection)| tokio::spawn(repeat(operation, connection, start + time)));
-    let results = try_join_all(tasks).await?;
-    let (elapsed, after) = (start.elapsed(), Usage::of(&target.processes));
+    let load = async { (try_join_all(tasks).await, start.elapsed(), Usage::of(&target.processes)) };
+    let calls = OptionFuture::from(counts_calls.then(|| counters::system_calls(&target.processes, time)));
+    let (calls, (results, elapsed, after)) = tokio::join!(calls, load);
+    let log = log_before.zip(counters::log_writes(&target.http_ports).await).filter(|(then, now)| then[0] < now[0]);
     let (mut latencies, mut errors) = (Histogram::<u64>::new(3)?, 0);
-    for result in results {
+    for result in results? {
         let (own, failed, _) = result?;
         latencies.add(own)?;
         errors += failed;
@@ -94,6 +105,8 @@ pub(super) async fn run<O: Operation>(
         latency_us: PERCENTILES.map(|percentile| latencies.value_at_percentile(percentile)),
         errors,
         each: after.each_since(&before, done),
+        system_calls: calls.transpose()?.map(|calls| calls / done.max(1) as f64),
+        entries_a_sync: log.map(|(then, now)| (now[1] - then[1]) as f64 / (now[0] - then[0]) as f64),
     })
 }
 
@@ -121,11 +134,13 @@ async fn repeat(
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Figures { per_second, latency_us: [p50, _, p99, _], errors, each } = self;
+        let Figures { per_second, latency_us: [p50, _, p99, _], errors, each, system_calls, entries_a_sync } = self;
         let Usage { processor_us, threads_us, context_switches, bytes_written, disk_flushes, tcp_segments } = each;
         let threads = Vec::from_iter(threads_us.iter().map(|(name, us)| format!("{name} {us:.0}"))).join(", ");
         writeln!(f, "{per_second:.0}/s, p50 {p50} µs, p99 {p99} µs, {errors} errors")?;
         write!(f, "    each: {processor_us:.0} µs ({threads}), {context_switches:.1} context switches, ")?;
-        write!(f, "{bytes_written:.0} bytes written, {disk_flushes:.2} flushes, {tcp_segments:.1} TCP segments")
+        write!(f, "{bytes_written:.0} bytes written, {disk_flushes:.2} flushes, {tcp_segments:.1} TCP segments")?;
+        system_calls.iter().try_for_each(|calls| write!(f, ", {calls:.1} system calls"))?;
+        entries_a_sync.iter().try_for_each(|entries| write!(f, "; {entries:.1} Raft entries a sync"))
     }
 }

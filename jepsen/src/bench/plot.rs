@@ -25,6 +25,15 @@ pub(super) fn draw(path: &Path, title: &str, clients: &[usize], systems: &[(&str
     Ok(page.present()?)
 }
 
+/// Puts a PNG beside a plot, where librsvg's converter is installed.
+pub(super) fn add_png(svg: &Path) -> Result<()> {
+    match std::process::Command::new("rsvg-convert").arg("-o").arg(svg.with_extension("png")).arg(svg).status() {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        status => anyhow::ensure!(status?.success(), "{} was not converted", svg.display()),
+    }
+    Ok(())
+}
+
 fn panel(
     area: &DrawingArea<SVGBackend<'_>, Shift>,
     [x, y]: [&str; 2],

@@ -61,21 +61,30 @@ fn rows_read(node: &Value) -> f64 {
     own + node["Plans"].as_array().into_iter().flatten().map(rows_read).sum::<f64>()
 }
 
-/// Loads rows whose fields are parted by `|`, some megabytes in each statement.
+/// Loads rows whose fields are parted by `|`, in statements so small that hardly an intent is left to be resolved when a measurement begins.
 pub(super) async fn copy(client: &Client, table: &str, rows: impl IntoIterator<Item: Display>) -> Result<()> {
-    const STATEMENT_BYTES: usize = 4 << 20;
+    const STATEMENT_ROWS: usize = 10_000;
+    let mut rows = rows.into_iter().peekable();
+    while rows.peek().is_some() {
+        copy_at_once(client, table, rows.by_ref().take(STATEMENT_ROWS)).await?;
+    }
+    Ok(())
+}
+
+/// The same in one statement.
+pub(super) async fn copy_at_once(client: &Client, table: &str, rows: impl IntoIterator<Item: Display>) -> Result<()> {
+    const MESSAGE_BYTES: usize = 64 << 10;
+    let sink = client.copy_in(&format!("COPY {table} FROM STDIN (DELIMITER '|')")).await?;
+    tokio::pin!(sink);
     let mut rows = rows.into_iter().peekable();
     while rows.peek().is_some() {
         let mut text = String::new();
-        while let Some(row) = rows.next_if(|_| text.len() < STATEMENT_BYTES) {
+        while let Some(row) = rows.next_if(|_| text.len() < MESSAGE_BYTES) {
             text.extend([row.to_string().trim_end_matches('|'), "\n"]);
         }
-        let sink = client.copy_in(&format!("COPY {table} FROM STDIN (DELIMITER '|')")).await?;
-        tokio::pin!(sink);
         sink.send(Bytes::from(text)).await?;
-        sink.finish().await.with_context(|| format!("{table} was not loaded"))?;
     }
-    Ok(())
+    sink.finish().await.map(drop).with_context(|| format!("{table} was not loaded"))
 }
 
 /// Prints Meridian's figures beside PostgreSQL's, where there are any.

@@ -91,7 +91,9 @@ impl Report {
             let (clients, systems) =
                 (Vec::from_iter(lines.keys().copied()), Vec::from_iter(System::ALL.into_iter().filter_map(of)));
             let name = workload.to_lowercase().replace(',', "").replace(' ', "-");
-            plot::draw(&directory.join(format!("{name}.svg")), workload, &clients, &systems)?;
+            let path = directory.join(format!("{name}.svg"));
+            plot::draw(&path, workload, &clients, &systems)?;
+            plot::add_png(&path)?;
         }
         Ok(())
     }

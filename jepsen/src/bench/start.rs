@@ -5,9 +5,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
+use super::counters::metrics;
 use crate::cluster::{connect, find_binary, free_port_run, usage};
 
 /// How long the demo may take to get there.
@@ -69,23 +68,12 @@ pub(super) async fn demo(directory: &Path) -> Result<()> {
 async fn is_replicated(http_port: u16) -> bool {
     let mut replicas = Vec::new();
     for node in 0..3 {
-        let Ok(text) = get(http_port + node, "/metrics").await else { return false };
-        let gauge = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
-        if gauge("meridian_ranges_underreplicated ") != Some(0) {
+        let Ok([0, held]) = metrics(http_port + node, ["ranges_underreplicated", "replicas"]).await else {
             return false;
-        }
-        replicas.push(gauge("meridian_replicas ").unwrap_or(0));
+        };
+        replicas.push(held);
     }
     replicas[0] > 0 && replicas.iter().all(|count| *count == replicas[0])
-}
-
-async fn get(port: u16, target: &str) -> Result<String> {
-    let mut socket = TcpStream::connect(("127.0.0.1", port)).await?;
-    let request = format!("GET {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-    socket.write_all(request.as_bytes()).await?;
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).await?;
-    Ok(answer)
 }
 
 /// Runs `pgbench -i -s 10` without vacuuming, and prints how long it took. Answers whether pgbench is installed.

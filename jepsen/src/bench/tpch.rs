@@ -1,5 +1,7 @@
 //! The 22 queries of TPC-H with the values of its validation run. The figures are no TPC results.
 
+use std::time::Instant;
+
 use anyhow::{Context, Result};
 use tpchgen::generators::{
     CustomerGenerator, LineItemGenerator, NationGenerator, OrderGenerator, PartGenerator, PartSuppGenerator,
@@ -7,7 +9,7 @@ use tpchgen::generators::{
 };
 
 use super::load::with_values;
-use super::queries::{Answer, ask, copy};
+use super::queries::{Answer, ask, copy_at_once};
 use crate::cluster::connect;
 
 const TABLES: &str = "
@@ -60,16 +62,23 @@ const VALUES: [&str; 22] = [
 /// Makes the tables, and asks each query.
 pub(super) async fn measure(port: u16, scale: f64) -> Result<Vec<Answer>> {
     let client = connect(port).await?;
-    client.batch_execute(TABLES).await?;
-    copy(&client, "region", RegionGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "nation", NationGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "part", PartGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "supplier", SupplierGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "partsupp", PartSuppGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "customer", CustomerGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "orders", OrderGenerator::new(scale, 1, 1)).await?;
-    copy(&client, "lineitem", LineItemGenerator::new(scale, 1, 1)).await?;
+    let begun = Instant::now();
+    client.batch_execute(&format!("BEGIN; {TABLES}")).await?;
+    copy_at_once(&client, "region", RegionGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "nation", NationGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "part", PartGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "supplier", SupplierGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "partsupp", PartSuppGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "customer", CustomerGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "orders", OrderGenerator::new(scale, 1, 1)).await?;
+    copy_at_once(&client, "lineitem", LineItemGenerator::new(scale, 1, 1)).await?;
+    client.batch_execute("COMMIT").await?;
+    let loaded = begun.elapsed();
     client.batch_execute(INDEX).await?;
+    println!(
+        "  TPC-H was loaded in {loaded:.1?}, in the transaction that made its tables; its index took {:.1?}",
+        begun.elapsed() - loaded
+    );
     client.batch_execute("VACUUM ANALYZE").await?;
     let mut answers = Vec::new();
     for (number, values) in (1..).zip(VALUES) {

@@ -65,6 +65,11 @@ pub fn processor_time(process: u32) -> Option<Duration> {
     family(&[process]).into_values().map(|stat| stat.own + stat.of_children).reduce(|sum, time| sum + time)
 }
 
+/// These processes, and all that they have started.
+pub fn with_descendants(roots: &[u32]) -> impl Iterator<Item = u32> {
+    family(roots).into_keys()
+}
+
 /// Of a process or a thread.
 #[derive(Clone)]
 struct Stat {

@@ -74,6 +74,8 @@ pub struct StatusInfo {
     pub cluster_id: u128,
     /// This node.
     pub node_id: u64,
+    /// What its Raft log has written.
+    pub log: raft_groups::wal::WalStats,
     /// How many replicas it holds.
     pub replicas: usize,
     /// How many of them hibernate.
@@ -431,6 +433,7 @@ impl Admin for Shared {
         };
         StatusInfo {
             counts: self.store.request_counts(),
+            log: self.wal.stats(),
             cluster_id: self.identity.cluster_id(),
             node_id: self.identity.node_id,
             replicas: held.len(),

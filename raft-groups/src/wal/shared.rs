@@ -34,6 +34,7 @@ pub(super) struct Shared {
 pub(super) struct Counters {
     pub batches: AtomicU64,
     pub items: AtomicU64,
+    pub entries: AtomicU64,
     pub bytes: AtomicU64,
     pub segments: AtomicU64,
     pub spares: AtomicU64,

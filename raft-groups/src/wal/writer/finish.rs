@@ -32,6 +32,8 @@ impl Writer {
         let counters = &self.shared.counters;
         counters.batches.fetch_add(1, Ordering::Relaxed);
         counters.items.fetch_add(items.len() as u64, Ordering::Relaxed);
+        let entries = |item: &Item| if let Work::Append(entries) = &item.work { entries.len() as u64 } else { 0 };
+        counters.entries.fetch_add(items.iter().map(entries).sum(), Ordering::Relaxed);
     }
 
     fn location(&self, place: &Place, record: usize) -> Location {
