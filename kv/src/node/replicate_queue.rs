@@ -56,7 +56,20 @@ pub(super) fn has_something_to_do(
         return true;
     }
     let decision = decision_about(shared, held, cluster, openings);
-    decision.is_some_and(|decision| decision.action != Action::Nothing) || gc_queue::is_due(shared, held)
+    decision.map_or_else(|| names_former_voter(held), |decision| decision.action != Action::Nothing)
+        || gc_queue::is_due(shared, held)
+}
+
+/// Whether the descriptor of a range that is led here has a voter that has left Raft. That is mended even while no zones are known:
+///
+/// ```text
+///   a voter leaves, and misses a split ─▶ its replica stays, in the way of the right side's snapshot ─▶ that side has no quorum
+///                                          └ until the descriptor says that it has left ◀─ and it may hold the zones ─┘
+/// ```
+fn names_former_voter(held: &Held) -> bool {
+    let status = held.log.status();
+    let has_left = |voter: &ReplicaDescriptor| !status.voters.contains_key(&ReplicaId(voter.replica_id));
+    status.is_leader && !status.is_joint && held.replica.descriptor().voters().any(has_left)
 }
 
 /// What is to be done next about a range, if it is looked after here and its zone is known.
@@ -86,6 +99,9 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         let Some(view) = view_of(shared, held, &status, shared.openings(&cluster)) else {
             // Reading the zones may wait for a transaction whose record is in this very range. What fails is tried at the next look.
             let _ = shared.finish_merge(&held.replica).await;
+            if names_former_voter(held) {
+                let _ = sync_descriptor(shared, held, held.replica.descriptor(), |_| false).await;
+            }
             break;
         };
         let view = RangeView { cold_neighbour: neighbour.clone(), ..view };
