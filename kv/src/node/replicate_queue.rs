@@ -99,8 +99,10 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         let Some(view) = view_of(shared, held, &status, shared.openings(&cluster)) else {
             // Reading the zones may wait for a transaction whose record is in this very range. What fails is tried at the next look.
             let _ = shared.finish_merge(&held.replica).await;
-            if names_former_voter(held) {
-                let _ = sync_descriptor(shared, held, held.replica.descriptor(), |_| false).await;
+            if names_former_voter(held)
+                && let Err(reason) = sync_descriptor(shared, held, held.replica.descriptor(), |_| false).await
+            {
+                tracing::info!(range_id, %reason, "a former voter stays in the descriptor");
             }
             break;
         };
