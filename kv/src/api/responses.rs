@@ -167,6 +167,13 @@ pub struct TxnRecord {
     pub needs_recovery: bool,
 }
 
+impl TxnRecord {
+    /// Whether its status may be told to the transaction's client. A presumed abort is good only for clearing intents away.
+    pub fn is_certain(&self) -> bool {
+        self.presumed_at.is_none()
+    }
+}
+
 /// Whether a write in flight was found.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct IntentFound {

@@ -242,8 +242,7 @@ impl LockWaiter<'_> {
         if is_sender && own.status() == TxnStatus::Aborted {
             let message = "another transaction ended it while it waited for a lock".to_owned();
             let ended = error_detail::Ended { message, other: Some(other) };
-            let is_certain = own.presumed_at.is_none();
-            return Err(if is_certain { KvError::TxnAborted(ended) } else { KvError::Forgotten(ended) });
+            return Err(if own.is_certain() { KvError::TxnAborted(ended) } else { KvError::Forgotten(ended) });
         }
         let mut walk = Walk::from(waiter);
         let mut frontier = walk.follow(waiter.id, &own.waits);

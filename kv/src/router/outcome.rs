@@ -72,7 +72,7 @@ async fn read_record(router: &Router, txn: &TxnMeta, state: &RequestState) -> Op
     let batch = BatchRequest { header, requests: vec![RequestKind::QueryTxn(query).into()] };
     let answer = batch_splitter::route_again(router, batch, state).await.ok()?;
     match answer.responses.into_iter().next()?.kind? {
-        ResponseKind::Record(record) if record.exists && record.presumed_at.is_none() => {
+        ResponseKind::Record(record) if record.exists && record.is_certain() => {
             Some((record.status(), record.txn.write_timestamp))
         }
         _ => None,

@@ -120,6 +120,7 @@ pub(super) fn is_unread(error: &KvError) -> bool {
             | KvError::LockUnavailable(_)
             | KvError::LockLost(_)
             | KvError::BelowGcThreshold(_)
+            | KvError::Forgotten(_)
             | KvError::Invalid(_)
     )
 }

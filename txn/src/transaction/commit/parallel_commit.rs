@@ -95,7 +95,7 @@ impl Transaction {
         let Ok(answer) = tokio::time::timeout(left, self.ask_to_withdraw(sent)).await else {
             return Err(unknown(&format!("nobody could say within {bound:?} what became of it")));
         };
-        let record = answer.filter(|record| record.presumed_at.is_none());
+        let record = answer.filter(TxnRecord::is_certain);
         let record = record.ok_or_else(|| unknown("it lasted longer than records are kept"))?;
         match record.status() {
             TxnStatus::Committed => Ok(Some(Committed::already(record.txn.write_timestamp, false))),
