@@ -149,7 +149,7 @@ fn a_lock_is_waited_for_as_long_as_the_session_says() {
 }
 
 #[test]
-fn a_deadlock_names_the_row_and_the_other_statement() {
+fn a_deadlock_names_the_rows_and_the_other_statement() {
     in_runtime(async {
         let node = node().await;
         let (mut a, mut b) = (session(&node).await, session(&node).await);
@@ -179,8 +179,9 @@ fn a_deadlock_names_the_row_and_the_other_statement() {
         };
         assert_eq!((error.code, &error.message[..]), ("40P01", "deadlock detected"));
         let why = format!(
-            "The transaction waited for key (id)=({row}) of table \"t\", held by process {pid} with the statement \"{other}\", which \
-             waited for it in turn."
+            "The transaction waited for key (id)=({row}) of table \"t\", blocked by process {pid} with the statement \"{other}\". \
+             That one waited for key (id)=({}) of table \"t\", blocked by this transaction.",
+            3 - row
         );
         assert_eq!(error.detail, Some(why));
     });

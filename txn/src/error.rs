@@ -95,6 +95,8 @@ pub struct Conflict {
     pub changed: Option<Bytes>,
     /// What the range said, if it said it in words.
     pub message: String,
+    /// The waits of a deadlock, beginning with the transaction's own; empty for all else.
+    pub cycle: Vec<error_detail::Wait>,
 }
 
 impl Conflict {
@@ -106,7 +108,14 @@ impl Conflict {
             timestamp: detail.actual,
             changed: None,
             message: String::new(),
+            cycle: Vec::new(),
         }
+    }
+
+    fn deadlock(cycle: Vec<error_detail::Wait>) -> Self {
+        let (key, other) = cycle.first().map(|own| (own.key.clone(), own.blocker)).unzip();
+        let detail = error_detail::Conflict { key: key.unwrap_or_default(), actual: Timestamp::MIN, other };
+        Conflict { cycle, ..Conflict::new(RetryReason::Deadlock, detail) }
     }
 
     pub(crate) fn pushed(to: Timestamp) -> Self {
@@ -136,6 +145,7 @@ impl Conflict {
             timestamp: Timestamp::MIN,
             changed: None,
             message: detail.message,
+            cycle: Vec::new(),
         }
     }
 
@@ -210,7 +220,7 @@ impl From<KvError> for Error {
             KvError::TxnAborted(detail) | KvError::Forgotten(detail) => {
                 Error::Retry(Box::new(Conflict::aborted(detail)))
             }
-            KvError::Deadlock(detail) => Error::Deadlock(Box::new(Conflict::new(RetryReason::Deadlock, detail))),
+            KvError::Deadlock(detail) => Error::Deadlock(Box::new(Conflict::deadlock(detail.cycle))),
             KvError::LockUnavailable(detail) => {
                 Error::LockTimeout(Box::new(Conflict::new(RetryReason::WriteTooOld, detail)))
             }

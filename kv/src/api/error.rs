@@ -51,7 +51,7 @@ pub enum KvError {
     /// The transaction is the victim of a deadlock.
     #[error("deadlock detected")]
     #[prost(message, tag = "9")]
-    Deadlock(error_detail::Conflict),
+    Deadlock(error_detail::Deadlock),
     /// The lock is held, and the request does not wait, or waited as long as it may.
     #[error("the lock is held by another transaction")]
     #[prost(message, tag = "10")]
@@ -220,6 +220,25 @@ pub mod error_detail {
         /// The other transaction, when known.
         #[prost(message, optional, tag = "3")]
         pub other: Option<TxnId>,
+    }
+
+    /// Who waits for whom. Tags 1 to 3 are reserved: earlier builds send a [`Conflict`].
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub struct Deadlock {
+        /// The victim's wait, then that of whom it waits for, and so on; the last one is for the victim.
+        #[prost(message, repeated, tag = "4")]
+        pub cycle: Vec<Wait>,
+    }
+
+    /// One wait of a deadlock.
+    #[derive(Clone, PartialEq, Eq, prost::Message)]
+    pub struct Wait {
+        /// The key that is waited for.
+        #[prost(bytes = "bytes", tag = "1")]
+        pub key: Bytes,
+        /// Who holds it, or is ahead in its queue.
+        #[prost(message, required, tag = "2")]
+        pub blocker: TxnId,
     }
 
     /// Why something ended.

@@ -350,6 +350,9 @@ pub struct WaitEdge {
     /// Whom it waits for; empty when the wait is over.
     #[prost(message, repeated, tag = "2")]
     pub blockers: Vec<TxnMeta>,
+    /// The key that it waits for.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub key: Bytes,
 }
 
 /// See [`RequestKind::ResolveIntents`].

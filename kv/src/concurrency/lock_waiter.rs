@@ -24,7 +24,7 @@ use clock::{Random, Tasks, Timestamp};
 
 use super::QueuedRequest;
 use super::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
-use super::wait_for_graph::{self, Walk};
+use super::wait_for_graph::{self, Cycle, Walk};
 use crate::api::*;
 
 /// The longest pause between two rounds, and so how long a deadlock may go unnoticed.
@@ -115,11 +115,11 @@ impl LockWaiter<'_> {
             for waiter in self.queued.request.txn.iter().chain(batch.header.companion.as_deref()) {
                 next = next.or(self.look_for_deadlock(waiter, &blocked, edge).await?);
             }
-            if let Some(waits) = next {
-                if seen_cycle.as_ref() == Some(&waits) {
-                    return Err(KvError::Deadlock(blocked.conflict()));
+            if let Some(cycle) = next {
+                if seen_cycle.as_ref() == Some(&cycle.wait_ids) {
+                    return Err(KvError::Deadlock(error_detail::Deadlock { cycle: cycle.waits }));
                 }
-                seen_cycle = Some(waits);
+                seen_cycle = Some(cycle.wait_ids);
                 pause = self.push_delay;
                 continue;
             }
@@ -223,20 +223,20 @@ impl LockWaiter<'_> {
         }
     }
 
-    /// Notes whom a transaction waits for by this request, and walks the edges; the waits of a cycle whose victim it is.
+    /// Notes whom a transaction waits for by this request, and walks the edges; answers a cycle whose victim it is.
     async fn look_for_deadlock(
         &self,
         waiter: &TxnMeta,
         blocked: &Blocked,
         edge: &mut EdgeGuard<'_>,
-    ) -> Result<Option<Vec<u64>>, KvError> {
+    ) -> Result<Option<Cycle>, KvError> {
         let blockers = blocked.holders.iter().map(|holder| &holder.txn).chain(&blocked.ahead);
         let blockers: Vec<TxnMeta> = blockers.filter(|blocker| blocker.id != waiter.id).cloned().collect();
         let Some(other) = blockers.first().map(|blocker| blocker.id).filter(|_| !waiter.anchor.is_empty()) else {
             return Ok(None);
         };
         edge.noted_at.insert(waiter.id, waiter.anchor.clone());
-        let noted = WaitEdge { wait: edge.wait, blockers };
+        let noted = WaitEdge { wait: edge.wait, blockers, key: blocked.key.clone() };
         let Some(own) = self.ask_waits(waiter, Some(noted)).await else { return Ok(None) };
         let is_sender = self.queued.request.txn.as_ref().is_some_and(|txn| txn.id == waiter.id);
         if is_sender && own.status() == TxnStatus::Aborted {
@@ -249,8 +249,8 @@ impl LockWaiter<'_> {
         let mut visited = 0;
         while let Some(next) = frontier.pop() {
             if next.id == waiter.id {
-                let Some((cycle, waits)) = walk.cycle(waiter.id) else { break };
-                return Ok((wait_for_graph::victim(&cycle) == waiter.id).then_some(waits));
+                let Some(cycle) = walk.cycle(waiter.id) else { break };
+                return Ok((wait_for_graph::victim(&cycle.members) == waiter.id).then_some(cycle));
             }
             visited += 1;
             if visited > LONGEST_WALK || next.anchor.is_empty() {
@@ -324,7 +324,7 @@ struct EdgeGuard<'a> {
 impl Drop for EdgeGuard<'_> {
     fn drop(&mut self) {
         for (id, anchor) in std::mem::take(&mut self.noted_at) {
-            let note = Some(WaitEdge { wait: self.wait, blockers: Vec::new() });
+            let note = Some(WaitEdge { wait: self.wait, ..WaitEdge::default() });
             let (sender, range_id) = (self.waiter.sender.clone(), self.waiter.range_id);
             self.waiter.tasks.spawn("wait over", async move {
                 ask_record(&*sender, range_id, RequestKind::QueryTxn(QueryTxn { id, anchor, note })).await;

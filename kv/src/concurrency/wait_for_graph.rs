@@ -15,15 +15,17 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 
+use crate::api::error_detail::Wait;
 use crate::api::{TxnId, TxnMeta, WaitEdge};
 
 #[derive(Debug)]
 struct Noted {
-    blockers: Vec<TxnMeta>,
+    edge: WaitEdge,
     until: Timestamp,
 }
 
@@ -45,7 +47,7 @@ impl WaitForGraph {
         if edge.blockers.is_empty() {
             waits.remove(&edge.wait);
         } else {
-            waits.insert(edge.wait, Noted { blockers: edge.blockers.clone(), until });
+            waits.insert(edge.wait, Noted { edge: edge.clone(), until });
         }
         if waits.is_empty() {
             edges.remove(&txn);
@@ -56,7 +58,7 @@ impl WaitForGraph {
     pub fn of(&self, txn: TxnId, now: Timestamp) -> Vec<WaitEdge> {
         let edges = self.edges.lock();
         let waits = edges.get(&txn).into_iter().flatten().filter(|(_, noted)| noted.until > now);
-        waits.map(|(wait, noted)| WaitEdge { wait: *wait, blockers: noted.blockers.clone() }).collect()
+        waits.map(|(_, noted)| noted.edge.clone()).collect()
     }
 }
 
@@ -75,11 +77,22 @@ pub fn victim(cycle: &[TxnMeta]) -> TxnId {
     chosen
 }
 
+/// Transactions that each wait for the next.
+#[derive(Debug, Default)]
+pub struct Cycle {
+    /// In no order.
+    pub members: Vec<TxnMeta>,
+    /// The identities of their waits, sorted: the same for as long as the cycle is.
+    pub wait_ids: Vec<u64>,
+    /// From where the walk began, and back to there.
+    pub waits: Vec<Wait>,
+}
+
 /// A walk along the edges, from a waiter back to itself.
 #[derive(Debug, Default)]
 pub struct Walk {
-    /// Where the walk has been: who led there, and by which wait.
-    came_from: BTreeMap<TxnId, (TxnId, u64)>,
+    /// Where the walk has been: who led there, by which wait, and for which key.
+    came_from: BTreeMap<TxnId, (TxnId, u64, Bytes)>,
     metas: BTreeMap<TxnId, TxnMeta>,
 }
 
@@ -96,7 +109,7 @@ impl Walk {
         for edge in waits {
             for blocker in &edge.blockers {
                 if blocker.id != at && !self.came_from.contains_key(&blocker.id) {
-                    self.came_from.insert(blocker.id, (at, edge.wait));
+                    self.came_from.insert(blocker.id, (at, edge.wait, edge.key.clone()));
                     self.metas.entry(blocker.id).or_insert_with(|| blocker.clone());
                     next.push(blocker.clone());
                 }
@@ -105,19 +118,20 @@ impl Walk {
         next
     }
 
-    /// The cycle through `start`, if the walk came back to it: its members and the waits that join them.
-    pub fn cycle(&self, start: TxnId) -> Option<(Vec<TxnMeta>, Vec<u64>)> {
-        let mut members = Vec::new();
-        let mut waits = Vec::new();
+    /// The cycle through `start`, if the walk came back to it.
+    pub fn cycle(&self, start: TxnId) -> Option<Cycle> {
+        let mut cycle = Cycle::default();
         let mut at = start;
         loop {
-            let (from, wait) = self.came_from.get(&at)?;
-            members.push(self.metas.get(from)?.clone());
-            waits.push(*wait);
+            let (from, wait_id, key) = self.came_from.get(&at)?;
+            cycle.members.push(self.metas.get(from)?.clone());
+            cycle.wait_ids.push(*wait_id);
+            cycle.waits.push(Wait { key: key.clone(), blocker: at });
             at = *from;
             if at == start {
-                waits.sort_unstable();
-                return Some((members, waits));
+                cycle.wait_ids.sort_unstable();
+                cycle.waits.reverse();
+                return Some(cycle);
             }
         }
     }

@@ -20,7 +20,7 @@ fn deterministic_victim() {
 #[test]
 fn a_walk_finds_the_cycle_through_its_start_only() {
     let (a, b, c) = (txn(1, 0, 1), txn(2, 0, 2), txn(3, 0, 3));
-    let edge = |wait, to: &TxnMeta| vec![WaitEdge { wait, blockers: vec![to.clone()] }];
+    let edge = |wait, to: &TxnMeta| vec![WaitEdge { wait, blockers: vec![to.clone()], key: format!("k{wait}").into() }];
     let mut walk = Walk::from(&a);
     walk.follow(a.id, &edge(7, &b));
     walk.follow(b.id, &edge(8, &c));
@@ -28,16 +28,20 @@ fn a_walk_finds_the_cycle_through_its_start_only() {
     walk.follow(c.id, &edge(9, &b));
     assert!(walk.cycle(a.id).is_none(), "a cycle beside the start is not the start's");
     walk.follow(c.id, &edge(6, &a));
-    let (members, waits) = walk.cycle(a.id).expect("the walk came back");
-    assert_eq!(members.len(), 3);
-    assert_eq!(waits, vec![6, 7, 8]);
+    let cycle = walk.cycle(a.id).expect("the walk came back");
+    assert_eq!(cycle.members.len(), 3);
+    assert_eq!(cycle.wait_ids, [6, 7, 8]);
+    assert_eq!(
+        cycle.waits,
+        [("k7", b), ("k8", c), ("k6", a)].map(|(key, to)| Wait { key: key.into(), blocker: to.id })
+    );
 }
 
 #[test]
 fn a_wait_that_is_over_is_forgotten() {
     let waits = WaitForGraph::default();
     let (now, later) = (Timestamp::new(1, 0), Timestamp::new(9, 0));
-    let edge = WaitEdge { wait: 4, blockers: vec![txn(2, 0, 0)] };
+    let edge = WaitEdge { wait: 4, blockers: vec![txn(2, 0, 0)], key: "k".into() };
     let id = TxnId::from_random(1);
     waits.note(id, &edge, now, later);
     assert_eq!(waits.of(id, now), vec![edge.clone()]);

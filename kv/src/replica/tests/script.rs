@@ -237,7 +237,11 @@ fn go_back(meta: &TxnMeta, start: Bytes, above: u32) -> RequestKind {
 
 fn tell_error(error: &KvError) -> String {
     match error {
-        KvError::Deadlock(conflict) | KvError::LockUnavailable(conflict) => {
+        KvError::Deadlock(deadlock) => {
+            let own = &deadlock.cycle[0];
+            format!("error: {} (t{} at {})", what(error), own.blocker.low, name(&own.key))
+        }
+        KvError::LockUnavailable(conflict) => {
             let other = conflict.other.map_or("-".into(), |other| format!("t{}", other.low));
             format!("error: {} ({} at {})", what(error), other, name(&conflict.key))
         }

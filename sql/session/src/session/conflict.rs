@@ -1,5 +1,6 @@
 //! Conflicts in the words of their users: the layers below know keys as bytes, and transactions by numbers.
 
+use futures::future::join_all;
 use sql_catalog::{RelationRef, key_in_words};
 use sql_error::{SqlError, code, shortened};
 use txn::{Conflict, TxnId};
@@ -28,14 +29,10 @@ impl Session {
             let view = self.view();
             return error.reworded(|text| view.types.name_types(text));
         };
-        let other = match conflict.other {
-            Some(other) => self.transaction_words(other).await,
-            None => "another transaction".to_owned(),
-        };
         let (sentences, table) = match error.code {
-            code::DEADLOCK_DETECTED => self.deadlock(&conflict, &other),
-            code::LOCK_NOT_AVAILABLE => self.lock_in_time(&conflict, &other),
-            _ => self.serialization(&conflict, &other),
+            code::DEADLOCK_DETECTED => self.deadlock(&conflict).await,
+            code::LOCK_NOT_AVAILABLE => self.lock_in_time(&conflict, &self.other_words(&conflict).await),
+            _ => self.serialization(&conflict, &self.other_words(&conflict).await),
         };
         if !sentences.is_empty() {
             error = error.detail(sentences.join(" "));
@@ -46,10 +43,23 @@ impl Session {
         }
     }
 
-    fn deadlock(&self, conflict: &Conflict, holder: &str) -> (Vec<String>, Option<String>) {
-        let (key, table) = self.key_words(&conflict.key);
-        let circle = format!("The transaction waited for {key}, held by {holder}, which waited for it in turn.");
-        (vec![circle], table)
+    async fn other_words(&self, conflict: &Conflict) -> String {
+        match conflict.other {
+            Some(other) => self.transaction_words(other).await,
+            None => "another transaction".to_owned(),
+        }
+    }
+
+    /// A sentence for each wait of the cycle.
+    async fn deadlock(&self, conflict: &Conflict) -> (Vec<String>, Option<String>) {
+        let Some((_, for_others)) = conflict.cycle.split_last() else { return (Vec::new(), None) };
+        let mut blockers = join_all(for_others.iter().map(|wait| self.transaction_words(wait.blocker))).await;
+        blockers.push("this transaction".to_owned());
+        let sentences = conflict.cycle.iter().zip(blockers).enumerate().map(|(place, (wait, blocker))| {
+            let waiter = if place == 0 { "The transaction" } else { "That one" };
+            format!("{waiter} waited for {}, blocked by {blocker}.", self.key_words(&wait.key).0)
+        });
+        (sentences.collect(), self.key_words(&conflict.key).1)
     }
 
     fn lock_in_time(&self, conflict: &Conflict, holder: &str) -> (Vec<String>, Option<String>) {
