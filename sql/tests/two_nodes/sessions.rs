@@ -1,5 +1,7 @@
 //! Each sees the sessions of the other, and can stop them.
 
+use std::time::Duration;
+
 use sql::types::Datum;
 use sql::{Session, SqlError};
 
@@ -87,6 +89,26 @@ fn a_statement_that_waits_for_a_lock_is_stopped_from_the_other_node() {
             assert_eq!(run_cancellable(&mut b, "SELECT 1").await.is_err(), ends);
         });
     }
+}
+
+#[test]
+fn a_session_shows_what_it_waits_for() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b, mut asker) = (session(&one).await, session(&two).await, session(&one).await);
+        run(&mut a, "CREATE TABLE t (id int)").await.expect("created");
+        run(&mut a, "BEGIN; LOCK TABLE t").await.expect("locked");
+        let watching = async {
+            let waits =
+                "SELECT wait_event_type, wait_event FROM pg_stat_activity WHERE wait_event IS NOT NULL ORDER BY 1";
+            let expected = [["Client", "ClientRead"], ["Lock", "relation"]].map(|row| row.map(Datum::from));
+            while run(&mut asker, waits).await.expect("read") != expected {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            run(&mut a, "COMMIT").await
+        };
+        tokio::try_join!(run(&mut b, "BEGIN; LOCK TABLE t"), watching).expect("it is seen to wait before it gives up");
+    });
 }
 
 #[test]

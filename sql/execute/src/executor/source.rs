@@ -43,7 +43,10 @@ pub(super) async fn system<'p>(
 ) -> Result<Opened<'p>> {
     let (context, peers) = (run.running.functions().to_owned(), &run.running.resources.peers);
     let whole = match table.name {
-        "pg_stat_activity" => pg_stat_activity(table, &context, peers.sessions(&context.session.activity).await),
+        "pg_stat_activity" => {
+            let (sessions, locks) = futures::join!(peers.sessions(&context.session.activity), peers.locks(None, true));
+            pg_stat_activity(table, &context, sessions, &locks)
+        }
         "pg_locks" => {
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)

@@ -1,11 +1,15 @@
 //! What stands outside tables: databases, schemas, settings, sessions.
 
+use std::collections::BTreeMap;
+
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
 use super::super::{Context, SystemTable};
+use super::locks::lock_type;
 use super::roles::acl;
 use super::{FALSE, Rows, TRUE, char, oid, optional, text};
+use crate::locks::LockReport;
 use crate::peer_message::SessionReport;
 use crate::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
 
@@ -109,7 +113,12 @@ pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 /// The rows of `pg_stat_activity`, for which all nodes have to be asked first.
-pub fn pg_stat_activity(table: &SystemTable, context: &Context, sessions: Vec<SessionReport>) -> Vec<Row> {
+pub fn pg_stat_activity(
+    table: &SystemTable,
+    context: &Context,
+    sessions: Vec<SessionReport>,
+    locks: &[LockReport],
+) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
         [
@@ -121,15 +130,24 @@ pub fn pg_stat_activity(table: &SystemTable, context: &Context, sessions: Vec<Se
             "application_name",
             "xact_start",
             "query_start",
+            "wait_event_type",
+            "wait_event",
             "state",
             "query",
             "backend_type",
         ],
     );
     let roles = context.roles();
+    let awaited: BTreeMap<_, _> =
+        locks.iter().filter(|lock| !lock.is_granted).filter_map(|lock| Some((lock.backend_pid?, lock))).collect();
     for session in sessions {
         let is_shown = roles.sees_sessions_of(session.user_id);
         let shown = |value: Datum| if is_shown { value } else { Datum::Null };
+        let (wait_type, wait) = match awaited.get(&session.backend_pid) {
+            _ if session.state.starts_with("idle") => (text("Client"), text("ClientRead")),
+            Some(lock) => (text("Lock"), text(lock_type(lock))),
+            None => (Datum::Null, Datum::Null),
+        };
         rows.push([
             oid(session.database_id),
             context
@@ -142,6 +160,8 @@ pub fn pg_stat_activity(table: &SystemTable, context: &Context, sessions: Vec<Se
             text(session.application_name),
             shown(session.transaction_micros.map_or(Datum::Null, Datum::TimestampTz)),
             shown(session.statement_micros.map_or(Datum::Null, Datum::TimestampTz)),
+            shown(wait_type),
+            shown(wait),
             shown(text(session.state)),
             text(if is_shown { &session.statement } else { "<insufficient privilege>" }),
             shown(text("client backend")),

@@ -8,6 +8,16 @@ use super::{FALSE, Rows, oid, text};
 use crate::locks::LockReport;
 use crate::{AdvisoryKey, Catalog};
 
+/// `pg_locks.locktype`, which is also the wait event of who waits for the lock.
+pub(super) fn lock_type(lock: &LockReport) -> &'static str {
+    match lock.table {
+        Some(_) => "relation",
+        None if AdvisoryKey::decode(&lock.key).is_some() => "advisory",
+        None if kv::keys::decode_index_prefix(&lock.key).is_some() => "tuple",
+        None => "object",
+    }
+}
+
 /// The rows of `pg_locks`, for which all nodes have to be asked first. `now_micros` counts from the Unix epoch.
 pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], now_micros: i64) -> Vec<Row> {
     let mut rows = Rows::new(
@@ -29,14 +39,14 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
     );
     for lock in locks {
         let advisory = AdvisoryKey::decode(&lock.key);
-        let (kind, database, relation) = match (advisory, kv::keys::decode_index_prefix(&lock.key)) {
-            _ if let Some((id, _)) = lock.table => ("relation", database_of(&context.catalog, id), Some(id)),
-            (Some(key), _) => ("advisory", Some(key.database), None),
-            (_, Some((id, ..))) => ("tuple", database_of(&context.catalog, id as u32), Some(id as u32)),
-            _ => ("object", None, None),
+        let (database, relation) = match (advisory, kv::keys::decode_index_prefix(&lock.key)) {
+            _ if let Some((id, _)) = lock.table => (database_of(&context.catalog, id), Some(id)),
+            (Some(key), _) => (Some(key.database), None),
+            (_, Some((id, ..))) => (database_of(&context.catalog, id as u32), Some(id as u32)),
+            _ => (None, None),
         };
         rows.push([
-            text(kind),
+            text(lock_type(lock)),
             database.map_or(Datum::Null, oid),
             relation.map_or(Datum::Null, oid),
             advisory.map_or(Datum::Null, |key| oid(key.class)),
