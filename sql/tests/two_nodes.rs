@@ -8,6 +8,8 @@ use sql::types::Datum;
 
 #[path = "two_nodes/notifications.rs"]
 mod notifications;
+#[path = "two_nodes/priorities.rs"]
+mod priorities;
 #[path = "two_nodes/sessions.rs"]
 mod sessions;
 mod support;

@@ -54,6 +54,8 @@ pub struct Annotations {
     pub(crate) traversals: BTreeMap<Location, Traversal>,
     /// Of the statement, if it is a COPY.
     pub copy: CopyClauses,
+    /// The modes of a transaction that the tree has no place for, each as the name and the value of its setting.
+    pub transaction_modes: Vec<(&'static str, &'static str)>,
     /// The names that were too long, whole.
     pub truncated_names: Vec<String>,
 }
@@ -123,6 +125,7 @@ pub enum FrameExclusion {
 impl Annotations {
     /// Those of a tree that says all by itself.
     pub const NONE: &Annotations = &Annotations {
+        transaction_modes: Vec::new(),
         overriding: BTreeSet::new(),
         inferences: BTreeMap::new(),
         bucket_counts: BTreeMap::new(),

@@ -33,6 +33,11 @@ impl Transaction {
         self.state.lock().meta.set_isolation(isolation);
     }
 
+    /// Changes the priority. REQUIRES: it holds no lock yet, since those who wait for one go by the priority that it was taken with.
+    pub fn set_priority(&self, priority: u32) {
+        self.state.lock().meta.priority = priority;
+    }
+
     /// The lock that is worth taking on a key before it is written for the first time, so that two who insert it take turns. A
     /// serializable transaction is tried again instead, and a large one would fill the lock tables.
     pub fn lock_for_insert(&self) -> LockStrength {

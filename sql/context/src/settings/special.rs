@@ -8,7 +8,15 @@ use super::{Definition, Settings};
 
 /// Whether a setting only tells what the session knows. Statements of their own change that.
 pub(super) fn is_told(name: &str) -> bool {
-    matches!(name, "role" | "session_authorization" | "transaction_isolation" | "transaction_read_only")
+    matches!(
+        name,
+        "role"
+            | "session_authorization"
+            | "transaction_isolation"
+            | "transaction_read_only"
+            | "transaction_deferrable"
+            | "transaction_priority"
+    )
 }
 
 /// Checks a value further and lets it take effect. Answers it as SHOW prints it.

@@ -63,15 +63,26 @@ impl Grammar<'_, '_> {
     fn transaction_modes(&mut self) -> Result<Vec<TransactionMode>> {
         let (mut modes, mut goes_on) = (Vec::new(), !self.at_end());
         while goes_on {
-            // Every snapshot is a safe one, so that none is waited for: DEFERRABLE says nothing.
-            if self.take("not") || self.at("deferrable") {
-                self.expect("deferrable")?;
+            if let Some(setting) = self.mode_as_setting()? {
+                self.dialect.annotations.borrow_mut().transaction_modes.push(setting);
             } else if !self.as_of()? {
                 modes.push(self.transaction_mode()?);
             }
             goes_on = self.take(",") || !self.at_end();
         }
         Ok(modes)
+    }
+
+    /// `[NOT] DEFERRABLE` or `PRIORITY {LOW | NORMAL | HIGH}`, if one of them follows.
+    fn mode_as_setting(&mut self) -> Result<Option<(&'static str, &'static str)>> {
+        if self.take("priority") {
+            let priority = self.choose(["low", "normal", "high"].map(|word| (word, word)));
+            return priority.map_or_else(|| self.unexpected(), |word| Ok(Some(("transaction_priority", word))));
+        }
+        if self.take("not") {
+            return self.expect("deferrable").map(|()| Some(("transaction_deferrable", "off")));
+        }
+        Ok(self.take("deferrable").then_some(("transaction_deferrable", "on")))
     }
 
     /// What `pg_export_snapshot` answers: a timestamp, as nanoseconds with the logical part in ten decimals.
@@ -218,7 +229,8 @@ impl Grammar<'_, '_> {
                     return Ok(StatementKind::SetTransactionTime);
                 }
                 let modes = if self.at_end() { self.unexpected() } else { self.transaction_modes() }?;
-                if modes.is_empty() && self.dialect.as_of.borrow().is_some() {
+                let has_modes = !modes.is_empty() || !self.dialect.annotations.borrow().transaction_modes.is_empty();
+                if !has_modes && self.dialect.as_of.borrow().is_some() {
                     return Ok(StatementKind::SetTransactionTime);
                 }
                 Set::SetTransaction { modes, snapshot: None, session }

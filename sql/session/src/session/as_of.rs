@@ -133,7 +133,7 @@ impl Session {
         self.discard(handle).await;
         let (timestamp, bound) = if form == Form::Exact { (timestamp, None) } else { (now, Some(timestamp)) };
         self.open.as_of = Some(AsOf { asked: text, timestamp, bound, steps: 0 });
-        self.open.read_only = Some(true);
+        self.force_read_only(true);
         Ok(())
     }
 

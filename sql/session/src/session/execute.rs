@@ -45,7 +45,7 @@ impl Session {
             ));
         }
         self.activity.runs(&prepared.statement.sql, self.now_micros());
-        self.settings.show_modes(self.isolation(), self.is_read_only());
+        self.settings.show_modes(self.modes());
         self.time_transaction(options.begun);
         let adopted = match prepared.statement.as_of {
             Some(_) => Box::pin(self.adopt_as_of(&prepared.statement, Some((&prepared.params, &params)))).await,
@@ -80,10 +80,12 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         match &**prepared.statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
-            StatementKind::Sql(statement) => match self.control(statement, options).await {
-                Some(done) => done,
-                None => self.attempt(prepared, params.into(), options).await,
-            },
+            StatementKind::Sql(statement) => {
+                match self.control(statement, &prepared.statement.annotations, options).await {
+                    Some(done) => done,
+                    None => self.attempt(prepared, params.into(), options).await,
+                }
+            }
             kind => {
                 if let StatementKind::Cursor(CursorStatement::Declare { options: cursor, .. }) = kind {
                     self.check_cursor_lasts(*cursor, options)?;
@@ -117,13 +119,13 @@ impl Session {
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
                 // A transaction that cannot go on holds nothing while its client makes up its mind.
-                let Open { handle, locked, abandoned, read_only, isolation, .. } = std::mem::take(&mut self.open);
+                let Open { handle, locked, abandoned, modes, .. } = std::mem::take(&mut self.open);
                 self.discard(handle).await;
                 self.release_advisory_locks().await;
                 locked.release().await;
                 self.clear(abandoned);
                 self.open.explicit = true;
-                (self.open.read_only, self.open.isolation) = (read_only, isolation);
+                self.open.modes = modes;
             }
             self.open.failed = true;
         } else {
@@ -146,6 +148,7 @@ impl Session {
     async fn control(
         &mut self,
         statement: &ast::Statement,
+        annotations: &sql_parser::Annotations,
         options: &ExecuteOptions,
     ) -> Option<Result<Outcome, SqlError>> {
         let tag = |tag: &str| Some(Ok(Outcome::Command { tag: tag.to_owned() }));
@@ -157,12 +160,10 @@ impl Session {
                         "there is already a transaction in progress",
                     ));
                 }
-                if let Err(error) = self.set_modes(modes) {
+                if let Err(error) = self.set_modes(modes, annotations) {
                     return Some(Err(error));
                 }
                 self.open.explicit = true;
-                // The default of the moment: a later one is for transactions that begin later.
-                (self.open.read_only, self.open.isolation) = (Some(self.is_read_only()), Some(self.isolation()));
                 tag(if *begin { "BEGIN" } else { "START TRANSACTION" })
             }
             ast::Statement::Commit { chain: true, .. } if !self.open.explicit => Some(no_chain("COMMIT")),
@@ -209,8 +210,7 @@ impl Session {
 
     /// How the transaction after this one begins: with AND CHAIN in a block, with the same modes.
     fn next_in_chain(&self, chain: bool) -> Open {
-        let Open { read_only, isolation, .. } = self.open;
-        if chain { Open { explicit: true, read_only, isolation, ..Open::default() } } else { Open::default() }
+        if chain { Open { explicit: true, modes: self.open.modes, ..Open::default() } } else { Open::default() }
     }
 
     fn no_transaction(&mut self) {
@@ -303,7 +303,7 @@ impl Session {
         let advisory_mark = self.advisory_locks.mark();
         let planned = deadline.hold(&options.cancel, pin!(self.begin(prepared))).await?;
         if !self.open.cursors.is_empty()
-            && self.isolation().runs_as == txn::Isolation::ReadCommitted
+            && self.modes().isolation.runs_as == txn::Isolation::ReadCommitted
             && (planned.calls_routines || planned.writes(&prepared.statement).is_some())
         {
             // The snapshot stays while a cursor reads on. A query can live with that; a write would meet conflicts.
@@ -313,9 +313,9 @@ impl Session {
         let params = reread.as_ref().unwrap_or(params);
         let lock_timeout = self.settings.timeouts().lock;
         // A serializable transaction that may yet write does better to wait, and to read what the other commits.
-        let may_push = self.is_read_only()
+        let may_push = self.modes().is_read_only
             || (!self.open.explicit && options.end_of_implicit && self.open.statements == 0)
-            || self.isolation().runs_as != txn::Isolation::Serializable;
+            || self.modes().isolation.runs_as != txn::Isolation::Serializable;
         let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_))
             && planned.query_writes.is_none()
             && !planned.calls_routines;
@@ -403,7 +403,7 @@ impl Session {
 
     /// Refuses a plan that writes in a transaction that only reads.
     pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
-        if self.is_read_only()
+        if self.modes().is_read_only
             && (!planned.writes_only_temporary || self.open.as_of.is_some())
             && let Some(what) = planned.writes(statement)
         {

@@ -39,7 +39,7 @@ pub(super) struct Savepoint {
 #[derive(Clone)]
 pub(super) struct SessionMark {
     settings: SettingsMark,
-    read_only: Option<bool>,
+    read_only: bool,
     constraint_modes: ConstraintModes,
     advisory_locks: AdvisoryMark,
     ddl: Option<DdlState>,
@@ -114,7 +114,7 @@ impl Session {
         let (ddl, requests) = (handle.ddl.clone(), handle.outbox.count());
         SessionMark {
             settings: self.settings.mark(),
-            read_only: self.open.read_only,
+            read_only: self.modes().is_read_only,
             constraint_modes: self.deferred.modes(),
             advisory_locks: self.advisory_locks.mark(),
             ddl,
@@ -133,7 +133,7 @@ impl Session {
             self.open.abandoned.extend(undone.fresh.into_iter().filter(is_undone));
         }
         self.settings.go_back(&mark.settings, &mut self.parameter_changes);
-        self.open.read_only = mark.read_only;
+        self.force_read_only(mark.read_only);
         self.deferred.restore(mark.constraint_modes.clone());
     }
 

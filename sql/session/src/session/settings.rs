@@ -3,7 +3,7 @@
 //! A SET is undone when its transaction rolls back, a SET LOCAL when it ends. What each setting takes is said by
 //! [`sql_context::settings`].
 
-mod isolation_level;
+mod modes;
 mod users;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts, User, Users
 use sql_error::SqlError;
 use sql_types::{Names, TypeSettings};
 
-pub(super) use isolation_level::IsolationLevel;
+pub(super) use modes::{IsolationLevel, Modes, Priority};
 pub(super) use users::RoutineSettings;
 
 use crate::shared::Shared;
@@ -165,11 +165,6 @@ impl Settings {
     /// Whether blocks take turns where they would often fail each other.
     pub fn has_admission_control(&self) -> bool {
         self.base.settings.changed("admission_control") != Some("off")
-    }
-
-    /// Whether transactions only read that do not say otherwise.
-    pub fn read_only_by_default(&self) -> bool {
-        self.base.settings.changed("default_transaction_read_only") == Some("on")
     }
 
     /// Whether a client wants to be told messages of this severity.

@@ -26,7 +26,7 @@ use super::Session;
 use super::as_of::AsOf;
 use super::cursor::Cursors;
 use super::savepoint::Savepoint;
-use super::settings::IsolationLevel;
+use super::settings::Modes;
 use super::table_locks::TableLocks;
 use crate::admission::Ticket;
 
@@ -37,10 +37,8 @@ pub(crate) struct Open {
     pub explicit: bool,
     /// A statement of the explicit transaction failed: nothing but its end is accepted.
     pub failed: bool,
-    /// READ ONLY or READ WRITE, where one was asked for.
-    pub read_only: Option<bool>,
-    /// Its level, once that no longer follows the default.
-    pub isolation: Option<IsolationLevel>,
+    /// Its modes, once they no longer follow the defaults.
+    pub modes: Option<Modes>,
     /// The past that it reads.
     pub as_of: Option<AsOf>,
     /// Statements completed in it.
@@ -127,17 +125,17 @@ impl Session {
         if self.open.handle.is_none() {
             self.shared.manager.ensure_lease().await?;
             let (mut catalog, pin) = self.shared.manager.pin(&self.activity);
-            let isolation = self.isolation();
-            self.open.isolation = Some(isolation);
+            let modes = self.modes();
+            self.open.modes = Some(modes);
             let (as_of, known_current) = (self.open.as_of.as_ref(), pin.known_current());
             // Bounded staleness goes by the tables as they are, and so no further back than they have been so.
             let min_timestamp = as_of.and_then(AsOf::min_timestamp).map(|min| min.max(*known_current.start()));
             let is_bounded = as_of.is_some_and(AsOf::is_bounded);
             let options = TxnOptions {
                 min_timestamp,
-                isolation: isolation.runs_as,
+                isolation: modes.isolation.runs_as,
                 relaxed: self.settings.relaxed(),
-                priority: 1 + self.open.attempts,
+                priority: modes.priority.rank(self.open.attempts),
                 lock_timeout: self.settings.timeouts().lock,
                 as_of: as_of.map(|as_of| {
                     if is_bounded { as_of.timestamp.max(*known_current.start()) } else { as_of.timestamp }
@@ -186,7 +184,7 @@ impl Session {
             outbox: handle.outbox.clone(),
             advisory_locks: self.advisory_locks.clone(),
             cursors: self.cursor_positions(),
-            is_read_only: self.is_read_only(),
+            is_read_only: self.modes().is_read_only,
             is_outermost: !self.calls.is_within(),
             steps: Vec::new(),
             routines: None,

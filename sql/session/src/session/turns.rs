@@ -26,8 +26,8 @@ impl Session {
     ) -> Result<(), SqlError> {
         let takes_snapshot = self.open.explicit && self.open.handle.is_none() && self.open.as_of.is_none();
         if !takes_snapshot
-            || self.isolation().runs_as != txn::Isolation::Serializable
-            || self.is_read_only()
+            || self.modes().isolation.runs_as != txn::Isolation::Serializable
+            || self.modes().is_read_only
             || !self.settings.has_admission_control()
         {
             return Ok(());

@@ -11,14 +11,13 @@ use std::sync::Arc;
 
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
-use sql_context::settings::{boolean, definition};
+use sql_context::settings::definition;
 use sql_error::{SqlError, code};
-use sql_parser::{Statement, StatementKind};
+use sql_parser::{Annotations, Statement, StatementKind};
 use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
 
 use super::constraints::of_whole_transaction;
-use super::settings::IsolationLevel;
 use super::{Outcome, Prepared, Session};
 
 /// What the rows of a utility statement consist of; `None` when it has none.
@@ -114,7 +113,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         match sql {
             ast::Statement::Set(set) => {
-                let done = self.set(set)?;
+                let done = self.set(set, &statement.annotations)?;
                 self.hold_settings()?;
                 Ok(done)
             }
@@ -161,21 +160,15 @@ impl Session {
         }
     }
 
-    fn set(&mut self, set: &ast::Set) -> Result<Outcome, SqlError> {
+    fn set(&mut self, set: &ast::Set, annotations: &Annotations) -> Result<Outcome, SqlError> {
         match set {
             ast::Set::SingleAssignment { scope, variable, values, .. } => {
                 let local = matches!(scope, Some(ast::ContextModifier::Local));
                 let name = plain(variable);
                 let value = setting_value(&name, values)?;
-                if name == "transaction_read_only" {
-                    return self.set_read_only(value.as_deref());
+                if !self.set_mode(&name, value.as_deref())? {
+                    self.set_setting(&name, value.as_deref(), local)?;
                 }
-                if name == "transaction_isolation" {
-                    let level = value.map(|value| IsolationLevel::parse(&name, &value)).transpose()?;
-                    self.set_isolation(level.unwrap_or_else(|| self.settings.default_isolation()))?;
-                    return done("SET");
-                }
-                self.set_setting(&name, value.as_deref(), local)?;
             }
             ast::Set::SetTimeZone { local, value } => {
                 let value = setting_text(value, "timezone");
@@ -186,8 +179,8 @@ impl Session {
                 };
                 self.settings.set("TimeZone", value.as_deref(), *local, &mut self.parameter_changes)?;
             }
-            ast::Set::SetTransaction { modes, session: true, .. } => self.set_default_modes(modes)?,
-            ast::Set::SetTransaction { modes, .. } => self.set_modes(modes)?,
+            ast::Set::SetTransaction { modes, session: true, .. } => self.set_default_modes(modes, annotations)?,
+            ast::Set::SetTransaction { modes, .. } => self.set_modes(modes, annotations)?,
             ast::Set::SetRole { role_name, context_modifier } => {
                 let role = role_name.as_ref().map_or_else(|| "none".to_owned(), normalize);
                 self.set_setting("role", Some(&role), *context_modifier == Some(ast::ContextModifier::Local))?;
@@ -204,18 +197,6 @@ impl Session {
                 )?;
             }
             other => return Err(SqlError::unsupported(other)),
-        }
-        done("SET")
-    }
-
-    /// SET transaction_read_only, which means something within a transaction.
-    fn set_read_only(&mut self, value: Option<&str>) -> Result<Outcome, SqlError> {
-        let default = self.settings.read_only_by_default();
-        let read_only = value.map_or(Ok(default), |value| boolean("transaction_read_only", value))?;
-        if self.open.explicit {
-            let mode =
-                if read_only { ast::TransactionAccessMode::ReadOnly } else { ast::TransactionAccessMode::ReadWrite };
-            self.set_modes(&[ast::TransactionMode::AccessMode(mode)])?;
         }
         done("SET")
     }

@@ -1,0 +1,109 @@
+//! The modes of a transaction: its isolation level, its priority, and whether it only reads.
+//!
+//! The default is SERIALIZABLE. What the levels do is `txn`'s business; a transaction that changes a definition is serializable from
+//! there on, whatever it has asked for.
+
+use sql_context::settings::boolean;
+use sql_error::{SqlError, code};
+use sql_parser::Annotations;
+use sqlparser::ast::{self, TransactionIsolationLevel};
+
+use super::Session;
+use super::settings::{IsolationLevel, Modes, Priority};
+
+impl Session {
+    /// Those of the transaction that is open, or would be.
+    pub(super) fn modes(&self) -> Modes {
+        self.open.modes.unwrap_or_else(|| self.settings.default_modes())
+    }
+
+    /// Takes in the modes of BEGIN or SET TRANSACTION. A later default is for transactions that begin later.
+    pub(super) fn set_modes(
+        &mut self,
+        modes: &[ast::TransactionMode],
+        annotations: &Annotations,
+    ) -> Result<(), SqlError> {
+        self.open.modes = Some(self.modes());
+        as_settings(modes, annotations).try_for_each(|(name, value)| self.set_mode(name, Some(value)).map(drop))
+    }
+
+    /// Sets a mode of the open transaction by the name of its setting, to the default for `None`. Answers whether it is such a name.
+    ///
+    /// # Errors
+    /// 22023 for a bad value; 25001 when it is too late.
+    pub(super) fn set_mode(&mut self, name: &str, value: Option<&str>) -> Result<bool, SqlError> {
+        let (old, default) = (self.modes(), self.settings.default_modes());
+        let mut new = old;
+        let too_late = match name {
+            "transaction_isolation" => {
+                new.isolation = value.map_or(Ok(default.isolation), |value| IsolationLevel::parse(name, value))?;
+                (new.isolation != old.isolation).then_some("SET TRANSACTION ISOLATION LEVEL must be called")
+            }
+            "transaction_read_only" => {
+                new.is_read_only = value.map_or(Ok(default.is_read_only), |value| boolean(name, value))?;
+                (old.is_read_only && !new.is_read_only).then_some("transaction read-write mode must be set")
+            }
+            "transaction_deferrable" => {
+                new.is_deferrable = value.map_or(Ok(default.is_deferrable), |value| boolean(name, value))?;
+                Some("SET TRANSACTION [NOT] DEFERRABLE must be called")
+            }
+            "transaction_priority" => {
+                new.priority = value.map_or(Ok(default.priority), |value| Priority::parse(name, value))?;
+                (new.priority != old.priority).then_some("SET TRANSACTION PRIORITY must be called")
+            }
+            _ => return Ok(false),
+        };
+        if let Some(what) = too_late.filter(|_| self.open.statements > 0) {
+            return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, format!("{what} before any query")));
+        }
+        if let Some(handle) = &self.open.handle {
+            if new.isolation != old.isolation {
+                handle.transaction.set_isolation(new.isolation.runs_as);
+            }
+            if new.priority != old.priority {
+                handle.transaction.set_priority(new.priority.rank(self.open.attempts));
+            }
+        }
+        self.open.modes = Some(new);
+        Ok(true)
+    }
+
+    /// Has the open transaction only read, or not, whatever it has done so far.
+    pub(super) fn force_read_only(&mut self, is_read_only: bool) {
+        self.open.modes = Some(Modes { is_read_only, ..self.modes() });
+    }
+
+    /// SET SESSION CHARACTERISTICS: for the transactions to come.
+    pub(super) fn set_default_modes(
+        &mut self,
+        modes: &[ast::TransactionMode],
+        annotations: &Annotations,
+    ) -> Result<(), SqlError> {
+        for (name, value) in as_settings(modes, annotations) {
+            self.settings.set(&format!("default_{name}"), Some(value), false, &mut self.parameter_changes)?;
+        }
+        Ok(())
+    }
+}
+
+/// The modes of a statement, as the names and values of their settings.
+fn as_settings(
+    modes: &[ast::TransactionMode],
+    annotations: &Annotations,
+) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let of_tree = modes.iter().map(|mode| match mode {
+        ast::TransactionMode::AccessMode(ast::TransactionAccessMode::ReadOnly) => ("transaction_read_only", "on"),
+        ast::TransactionMode::AccessMode(ast::TransactionAccessMode::ReadWrite) => ("transaction_read_only", "off"),
+        ast::TransactionMode::IsolationLevel(level) => ("transaction_isolation", level_of(*level).name),
+    });
+    of_tree.chain(annotations.transaction_modes.iter().copied())
+}
+
+fn level_of(level: TransactionIsolationLevel) -> IsolationLevel {
+    match level {
+        TransactionIsolationLevel::Serializable => IsolationLevel::ALL[0],
+        TransactionIsolationLevel::RepeatableRead | TransactionIsolationLevel::Snapshot => IsolationLevel::ALL[1],
+        TransactionIsolationLevel::ReadCommitted => IsolationLevel::ALL[2],
+        TransactionIsolationLevel::ReadUncommitted => IsolationLevel::ALL[3],
+    }
+}
