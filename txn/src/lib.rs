@@ -13,6 +13,7 @@
 
 mod audit;
 mod buffer;
+mod bulk_batch;
 mod checks;
 mod cleanup;
 mod counts;
@@ -30,6 +31,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use bulk_batch::BulkBatch;
 pub use counts::{Counts, SharedCounts};
 pub use database::Database;
 pub use error::{Conflict, Error};

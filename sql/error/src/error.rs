@@ -97,6 +97,7 @@ pub mod code {
     pub const CANNOT_COERCE: &str = "42846";
     pub const WITH_CHECK_OPTION_VIOLATION: &str = "44000";
     pub const DISK_FULL: &str = "53100";
+    pub const IO_ERROR: &str = "58030";
     pub const TOO_MANY_CONNECTIONS: &str = "53300";
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
     pub const STATEMENT_TOO_COMPLEX: &str = "54001";

@@ -37,7 +37,7 @@ pub struct Resources {
     /// The sessions of all nodes.
     pub peers: Arc<Peers>,
     /// Where work runs that outlives its statement.
-    pub(crate) tasks: clock::Tasks,
+    pub tasks: clock::Tasks,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
     /// A permit for each worker of a parallel scan.

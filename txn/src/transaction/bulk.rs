@@ -13,8 +13,8 @@ use kv::api::{BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
 use tokio::task::JoinHandle;
 
 use super::Transaction;
-use crate::Error;
 use crate::gateway::Gateway;
+use crate::{BulkBatch, Error};
 
 /// Rows on their way.
 #[derive(Default)]
@@ -26,43 +26,20 @@ pub(super) struct Bulk {
 
 #[derive(Default)]
 struct Load {
-    batch: Batch,
+    batch: BulkBatch,
     in_flight: VecDeque<JoinHandle<Result<BatchResponse, KvError>>>,
     /// The least and the greatest key on their way.
     bounds: Option<(Vec<u8>, Vec<u8>)>,
 }
 
-/// Rows in the order of their arrival.
-#[derive(Default)]
-struct Batch {
-    buffer: Vec<u8>,
-    /// Where each key begins in the buffer, and where its value begins and ends.
-    rows: Vec<[usize; 3]>,
-}
-
-impl Batch {
-    fn push(&mut self, key: &[u8], value: &[u8]) {
-        let start = self.buffer.len();
-        self.buffer.extend_from_slice(key);
-        self.buffer.extend_from_slice(value);
-        self.rows.push([start, start + key.len(), self.buffer.len()]);
-    }
-
-    fn bytes(&self) -> usize {
-        self.buffer.len() + size_of_val(&self.rows[..])
-    }
-
-    /// A run for each index: what lies between two of them is in use, and must not be latched.
-    fn into_runs(self) -> Vec<Request> {
-        let Batch { buffer, mut rows } = self;
-        let key = |row: &[usize; 3]| &buffer[row[0]..row[1]];
-        let index = |row: &[usize; 3]| kv::keys::decode_index_prefix(key(row)).map(|(table, index, _)| (table, index));
-        rows.sort_by_key(key);
-        rows.dedup_by_key(|row| key(row));
-        let run = |rows: &[[usize; 3]]| Ingest::of(rows.iter().map(|row| (key(row), &buffer[row[1]..row[2]])));
-        let runs = rows.chunk_by(|one, next| index(one) == index(next)).filter_map(run);
-        runs.map(|run| RequestKind::Ingest(run).into()).collect()
-    }
+/// A run for each index: what lies between two of them is in use, and must not be latched.
+fn into_runs(mut batch: BulkBatch) -> Vec<Request> {
+    batch.sort();
+    let mut rows: Vec<_> = batch.iter().collect();
+    rows.dedup_by_key(|(key, _)| *key);
+    let index = |key| kv::keys::decode_index_prefix(key).map(|(table, index, _)| (table, index));
+    let of_indexes = rows.chunk_by(|(one, _), (next, _)| index(one) == index(next));
+    of_indexes.filter_map(|rows| Ingest::of(rows.iter().copied())).map(|run| RequestKind::Ingest(run).into()).collect()
 }
 
 const MAX_ATTEMPTS: u32 = 5;
@@ -75,7 +52,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Any [`Error`].
-    pub async fn put_invisible(&self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
+    pub async fn put_invisible(&self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         self.check_size(key, Some(value))?;
         self.state.lock().statement_loaded = true;
         let mut load = self.bulk.load.lock().await;
@@ -155,7 +132,7 @@ impl Transaction {
             state.meta.clone()
         };
         let batch = std::mem::take(&mut load.batch);
-        if !batch.rows.is_empty() {
+        if !batch.is_empty() {
             let gateway = self.gateway.clone();
             load.in_flight.push_back(self.gateway.tasks.spawn("bulk load", send(gateway, meta, batch)));
         }
@@ -196,8 +173,8 @@ impl Load {
     }
 }
 
-async fn send(gateway: Arc<Gateway>, mut meta: TxnMeta, batch: Batch) -> Result<BatchResponse, KvError> {
-    let batch = gateway.tasks.blocking(|| batch.into_runs()).await;
+async fn send(gateway: Arc<Gateway>, mut meta: TxnMeta, batch: BulkBatch) -> Result<BatchResponse, KvError> {
+    let batch = gateway.tasks.blocking(|| into_runs(batch)).await;
     for _ in 1..MAX_ATTEMPTS {
         match gateway.send(gateway.header(Some(meta.clone())), batch.clone()).await {
             // Nobody reads here, so the rows may lie as late as need be; the commit will lie above them.

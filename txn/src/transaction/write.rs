@@ -43,7 +43,7 @@ impl Transaction {
     }
 
     async fn write(&self, key: Bytes, value: Option<Bytes>) -> Result<(), Error> {
-        self.check_size(&key, value.as_ref())?;
+        self.check_size(&key, value.as_deref())?;
         {
             let mut state = self.state.lock();
             state.check_active()?;
@@ -58,11 +58,11 @@ impl Transaction {
         self.write_intents(true).await
     }
 
-    pub(super) fn check_size(&self, key: &Bytes, value: Option<&Bytes>) -> Result<(), Error> {
+    pub(super) fn check_size(&self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         if self.historical {
             return Err(Error::ReadOnly);
         }
-        let (bytes, limit) = (key.len() + value.map_or(0, Bytes::len), self.gateway.settings.max_write_bytes);
+        let (bytes, limit) = (key.len() + value.map_or(0, <[u8]>::len), self.gateway.settings.max_write_bytes);
         if bytes > limit { Err(Error::TooLarge { bytes, limit }) } else { Ok(()) }
     }
 

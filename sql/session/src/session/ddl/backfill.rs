@@ -1,4 +1,4 @@
-//! Filling new indexes from the rows that a locked table has, in bounded pages, straight to a place nobody sees yet.
+//! Filling new indexes from the rows that a locked table has, in bounded pages, sorted, to a place nobody sees yet.
 //!
 //! Uniqueness: keys that are written in rising order are unique by themselves; otherwise the new index is counted once it is full, and
 //! fewer entries than were written mean that two rows had one key.
@@ -6,18 +6,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use sql_bind::Binder;
 use sql_bind::tree::Expr;
 use sql_catalog::{ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_error::SqlError;
-use sql_execute::Running;
 use sql_execute::codec::{Entry, index_entries, row_key, row_value};
 use sql_execute::dml::rules::{Rules, default_of};
 use sql_execute::executor::Projection;
+use sql_execute::{ExternalSort, Running};
+use sql_types::Datum;
 
 use super::verify::{Pages, not_created, of_existing_row};
 use crate::session::Session;
+
+/// What the indexes that are filled together gather in memory, to be sorted.
+const SORT_BYTES: usize = 8 << 20;
 
 impl Session {
     /// Fills a secondary index that a table has just got.
@@ -25,10 +28,18 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (rules, mut pages) =
             (Rules::bind(table, running.functions())?, Pages::new(&running, table, &table.primary));
-        let mut filling = Filling::new(index);
-        while let Some(rows) = pages.next_rows().await? {
-            for (_, mut row) in rows {
-                rules.compute_virtual(&mut row, running.functions())?;
+        let mut filling = Filling::new(&running, index, SORT_BYTES);
+        let ids = index.column_ids().chain(table.primary.column_ids());
+        let needed: Vec<_> = ids.filter_map(|id| table.position_of_id(id)).collect();
+        let is_computed = needed.iter().any(|position| table.columns[*position].is_virtual());
+        let codec = table.codec.only(|position| is_computed || needed.contains(&position));
+        let mut row = vec![Datum::Null; table.columns.len()];
+        while let Some(page) = pages.next().await? {
+            for stored in page {
+                codec.decode_into(&stored.value, &mut row)?;
+                if is_computed {
+                    rules.compute_virtual(&mut row, running.functions())?;
+                }
                 for entry in index_entries(table, index, &row)? {
                     filling.put(&running, entry).await?;
                 }
@@ -52,8 +63,9 @@ impl Session {
             Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) },
         );
         let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
-        let (mut primary, mut pages) = (Filling::new(&new.primary), Pages::new(&running, old, &old.primary));
-        let mut secondary: Vec<_> = new.indexes.iter().map(Filling::new).collect();
+        let filling = |index| Filling::new(&running, index, SORT_BYTES / (1 + new.indexes.len()));
+        let (mut primary, mut pages) = (filling(&new.primary), Pages::new(&running, old, &old.primary));
+        let mut secondary: Vec<_> = new.indexes.iter().map(filling).collect();
         let written = Box::pin(async {
             while let Some(rows) = pages.next_rows().await? {
                 for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
@@ -71,7 +83,7 @@ impl Session {
         });
         self.serve_alteration(&running, new.id, written).await?;
         running.catalog.statistics.count_modified(new.id, primary.entries);
-        for filling in std::iter::once(primary).chain(secondary) {
+        for mut filling in std::iter::once(primary).chain(secondary) {
             filling.finish(&running, &new).await?;
             self.verify_exclusion(&new, filling.index).await?;
         }
@@ -99,25 +111,39 @@ fn new_rows(
 /// One index while it is filled.
 struct Filling<'i> {
     index: &'i IndexDescriptor,
+    sort: ExternalSort,
     /// The last key that was written.
-    newest: Bytes,
+    newest: Vec<u8>,
     is_rising: bool,
     entries: usize,
 }
 
 impl<'i> Filling<'i> {
-    fn new(index: &'i IndexDescriptor) -> Self {
-        Filling { index, newest: Bytes::new(), is_rising: true, entries: 0 }
+    fn new(running: &Running, index: &'i IndexDescriptor, sort_bytes: usize) -> Self {
+        let sort = ExternalSort::new(running.resources.tasks.clone(), sort_bytes);
+        Filling { index, sort, newest: Vec::new(), is_rising: true, entries: 0 }
     }
 
     async fn put(&mut self, running: &Running, Entry { key, value, .. }: Entry) -> Result<(), SqlError> {
-        running.transaction.put_invisible(&key, &value).await?;
-        self.is_rising &= key > self.newest;
-        (self.newest, self.entries) = (key, self.entries + 1);
+        self.sort.push(&key, &value);
+        self.entries += 1;
+        if self.sort.is_full() { self.load_sorted(running).await } else { Ok(()) }
+    }
+
+    async fn load_sorted(&mut self, running: &Running) -> Result<(), SqlError> {
+        while let Some(batch) = self.sort.next().await? {
+            for (key, value) in batch.iter() {
+                running.transaction.put_invisible(key, value).await?;
+                self.is_rising &= *key > *self.newest;
+                key.clone_into(&mut self.newest);
+            }
+        }
         Ok(())
     }
 
-    async fn finish(&self, running: &Running, table: &Table) -> Result<(), SqlError> {
+    async fn finish(&mut self, running: &Running, table: &Table) -> Result<(), SqlError> {
+        self.sort.end();
+        self.load_sorted(running).await?;
         if self.is_rising || !self.index.has_unique_keys() {
             return Ok(());
         }

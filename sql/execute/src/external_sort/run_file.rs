@@ -1,0 +1,101 @@
+//! Sorted runs in one temporary file, and their merge. A key or a value is its length in four bytes, then itself.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use txn::BulkBatch;
+
+/// What is read of a run at a time.
+const READ_BYTES: usize = 32 << 10;
+
+/// The file is made for the first run.
+#[derive(Default)]
+pub(super) struct RunFile(Vec<Run>);
+
+/// What is left to read of a run.
+struct Run {
+    file: Arc<File>,
+    bytes: Range<u64>,
+}
+
+impl RunFile {
+    pub fn runs(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Adds a sorted run. On failure it has the runs that it had.
+    pub fn append(&mut self, run: &BulkBatch) -> io::Result<()> {
+        let (file, start) = match self.0.last() {
+            Some(last) => (last.file.clone(), last.bytes.end),
+            None => (Arc::new(tempfile::tempfile()?), 0),
+        };
+        let mut packed = Vec::with_capacity(run.bytes());
+        for part in run.iter().flat_map(|(key, value)| [key, value]) {
+            packed.extend(u32::try_from(part.len()).map_err(io::Error::other)?.to_le_bytes());
+            packed.extend_from_slice(part);
+        }
+        file.write_all_at(&packed, start)?;
+        self.0.push(Run { file, bytes: start..start + packed.len() as u64 });
+        Ok(())
+    }
+
+    pub fn into_merge(self) -> io::Result<Merge> {
+        let mut runs: Vec<_> = self.0.into_iter().map(|run| BufReader::with_capacity(READ_BYTES, run)).collect();
+        let mut heads = BinaryHeap::new();
+        for (place, run) in runs.iter_mut().enumerate() {
+            let mut key = Vec::new();
+            read_part(run, &mut key)?;
+            heads.push(Reverse((key, place)));
+        }
+        Ok(Merge { runs, heads })
+    }
+}
+
+impl Read for Run {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let count = (self.bytes.end - self.bytes.start).min(into.len() as u64) as usize;
+        self.file.read_exact_at(&mut into[..count], self.bytes.start)?;
+        self.bytes.start += count as u64;
+        Ok(count)
+    }
+}
+
+pub(super) struct Merge {
+    runs: Vec<BufReader<Run>>,
+    /// The next key of each run that has one, with the run's place. Its value is yet to be read.
+    heads: BinaryHeap<Reverse<(Vec<u8>, usize)>>,
+}
+
+impl Merge {
+    /// The least entries, about so many bytes of them; none at the end.
+    pub fn take(&mut self, bytes: usize) -> io::Result<BulkBatch> {
+        let (mut batch, mut value) = (BulkBatch::default(), Vec::new());
+        while batch.bytes() < bytes
+            && let Some(mut head) = self.heads.peek_mut()
+        {
+            let Reverse((key, place)) = &mut *head;
+            let run = &mut self.runs[*place];
+            read_part(run, &mut value)?;
+            batch.push(key, &value);
+            if run.fill_buf()?.is_empty() {
+                PeekMut::pop(head);
+            } else {
+                read_part(run, key)?;
+            }
+        }
+        Ok(batch)
+    }
+}
+
+fn read_part(run: &mut impl Read, part: &mut Vec<u8>) -> io::Result<()> {
+    let mut length = [0; 4];
+    run.read_exact(&mut length)?;
+    part.resize(u32::from_le_bytes(length) as usize, 0);
+    run.read_exact(part)
+}
