@@ -107,7 +107,10 @@ impl Runner {
             "too_old" => (KvError::WriteTooOld(conflict), false),
             "uncertain" => (KvError::Uncertain(conflict), false),
             "outdated" => (KvError::BelowGcThreshold(conflict), false),
-            "deadlock" => (KvError::Deadlock(Default::default()), false),
+            "deadlock" => {
+                let cycle = vec![error_detail::Wait { key: conflict.key, ..error_detail::Wait::default() }];
+                (KvError::Deadlock(error_detail::Deadlock { cycle }), false)
+            }
             "forgotten" => (KvError::Forgotten(ended()), false),
             "disk_full" => (KvError::DiskFull(ended()), false),
             // It arrived twice, and the copy that was refused is the one that is answered.
