@@ -422,8 +422,8 @@ impl Session {
 
     /// The rows of a query that is part of the statement in hand.
     pub(crate) async fn query_rows(&mut self, statement: &Statement) -> Result<(Arc<[Column]>, RowStream), SqlError> {
-        let planned = self.plan(statement, &[]).await?;
         self.handle().await?;
+        let planned = self.plan(statement, &[]).await?;
         self.use_planned(&planned).await?;
         match self.run(&planned, statement, &Arc::from([])).await? {
             Outcome::Rows { columns, rows, .. } => Ok((columns, rows)),

@@ -1,4 +1,11 @@
 //! Which catalog a statement is planned by, where that is done, and when it is done again.
+//!
+//! Invariant (`plan_follows_pin`): a statement runs by a plan of the very catalog that its transaction has pinned. So the transaction
+//! begins first, also where it begins anew:
+//!
+//! ```text
+//!   planned at version 2 ─▶ waits for its lease ─▶ version 3 has an index ─▶ pins 3, and finds nothing altered ─▶ a row without its entry
+//! ```
 
 use std::sync::Arc;
 
@@ -16,7 +23,7 @@ use super::{LONG_TEXT_BYTES, Prepared, Session};
 const PLANNED_HERE_LEVELS_MAX: usize = 48;
 
 impl Session {
-    /// Plans a statement in the open transaction, or in one begun for it.
+    /// Plans a statement by the catalog of the open transaction, which it may begin anew; by the newest if none is open.
     pub(super) async fn plan(
         &mut self,
         statement: &Statement,
@@ -77,6 +84,7 @@ impl Session {
                 }
                 let handle = self.open.handle.take();
                 self.discard(handle).await;
+                Box::pin(self.handle()).await?;
             }
         }
     }
@@ -93,7 +101,6 @@ impl Session {
         }
         drop(planned);
         let new = Box::pin(self.plan(&prepared.statement, &prepared.given)).await?;
-        self.handle().await?;
         if new.columns != prepared.columns {
             return Err(SqlError::changed_result());
         }

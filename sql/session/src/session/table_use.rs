@@ -25,6 +25,13 @@ pub(super) enum Obstacle {
 impl Session {
     /// Notes that the transaction uses what a plan does; as [`Session::use_tables`].
     pub(crate) async fn use_planned(&mut self, planned: &Planned) -> Result<(), SqlError> {
+        let pinned =
+            self.open.handle.as_ref().filter(|handle| handle.ddl.is_none()).map(|handle| handle.catalog.version);
+        debug_assert!(
+            planned.catalog_version == 0 || pinned.is_none_or(|pinned| pinned == planned.catalog_version),
+            "plan_follows_pin: planned by version {}, pinned {pinned:?}",
+            planned.catalog_version
+        );
         self.use_tables(&planned.tables, &planned.row_modes).await
     }
 

@@ -133,7 +133,6 @@ impl Session {
                     .collect::<Result<Vec<_>, _>>()?;
                 let inner = statement.inner((**inner).clone());
                 let planned = self.plan(&inner, &given).await?;
-                self.handle().await?;
                 self.store_prepared(&normalize(name), Arc::new(Prepared::new(inner, planned)))?;
                 done("PREPARE")
             }
@@ -228,8 +227,8 @@ impl Session {
 
     /// Executes a prepared statement as part of the one in hand.
     async fn run_nested(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Outcome, SqlError> {
-        let planned = self.plan(&prepared.statement, &prepared.given).await?;
         self.handle().await?;
+        let planned = self.plan(&prepared.statement, &prepared.given).await?;
         self.use_planned(&planned).await?;
         self.run(&planned, &prepared.statement, &params.into()).await
     }

@@ -87,11 +87,11 @@ impl Session {
             params = self.execute_arguments(&statement, &prepared, parameters)?.into();
             (statement, given) = (prepared.statement.clone(), prepared.given.clone());
         }
+        self.handle().await?;
         let begun = self.shared.database.now()?;
         let planned = self.plan(&statement, &given).await?;
         let mut report =
             Report { options, nodes: Vec::new(), summary: vec![("Planning Time", Property::Time(self.since(begun)))] };
-        self.handle().await?;
         self.use_planned(&planned).await?;
         let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
         let (rounds_before, cost_before) = (running.transaction.rounds(), running.transaction.cost());
