@@ -25,7 +25,6 @@ REFRESH MATERIALIZED VIEW mv;
 CREATE POLICY pol ON rt USING (true);
 -- refused: users cannot define such objects
 CREATE PUBLICATION pub;
--- refused: users cannot define such objects
 CREATE STATISTICS st ON id, n FROM rt;
 -- refused: users cannot define such objects
 CREATE OPERATOR === (leftarg = int, rightarg = int, procedure = int4eq);

@@ -81,3 +81,6 @@ COMMENT ON FUNCTION guarded.pair IS 'Both.';
 COMMENT ON TRIGGER touch ON guarded.notes IS 'When.';
 COMMENT ON POLICY mine ON guarded.notes IS 'Whose.';
 INSERT INTO guarded.notes (id) VALUES (uuid_nil());
+CREATE TABLE guarded.places (city text, zip int);
+CREATE STATISTICS guarded.city_zip (mcv, ndistinct) ON zip, city FROM guarded.places;
+COMMENT ON STATISTICS guarded.city_zip IS 'a zip code lies in one city';

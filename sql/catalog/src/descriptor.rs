@@ -7,17 +7,20 @@ use sql_types::{Domain, PgType, Type};
 
 mod acl;
 mod constraint;
+mod index;
 mod index_method;
 mod ownership;
 mod role;
 mod routine;
 mod sequence;
+mod statistics;
 mod trigger;
 mod user_type;
 mod view;
 
 pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
 pub use role::{
     DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
@@ -28,6 +31,7 @@ pub use routine::{
     RoutineDescriptor, RoutineType, RoutineVolatility,
 };
 pub use sequence::{Counter, SequenceDescriptor};
+pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
@@ -136,6 +140,9 @@ pub struct TableDescriptor {
     /// Its triggers, in the order of their names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<TriggerDescriptor>,
+    /// Its statistics objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statistics: Vec<StatisticsDescriptor>,
     /// DISABLE TRIGGER ALL: what is written to it is not checked against foreign keys, nor acted on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_foreign_keys: bool,
@@ -185,6 +192,8 @@ pub enum TablePart {
     Trigger(u32),
     /// The policy of this OID.
     Policy(u32),
+    /// The statistics object of this OID.
+    Statistics(u32),
 }
 
 /// What a commit does to a temporary table.
@@ -258,83 +267,8 @@ pub enum Identity {
     ByDefault,
 }
 
-/// The place of a new table's primary index; all others are OIDs that were drawn for them.
-pub const FIRST_INDEX_ID: u32 = 1;
-
 /// Virtual columns are numbered from here, so that they leave no gaps among the numbers that users see.
 const FIRST_VIRTUAL_COLUMN_ID: u32 = 1 << 30;
-
-/// An index, the primary one included.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct IndexDescriptor {
-    /// OID.
-    pub id: u32,
-    /// Its place in the table's keyspace; a truncated or rebuilt index gets a new one. Never used a second time, not even after a
-    /// rollback: what was written there may still be on its way, or on its way out.
-    pub index_id: u32,
-    /// Name, unique in the schema.
-    pub name: String,
-    /// The columns it is sorted by.
-    pub columns: Vec<IndexColumn>,
-    /// INCLUDE: the IDs of further columns. Its entries do not hold them, since each leads to its row before anything is read of that.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub included: Vec<u32>,
-    /// How it is kept.
-    #[serde(default)]
-    pub method: IndexMethod,
-    /// The operator classes that are not their columns' default ones, by the IDs of those.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub operator_classes: Vec<(u32, String)>,
-    /// Whether no two rows may have the same (non-NULL) values.
-    pub unique: bool,
-    /// Whether NULL is a value like any other there.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub nulls_not_distinct: bool,
-    /// Whether it belongs to a PRIMARY KEY, UNIQUE or EXCLUDE constraint of the same name.
-    pub constraint: bool,
-    /// When that constraint is checked.
-    #[serde(default, skip_serializing_if = "Deferrability::is_immediate")]
-    pub deferrability: Deferrability,
-    /// What an EXCLUDE constraint forbids.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exclusion: Option<Exclusion>,
-    /// Of a partial index: the virtual column that is true for the rows which have an entry.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub predicate: Option<u32>,
-    /// Over how many buckets it is hash-sharded, if it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bucket_count: Option<u32>,
-    /// Parts of it that can have zones of their own.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub partitions: Vec<PartitionDescriptor>,
-    /// What its zone sets.
-    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
-    pub zone: ZoneOptions,
-}
-
-/// A named part of an index.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct PartitionDescriptor {
-    /// Name, unique in the index.
-    pub name: String,
-    /// Its values, as SQL text.
-    pub values: String,
-    /// Its keys `[start, end)` behind the index's prefix; an empty end is that of the index.
-    pub spans: Vec<(Vec<u8>, Vec<u8>)>,
-    /// What its zone sets.
-    pub zone: ZoneOptions,
-}
-
-/// A column of an index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IndexColumn {
-    /// Which.
-    pub column_id: u32,
-    /// From the largest to the smallest.
-    pub descending: bool,
-    /// NULLs before all other values.
-    pub nulls_first: bool,
-}
 
 impl Descriptor {
     /// The object's OID.
@@ -382,43 +316,6 @@ impl SchemaDescriptor {
     /// One of which nothing else is said.
     pub fn new(id: u32, database_id: u32, name: &str, owner: u32) -> Self {
         SchemaDescriptor { id, database_id, name: name.to_owned(), owner, acl: Acl::default(), comment: None }
-    }
-}
-
-impl IndexDescriptor {
-    /// Whether two rows with the same values would have one key, so that there are never two, not even for a moment.
-    pub fn has_unique_keys(&self) -> bool {
-        self.unique && self.deferrability.is_immediate()
-    }
-
-    /// Whether its constraint is checked by looking for other rows, once a row is written.
-    pub fn is_checked_afterwards(&self) -> bool {
-        self.exclusion.is_some() || !self.deferrability.is_immediate()
-    }
-
-    /// The IDs of its columns, and of its predicate.
-    pub fn column_ids(&self) -> impl Iterator<Item = u32> {
-        self.columns.iter().map(|part| part.column_id).chain(self.predicate)
-    }
-
-    /// Whether its entries are those of its columns' terms, any number a row, rather than in the order of its columns.
-    pub fn is_inverted(&self) -> bool {
-        self.method.is_inverted()
-    }
-
-    /// The operator class that was declared for the column of this ID, unless that is the default one.
-    pub fn operator_class(&self, column_id: u32) -> Option<&str> {
-        self.operator_classes.iter().find(|(id, _)| *id == column_id).map(|(_, name)| name.as_str())
-    }
-
-    /// Whether it cannot do without the column of this ID.
-    pub fn needs_column(&self, id: u32) -> bool {
-        self.column_ids().any(|own| own == id) || self.included.contains(&id)
-    }
-
-    /// What follows its columns where it is defined, with a space before it; nothing unless it is hash-sharded.
-    pub fn sharding_clause(&self) -> String {
-        self.bucket_count.map(|count| format!(" USING HASH WITH (bucket_count = {count})")).unwrap_or_default()
     }
 }
 
@@ -484,6 +381,7 @@ impl TableDescriptor {
             TablePart::Constraint(id) => self.constraints().any(|(own, ..)| own == id),
             TablePart::Trigger(id) => self.triggers.iter().any(|trigger| trigger.id == id),
             TablePart::Policy(id) => self.row_security.policies.iter().any(|policy| policy.id == id),
+            TablePart::Statistics(id) => self.statistics.iter().any(|object| object.id == id),
         });
         self.comments = comments;
     }

@@ -59,8 +59,8 @@ pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor, Deferrability,
     Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn,
     IndexDescriptor, IndexMethod, OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor,
-    SequenceDescriptor, TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability,
-    ViewDefinition,
+    SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition,
+    TypeDescriptor, Updatability, ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, Command, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind, PUBLIC,
@@ -77,7 +77,9 @@ pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use readable::{readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, RelationRef};
-pub use statistics::{ColumnStatistics, Sample, Statistics, TableStatistics};
+pub use statistics::{
+    ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
+};
 pub use table::{Table, index_span};
 pub use write_path::WritePath;
 

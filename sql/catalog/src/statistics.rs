@@ -6,6 +6,7 @@
 //!
 //! Statistics are no part of the catalog's versions: no answer depends on them, so nobody waits for a node to have the newest.
 
+mod extended;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -18,8 +19,12 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sql_types::{Datum, PgType};
 
-use crate::{ColumnDescriptor, TableDescriptor};
+use crate::{ColumnDescriptor, StatisticsDescriptor, TableDescriptor};
+pub use extended::{ColumnSet, ExtendedStatistics};
 pub use sample::Sample;
+
+/// Larger values are counted, but not kept.
+const VALUE_BYTES_MAX: usize = 128;
 
 /// What was found in a table.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -32,6 +37,9 @@ pub struct TableStatistics {
     index_id: u32,
     /// By column ID.
     columns: BTreeMap<u32, ColumnStatistics>,
+    /// By the OID of their statistics object.
+    #[serde(default)]
+    extended: BTreeMap<u32, ExtendedStatistics>,
 }
 
 /// What was found in a column. Fractions are of all rows, from 0 to 1.
@@ -59,6 +67,30 @@ impl TableStatistics {
     pub fn column(&self, column: &ColumnDescriptor) -> Option<&ColumnStatistics> {
         self.columns.get(&column.id).filter(|found| found.ty == column.ty)
     }
+
+    /// Those of a table's statistics objects, but for the objects that are newer than they are.
+    pub fn extended<'a>(
+        &'a self,
+        table: &'a TableDescriptor,
+    ) -> impl Iterator<Item = (&'a StatisticsDescriptor, &'a ExtendedStatistics)> {
+        let is_known = |id: &u32| table.column_by_id(*id).and_then(|column| self.column(column)).is_some();
+        let objects = table.statistics.iter().filter(move |object| object.columns.iter().all(is_known));
+        objects.filter_map(|object| Some((object, self.extended.get(&object.id)?)))
+    }
+}
+
+/// Whether ANALYZE compares the values of a type, or only counts their NULLs and bytes.
+pub fn has_distribution(ty: PgType) -> bool {
+    "BDEINST".contains(ty.category()) || matches!(ty, PgType::Uuid | PgType::Bytea)
+}
+
+/// How many values there are, if this fraction of the rows has these groups of equal ones; at least one group.
+///
+/// Source: the estimator Duj1 of Haas and Stokes (1998), which PostgreSQL uses too.
+fn estimate_distinct<T>(groups: &[&[T]], fraction: f64) -> f64 {
+    let count = groups.iter().map(|group| group.len()).sum::<usize>() as f64;
+    let singles = groups.iter().filter(|group| group.len() == 1).count() as f64;
+    (count * groups.len() as f64 / (count - singles + singles * fraction)).round()
 }
 
 /// The statistics that a node knows, and how much it has changed each table since.

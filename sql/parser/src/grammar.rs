@@ -32,6 +32,7 @@ mod routine;
 mod sequence;
 mod session;
 mod statement;
+mod statistics;
 mod table;
 mod trigger;
 mod types;

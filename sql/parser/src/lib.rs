@@ -57,7 +57,7 @@ pub use grammar::select_from;
 pub use levels::check_kept;
 pub use lexer::TokenCount;
 pub use object_statement::{
-    CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses,
+    CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses, StatisticsStatement,
 };
 pub use parse::{
     parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, qualified_names, string_literals,

@@ -27,10 +27,26 @@ pub enum ObjectStatement {
     Access(AccessStatement),
     /// About routines, triggers and extensions.
     Routine(RoutineStatement),
+    /// About statistics objects.
+    Statistics(StatisticsStatement),
     /// `DROP {TRIGGER | POLICY} [IF EXISTS] name ON table`.
     DropPart { part: NamedPart, if_exists: bool },
     /// `ALTER {TRIGGER | POLICY} name ON table RENAME TO name`.
     RenamePart { part: NamedPart, name: Ident },
+}
+
+/// A statement about statistics objects.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
+pub enum StatisticsStatement {
+    /// `CREATE STATISTICS [IF NOT EXISTS] name [(kind, …)] ON column, … FROM table`.
+    Create { if_not_exists: bool, name: ObjectName, kinds: Vec<Ident>, columns: Vec<Ident>, table: ObjectName },
+    /// `ALTER STATISTICS name RENAME TO new`.
+    Rename { name: ObjectName, new: Ident },
+    /// `ALTER STATISTICS name OWNER TO owner`.
+    SetOwner { name: ObjectName, owner: Owner },
+    /// `DROP STATISTICS [IF EXISTS] name, …`.
+    Drop { if_exists: bool, names: Vec<ObjectName> },
 }
 
 /// A trigger or a policy: `name ON table`.
@@ -67,6 +83,8 @@ pub enum CommentTarget {
     Extension(Ident),
     /// A trigger or a policy.
     Part(NamedPart),
+    /// A statistics object.
+    Statistics(ObjectName),
 }
 
 /// What ALTER SEQUENCE does.

@@ -2,6 +2,7 @@
 
 mod kept;
 mod routines;
+mod statistics;
 mod user_types;
 
 use std::sync::Arc;

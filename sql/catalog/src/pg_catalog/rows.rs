@@ -100,6 +100,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_stat_user_indexes" | "pg_stat_all_indexes" | "pg_statio_user_indexes" | "pg_statio_all_indexes" => {
             index::pg_stat_indexes
         }
+        "pg_statistic_ext" => statistics::pg_statistic_ext,
+        "pg_stats_ext" => statistics::pg_stats_ext,
         "pg_stats" => statistics::pg_stats,
         "pg_stat_database" => cluster::pg_stat_database,
         "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_statio_user_tables" | "pg_statio_all_tables" => {

@@ -1,15 +1,15 @@
 //! A uniform sample of a table's rows in bounded memory, and what follows from it.
 //!
 //! Each row is kept with one probability. Whenever the sample is too large, that is halved, and each row in it stays by the toss of a coin.
-//!
-//! Source: for distinct values, the estimator Duj1 of Haas and Stokes (1998), which PostgreSQL uses too.
 
 use clock::Random;
 use sql_error::SqlError;
 use sql_storage::pack;
 use sql_types::{Datum, PgType, compare};
 
-use super::{ColumnStatistics, TableStatistics};
+use super::{
+    ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, estimate_distinct, has_distribution,
+};
 use crate::Table;
 
 const SAMPLE_ROWS: usize = 30_000;
@@ -20,9 +20,6 @@ const TARGET: usize = 100;
 
 /// How many of each all columns of a table have together.
 const TABLE_TARGET: usize = 3_200;
-
-/// Larger values are counted, but not kept.
-const VALUE_BYTES_MAX: usize = 128;
 
 /// See the module.
 #[derive(Debug)]
@@ -59,20 +56,40 @@ impl Sample {
     /// # Errors
     /// XX001 when a row does not decode; 57014 when the work is cancelled.
     pub fn statistics(&self, table: &Table, taken_ns: u64) -> Result<TableStatistics, SqlError> {
-        let (index_id, mut row) = (table.primary.index_id, table.absent_row());
-        let mut statistics = TableStatistics { taken_ns, rows: self.seen, index_id, columns: [].into() };
+        let index_id = table.primary.index_id;
+        let mut statistics =
+            TableStatistics { taken_ns, rows: self.seen, index_id, columns: [].into(), extended: [].into() };
+        if self.rows.is_empty() {
+            return Ok(statistics);
+        }
         let target = TARGET.min(TABLE_TARGET / table.visible_positions.len().max(1));
-        for &position in table.visible_positions.iter().filter(|_| !self.rows.is_empty()) {
-            sql_context::interrupt::check()?;
-            let (column, codec) = (&table.columns[position], table.codec.only(|place| place == position));
-            let mut values = Vec::with_capacity(self.rows.len());
-            for stored in &self.rows {
-                codec.decode_into(stored, &mut row)?;
-                values.push(std::mem::take(&mut row[position]));
-            }
+        for &position in &table.visible_positions {
+            let (column, values) = (&table.columns[position], self.values(table, position)?);
             statistics.columns.insert(column.id, summarize(values, column.ty, self.seen, target));
         }
+        let target =
+            TARGET.min(TABLE_TARGET / table.statistics.iter().flat_map(|object| &object.columns).count().max(1));
+        for object in &table.statistics {
+            let positions = table.positions_of_ids(&object.columns);
+            if positions.iter().all(|position| has_distribution(table.columns[*position].ty)) {
+                let columns =
+                    positions.iter().map(|position| self.values(table, *position)).collect::<Result<Vec<_>, _>>()?;
+                statistics
+                    .extended
+                    .insert(object.id, ExtendedStatistics::of(&columns, &object.kinds, self.seen, target)?);
+            }
+        }
         Ok(statistics)
+    }
+
+    /// What its rows have in one column.
+    fn values(&self, table: &Table, position: usize) -> Result<Vec<Datum>, SqlError> {
+        sql_context::interrupt::check()?;
+        let (codec, mut row) = (table.codec.only(|place| place == position), table.absent_row());
+        self.rows
+            .iter()
+            .map(|stored| codec.decode_into(stored, &mut row).map(|()| std::mem::take(&mut row[position])))
+            .collect()
     }
 }
 
@@ -90,18 +107,15 @@ pub(super) fn summarize(mut values: Vec<Datum>, ty: PgType, rows: u64, target: u
         common_fractions: Vec::new(),
         histogram: Vec::new(),
     };
-    let is_ordered = "BDEINST".contains(ty.category()) || matches!(ty, PgType::Uuid | PgType::Bytea);
-    if values.is_empty() || !is_ordered {
+    if values.is_empty() || !has_distribution(ty) {
         return column;
     }
     values.sort_by(compare);
     let mut groups: Vec<&[Datum]> = values.chunk_by(|one, next| compare(one, next).is_eq()).collect();
-    let (count, singles) = (values.len() as f64, groups.iter().filter(|group| group.len() == 1).count() as f64);
-    let distinct = count * groups.len() as f64 / (count - singles + singles * sampled / rows as f64);
-    column.distinct = Some(distinct.round());
+    column.distinct = Some(estimate_distinct(&groups, sampled / rows as f64));
 
     // Where not all fit, one is common that was met clearly more often than chance would have it.
-    let average = count / groups.len() as f64;
+    let average = values.len() as f64 / groups.len() as f64;
     let threshold = if groups.len() <= target { 1.0 } else { average + 4.0 * average.sqrt() };
     groups.retain(|group| group[0].heap_bytes() <= VALUE_BYTES_MAX);
     groups.sort_by_key(|group| std::cmp::Reverse(group.len()));

@@ -7,7 +7,7 @@ use sqlparser::parser::Parser;
 use super::view::select_into;
 use super::{Grammar, Result};
 use crate::statement::StatementKind;
-use crate::{AccessStatement, ObjectStatement, RoutineStatement};
+use crate::{AccessStatement, ObjectStatement, RoutineStatement, StatisticsStatement};
 
 /// PostgreSQL's commands that Meridian does not have.
 const ABSENT_COMMANDS: [&str; 6] = [
@@ -20,7 +20,7 @@ const ABSENT_COMMANDS: [&str; 6] = [
 ];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
-const OBJECTS: [&str; 27] = [
+const OBJECTS: [&str; 26] = [
     "access method",
     "aggregate",
     "cast",
@@ -41,7 +41,6 @@ const OBJECTS: [&str; 27] = [
     "schema",
     "sequence",
     "server",
-    "statistics",
     "subscription",
     "system",
     "tablespace",
@@ -120,6 +119,7 @@ impl Grammar<'_, '_> {
             "database" => return self.create_database(),
             "type" | "domain" => return self.create_type(),
             "role" | "user" | "group" if !self.at("user mapping") => return self.create_role().map(access),
+            "statistics" => return self.create_statistics().map(statistics),
             "policy" => return self.create_policy().map(access),
             "extension" => return self.create_extension().map(routine),
             _ => return self.absent_object("CREATE "),
@@ -145,6 +145,7 @@ impl Grammar<'_, '_> {
             "default" => self.default_privileges().map(access),
             "function" | "procedure" | "routine" => self.alter_routine().map(routine),
             "trigger" | "policy" => self.alter_part().map(object),
+            "statistics" => self.alter_statistics().map(statistics),
             _ => self.absent_object("ALTER "),
         }
     }
@@ -159,6 +160,7 @@ impl Grammar<'_, '_> {
                 "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),
                 "function" | "procedure" | "routine" | "extension" => self.drop_routines().map(routine),
                 "trigger" | "policy" => self.drop_part().map(object),
+                "statistics" => self.drop_statistics().map(statistics),
                 _ => self.absent_object("DROP "),
             },
         }
@@ -183,4 +185,8 @@ fn access(statement: AccessStatement) -> StatementKind {
 
 fn routine(statement: RoutineStatement) -> StatementKind {
     object(ObjectStatement::Routine(statement))
+}
+
+fn statistics(statement: StatisticsStatement) -> StatementKind {
+    object(ObjectStatement::Statistics(statement))
 }

@@ -25,7 +25,7 @@ pub fn estimate(rel: &Rel) -> f64 {
 fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
     let input = |place: usize| level(|| rows(&rel.inputs[place], analyzed));
     let groups = |keys: &[ColumnId]| {
-        let (rows, distinct) = (input(0), keys.iter().map(|id| analyzed.distinct(*id)).product::<Option<f64>>());
+        let (rows, distinct) = (input(0), analyzed.combinations(keys));
         distinct.map_or(rows * OTHER, |distinct| distinct.min(rows))
     };
     let rows = match &rel.node {

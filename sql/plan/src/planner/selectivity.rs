@@ -1,8 +1,10 @@
 //! Which fraction of the rows satisfies conditions: by statistics where a column has them, else by the kind of condition.
 //!
-//! Conditions count as independent, but for the bounds of one column, and for the equalities between two tables.
+//! Conditions count as independent, but for the bounds of one column, the equalities between two tables, and what [`extended`] statistics cover.
 //!
 //! Source: Selinger and others, "Access Path Selection in a Relational Database Management System" (1979).
+
+mod extended;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -53,6 +55,13 @@ impl<'a> Analyzed<'a> {
         self.column_by_id(id)?.statistics.distinct
     }
 
+    /// How many combinations of values these columns have, where that is known.
+    pub fn combinations(&self, ids: &[ColumnId]) -> Option<f64> {
+        let mut rest = ids.to_vec();
+        let together: f64 = self.0.values().map(|scan| extended::take_combinations(scan, &mut rest)).product();
+        rest.iter().try_fold(together, |all, id| Some(all * self.distinct(*id)?))
+    }
+
     fn column_by_id(&self, id: ColumnId) -> Option<Column<'a>> {
         let (_, scan) = self.0.range(..=id).next_back()?;
         Column::of(scan, scan.position(id)?)
@@ -95,7 +104,7 @@ impl<'a> Analyzed<'a> {
 
     /// The fraction for which all of these pairs are equal.
     pub fn equalities<'e>(&self, pairs: impl IntoIterator<Item = (&'e Expr, &'e Expr)>) -> f64 {
-        let (mut fraction, mut joins) = (1.0, BTreeMap::new());
+        let (mut fraction, mut joins, mut fixed) = (1.0, BTreeMap::new(), Vec::new());
         for (one, other) in pairs {
             match (self.column(one), self.column(other)) {
                 (Some(one), Some(other)) => {
@@ -104,12 +113,12 @@ impl<'a> Analyzed<'a> {
                     // Together they are no more than a key of the smaller table.
                     *join = (*join * own).max(join.min(own).min(1.0 / one.rows.min(other.rows)));
                 }
-                (Some(column), None) => fraction *= column.equal(other.as_const()),
-                (None, Some(column)) => fraction *= column.equal(one.as_const()),
+                (Some(column), None) => fixed.push((column, other.as_const())),
+                (None, Some(column)) => fixed.push((column, one.as_const())),
                 (None, None) => fraction *= EQUAL,
             }
         }
-        fraction * joins.values().product::<f64>()
+        fraction * extended::all_equal(self.0.values().copied(), fixed) * joins.values().product::<f64>()
     }
 
     fn other(&self, condition: &Expr) -> Option<f64> {
@@ -135,13 +144,15 @@ pub(super) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
         return None;
     }
     let column = |at: usize| Column::of(scan, scan.table.position_of_id(index.columns.get(at)?.column_id)?);
+    let mut fixed = Vec::new();
     for (at, equal) in path.equal.iter().enumerate() {
-        rows *= match equal {
-            Equal::Value(value) => column(at)?.equal(value.as_const()),
-            Equal::Any(list) | Equal::Rows(list) => column(at)?.among(list),
-            Equal::Null => column(at)?.statistics.null_fraction,
-        };
+        match equal {
+            Equal::Value(value) => fixed.push((column(at)?, value.as_const())),
+            Equal::Any(list) | Equal::Rows(list) => rows *= column(at)?.among(list),
+            Equal::Null => rows *= column(at)?.statistics.null_fraction,
+        }
     }
+    rows *= extended::all_equal([scan], fixed);
     let mut bounds = Vec::new();
     for bound in &path.bounds {
         match bound {

@@ -33,6 +33,7 @@ mod routine;
 mod schema;
 mod sequence;
 mod split;
+mod statistics;
 mod temporary;
 mod trigger;
 mod truncate;
@@ -129,6 +130,7 @@ impl Session {
             }
             ObjectStatement::Access(about) => Box::pin(self.run_access_statement(statement, about)).await,
             ObjectStatement::Routine(about) => Box::pin(self.run_routine_statement(statement, about)).await,
+            ObjectStatement::Statistics(about) => Box::pin(self.run_statistics_statement(about)).await,
             ObjectStatement::DropPart { part, if_exists } => self.drop_named_part(part, *if_exists).await,
             ObjectStatement::RenamePart { part, name } => self.rename_part(part, normalize(name)).await,
         }

@@ -59,14 +59,18 @@ pub(super) const FUNCTIONS: &[Definition] = &[
                 .and_then(|oid| context.view_definition(context.catalog.table(oid)?)),
         )
     }),
-    // There are no rules, partitions or extended statistics, and all bodies of functions are texts.
+    strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), |context, arguments| {
+        optional(oid_argument(arguments, 0).and_then(|id| context.statistics_definition(id)))
+    }),
+    strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), |context, arguments| {
+        optional(oid_argument(arguments, 0).and_then(|id| context.statistics_columns(id)))
+    }),
+    // There are no rules or partitions, and all bodies of functions are texts.
     strict("pg_get_ruledef", PgType::Text, (1, 2), super::null),
     strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
     strict("pg_partition_root", PgType::Regclass, (1, 1), super::null),
     strict("pg_get_partkeydef", PgType::Text, (1, 1), super::null),
     strict("pg_get_partition_constraintdef", PgType::Text, (1, 1), super::null),
-    strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), super::null),
-    strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), super::null),
     strict("obj_description", PgType::Text, (1, 2), object_description),
     strict("shobj_description", PgType::Text, (2, 2), object_description),
     strict("col_description", PgType::Text, (2, 2), |context, arguments| {

@@ -22,13 +22,15 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let of_user = context.catalog.routine(oid).map(|routine| context.is_routine_visible(routine));
         of_user.or_else(|| function_name(oid).map(|_| true)).map_or(Datum::Null, Datum::Bool)
     }),
+    strict("pg_statistics_obj_is_visible", PgType::Bool, (1, 1), |context, arguments| {
+        oid_argument(arguments, 0).and_then(|id| context.is_statistics_visible(id)).map_or(Datum::Null, Datum::Bool)
+    }),
     // All of these stand in pg_catalog, which is always searched.
     strict("pg_operator_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_opclass_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_opfamily_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_collation_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_conversion_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_statistics_obj_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_ts_config_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_ts_dict_is_visible", PgType::Bool, (1, 1), visible),
     strict("pg_ts_parser_is_visible", PgType::Bool, (1, 1), visible),

@@ -48,6 +48,7 @@ fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, SqlError> {
         "pg_attrdef" => ("default value for", part()),
         "pg_trigger" => ("trigger", part()),
         "pg_policy" => ("policy", part()),
+        "pg_statistic_ext" => ("statistics object", context.statistics_name(id)),
         "pg_rewrite" => ("rule", part()),
         _ if field(context, class, id, "oid").is_none() => return Ok(Datum::Null),
         _ => return Err(SqlError::unsupported(format!("pg_describe_object of an object in {class}"))),

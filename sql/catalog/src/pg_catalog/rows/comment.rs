@@ -16,6 +16,7 @@ fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
         TablePart::Index(id) => ("pg_class", id, 0, &**text),
         TablePart::Constraint(id) => ("pg_constraint", id, 0, &**text),
         TablePart::Trigger(id) => ("pg_trigger", id, 0, &**text),
+        TablePart::Statistics(id) => ("pg_statistic_ext", id, 0, &**text),
         TablePart::Policy(id) => ("pg_policy", id, 0, &**text),
     })
 }

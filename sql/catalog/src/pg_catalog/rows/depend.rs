@@ -120,7 +120,7 @@ fn of_calls(dependent: Object, expression: &str, context: &Context, note: Note<'
     context.functions_in(expression).for_each(|(id, ..)| note(dependent, function(context, id), 'n'));
 }
 
-/// Of its triggers, its policies and its query. It is a view's rule that depends on what the query names.
+/// Of its triggers, its policies, its statistics objects and its query. It is a view's rule that depends on what the query names.
 fn of_definitions(table: &Table, context: &Context, note: Note<'_>) {
     let own = ("pg_class", table.id, 0);
     for trigger in &table.triggers {
@@ -128,6 +128,11 @@ fn of_definitions(table: &Table, context: &Context, note: Note<'_>) {
         note(("pg_trigger", trigger.id, 0), ("pg_proc", trigger.function, 0), 'n');
     }
     table.row_security.policies.iter().for_each(|policy| note(("pg_policy", policy.id, 0), own, 'a'));
+    for object in &table.statistics {
+        let dependent = ("pg_statistic_ext", object.id, 0);
+        object.columns.iter().for_each(|column| note(dependent, ("pg_class", table.id, *column), 'a'));
+        note(dependent, ("pg_namespace", table.schema_id, 0), 'n');
+    }
     table.view.iter().for_each(|_| note(("pg_rewrite", table.id, 0), own, 'i'));
     for (part, definition) in table.definitions() {
         let dependent = match part {

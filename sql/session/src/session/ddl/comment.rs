@@ -58,6 +58,10 @@ impl Session {
                 let (table, part) = self.part_to_change(part).await?;
                 self.comment_on_part(table.id, comment, |_| Ok(part)).await?;
             }
+            CommentTarget::Statistics(name) => {
+                let (table, at) = self.statistics_to_change(name).await?;
+                self.comment_on_part(table.id, comment, |_| Ok(TablePart::Statistics(table.statistics[at].id))).await?;
+            }
             CommentTarget::Schema(name) => {
                 let schema = self.schema_to_change(name).await?;
                 self.put_descriptor(Descriptor::Schema(SchemaDescriptor { comment, ..schema })).await?;

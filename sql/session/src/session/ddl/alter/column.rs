@@ -126,6 +126,7 @@ impl Session {
         }
         descriptor.checks.retain(|check| !needs_column(&table, &check.expression, id, &context));
         descriptor.foreign_keys.retain(|key| !key.columns.contains(&id));
+        descriptor.statistics.retain(|object| !object.columns.contains(&id));
         descriptor.columns.retain(|column| column.id != id);
         for sequence in catalog.owned_sequences(table.id, Some(id)) {
             self.delete_descriptor(sequence.id).await?;

@@ -49,6 +49,7 @@ impl Session {
             .find(|name| catalog.relation(schema_id, name).is_some())
             .map_or(Ok(()), |name| Err(exists_already(name)))?;
         check_no_type(&catalog, schema_id, &table.name)?;
+        table.statistics.iter().try_for_each(|object| self.check_statistics_name(schema_id, &object.name))?;
         for sequence in catalog.owned_sequences(table.id, None) {
             let moved = SequenceDescriptor { schema_id, ..SequenceDescriptor::clone(sequence) };
             self.follow_new_name(&moved).await?;

@@ -1,12 +1,13 @@
-//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no extended statistics or kinds of storage to include.
+//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no kinds of storage to include.
 
 use sql_bind::{find_relation, name_parts};
-use sql_catalog::{Privileges, SequenceDescriptor, TablePart};
+use sql_catalog::{Privileges, SequenceDescriptor, StatisticsDescriptor, Table, TablePart};
 use sql_error::SqlError;
 use sql_parser::parse_expression;
 use sqlparser::ast::ObjectName;
 
 use super::TableBuilder;
+use crate::session::ddl::free_name;
 use crate::session::ddl::index_definition::IndexDefinition;
 
 impl TableBuilder<'_> {
@@ -54,9 +55,25 @@ impl TableBuilder<'_> {
                 );
             }
         }
+        for object in model.statistics.iter().filter(|_| included.contains(&"statistics")) {
+            copies.push([object.id, self.add_statistics_like(&model, object).await?].map(TablePart::Statistics));
+        }
         for [of_model, own] in copies.into_iter().filter(|_| included.contains(&"comments")) {
             self.table.set_comment(own, model.comment(of_model));
         }
         Ok(())
+    }
+
+    /// Returns the OID of the copy.
+    async fn add_statistics_like(&mut self, model: &Table, object: &StatisticsDescriptor) -> Result<u32, SqlError> {
+        let (id, table) = (self.manager.allocate_id().await?, &self.table);
+        let own = object.columns.iter().filter_map(|id| table.column(&model.column_by_id(*id)?.name));
+        let (columns, names): (Vec<u32>, Vec<&str>) = own.map(|column| (column.id, &*column.name)).unzip();
+        let name = free_name(&table.name, &names.join("_"), "stat", |name| {
+            self.context.statistics_in(table.schema_id, name).is_none()
+                && table.statistics.iter().all(|other| other.name != *name)
+        });
+        self.table.statistics.push(StatisticsDescriptor { id, name, columns, kinds: object.kinds.clone() });
+        Ok(id)
     }
 }

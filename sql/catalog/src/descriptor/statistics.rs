@@ -1,0 +1,56 @@
+//! What CREATE STATISTICS declares. Like an index, such an object has the schema and the owner of its table.
+
+use serde::{Deserialize, Serialize};
+
+/// Columns that ANALYZE looks at together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatisticsDescriptor {
+    /// OID.
+    pub id: u32,
+    /// Name, unique among the statistics objects of the schema.
+    pub name: String,
+    /// The IDs of two to [`Self::COLUMNS_MAX`] columns, ascending.
+    pub columns: Vec<u32>,
+    /// At least one, in the order of [`StatisticsKind::ALL`].
+    pub kinds: Vec<StatisticsKind>,
+}
+
+impl StatisticsDescriptor {
+    /// PostgreSQL's limit. The work of ANALYZE doubles with each.
+    pub const COLUMNS_MAX: usize = 8;
+}
+
+/// What is found out about them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StatisticsKind {
+    /// How many combinations of values there are.
+    Ndistinct,
+    /// How far some of the columns determine another.
+    Dependencies,
+    /// The most common combinations.
+    Mcv,
+}
+
+impl StatisticsKind {
+    /// In PostgreSQL's order.
+    pub const ALL: [Self; 3] = [Self::Ndistinct, Self::Dependencies, Self::Mcv];
+
+    /// As CREATE STATISTICS has it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ndistinct => "ndistinct",
+            Self::Dependencies => "dependencies",
+            Self::Mcv => "mcv",
+        }
+    }
+
+    /// As `pg_statistic_ext` has it.
+    pub(crate) fn letter(self) -> char {
+        match self {
+            Self::Ndistinct => 'd',
+            Self::Dependencies => 'f',
+            Self::Mcv => 'm',
+        }
+    }
+}
