@@ -1,8 +1,10 @@
-//! A scan through the column cache sees what any scan sees, and conflicts as any does.
+//! A scan through the column cache sees what any scan sees, and conflicts as any does; and workers change no answer.
 #![allow(missing_docs)]
 
+use std::time::Duration;
+
 use sql::types::Datum;
-use sql::{Session, SqlSettings};
+use sql::{Session, SqlNode, SqlSettings};
 use tokio::runtime::Handle;
 
 mod support;
@@ -85,10 +87,7 @@ async fn plan_of(session: &mut Session, query: &str) -> String {
 
 #[test]
 fn workers_and_exact_sums_give_what_one_row_after_the_other_does() {
-    in_runtime(async {
-        let (inline, threads) = (clock::Tasks::deterministic(Handle::current()), clock::Tasks::on(Handle::current()));
-        let nodes = support::nodes_on(1, 29, SqlSettings::default(), inline, threads).await;
-        let mut a = session(&nodes[0]).await;
+    with_workers(async |_, mut a| {
         let table = "CREATE TABLE m (id int PRIMARY KEY, k int, big bigint, price numeric(9, 2), wild numeric);
             INSERT INTO m SELECT g, g % 7, 9223372036854775807 - g, nullif(g % 999, 5) / 7.0 - 50, CASE WHEN g = 7 THEN 'NaN'
                 WHEN g = 8 THEN 'Infinity' WHEN g = 9 THEN 1e40 WHEN g % 7 < 6 THEN round(g / 3.0, g % 4) END FROM generate_series(1, 12000) g";
@@ -135,5 +134,68 @@ fn workers_use_the_cached_pages_and_what_they_read_conflicts() {
         run(&mut b, "UPDATE t SET v = (SELECT v + 1 FROM t WHERE id = 1) WHERE id = 19999").await.expect("written");
         let error = run(&mut a, "UPDATE t SET v = 0 WHERE id = 1; COMMIT").await.expect_err("write skew");
         assert_eq!(error.code, "40001");
+    });
+}
+
+/// With a session in which all that can be is parallel, on threads, and tables of which one makes several batches.
+fn with_workers(test: impl AsyncFnOnce(&SqlNode, Session)) {
+    in_runtime(async {
+        let (inline, threads) = (clock::Tasks::deterministic(Handle::current()), clock::Tasks::on(Handle::current()));
+        let nodes = support::nodes_on(1, 29, SqlSettings::default(), inline, threads).await;
+        let mut a = session(&nodes[0]).await;
+        let tables = "CREATE TABLE many (id int PRIMARY KEY, k int, n numeric); CREATE TABLE few (k int, s text);
+            INSERT INTO many SELECT g, nullif(g / 20, 7), g % 3 / 4.0 FROM generate_series(1, 20000) g;
+            INSERT INTO few SELECT nullif(g, 600), g % 5 FROM generate_series(500, 1500) g";
+        for statements in [tables, PARALLEL] {
+            run(&mut a, statements).await.expect(statements);
+        }
+        test(&nodes[0], a).await;
+    });
+}
+
+/// Whether the topmost operator of a query, which must be DataFusion's, tells of workers.
+async fn is_parallel(session: &mut Session, query: &str) -> bool {
+    plan_of(session, query).await.split_once("Engine: DataFusion").expect(query).0.contains("Workers Launched")
+}
+
+#[test]
+fn parallel_joins_and_aggregates_give_each_row_once() {
+    with_workers(async |_, mut a| {
+        for (query, has_workers) in [
+            ("SELECT k, count(*), avg(n), min(id) FROM many GROUP BY k ORDER BY k", true),
+            ("SELECT s, count(*), sum(n) FROM many JOIN few USING (k) GROUP BY s ORDER BY s", true),
+            ("SELECT count(*), count(s) FROM many LEFT JOIN few USING (k)", true),
+            ("SELECT count(*), count(id) FROM few LEFT JOIN many USING (k)", true),
+            ("SELECT count(*), sum(k) FROM few WHERE EXISTS (SELECT FROM many WHERE many.k = few.k)", true),
+            ("SELECT count(*), sum(k) FROM few WHERE NOT EXISTS (SELECT FROM many WHERE many.k = few.k)", true),
+            ("SELECT count(*), avg(n) FROM many JOIN few USING (k) WHERE s || '' <> s", true),
+            ("SELECT count(*), sum(o.n) FROM few JOIN many USING (k) JOIN many o ON o.k = many.id % 2000", true),
+            ("SELECT id FROM many JOIN few USING (k) ORDER BY s, n DESC, id LIMIT 5", true),
+            ("SELECT count(*), sum(k) FROM many", false),
+            ("SELECT count(random()) FROM many JOIN few USING (k)", false),
+        ] {
+            let expected = run(&mut a, &format!("SET vectorize = off; {query}")).await.expect(query);
+            let found = run(&mut a, &format!("SET vectorize = always; {query}")).await.expect(query);
+            assert_eq!(found, expected, "{query}");
+            assert_eq!(is_parallel(&mut a, query).await, has_workers, "{query}");
+        }
+    });
+}
+
+#[test]
+fn workers_stop_with_their_statement_and_give_their_memory_back() {
+    with_workers(async |node, mut a| {
+        let failing = "SELECT sum(1 / (id - 15000)) FROM many JOIN few USING (k)";
+        assert_eq!(run(&mut a, failing).await.expect_err("a worker fails").code, "22012");
+        run(&mut a, "SET statement_timeout = '2s'").await.expect("set");
+        let endless =
+            "SELECT count(*) FROM many a JOIN many b USING (n) JOIN (SELECT n FROM many LIMIT 900) c USING (n)";
+        assert_eq!(run(&mut a, endless).await.expect_err("it takes hours").code, "57014");
+        let given_back = async {
+            while node.held_bytes() > 0 {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), given_back).await.expect("the hash tables are gone");
     });
 }

@@ -39,7 +39,7 @@
 //!
 //! Deliberately not counted: what the storage engine allocates on a query's thread while it reads, most of which is its block cache's;
 //! the catalog, which all sessions share and which grows with what is in it; what the layers below have under way for a request, which
-//! they bound by its bytes; the few pages of each worker of a parallel scan, of which a node has a bounded number.
+//! they bound by its bytes; the few pages or batches of each worker of a parallel query, of which a node has a bounded number.
 
 mod hold;
 mod pool;

@@ -191,6 +191,20 @@ impl BatchBuilder {
     }
 }
 
+fn copy_rows(array: &ArrayRef, rows: &std::ops::Range<usize>) -> Result<ArrayRef> {
+    let data = array.to_data();
+    let mut copy = MutableArrayData::new(vec![&data], false, rows.len());
+    copy.try_extend(0, rows.start, rows.end).map_err(SqlError::internal)?;
+    Ok(make_array(copy.freeze()))
+}
+
+/// The same rows in memory of their own.
+pub(crate) fn copy_batch(batch: &RecordBatch) -> Result<RecordBatch> {
+    let (rows, options) = (0..batch.num_rows(), RecordBatchOptions::new().with_row_count(Some(batch.num_rows())));
+    let columns = batch.columns().iter().map(|array| copy_rows(array, &rows)).collect::<Result<_>>()?;
+    RecordBatch::try_new_with_options(batch.schema(), columns, &options).map_err(SqlError::internal)
+}
+
 /// Rows of a result that lie in Arrow's columns.
 #[derive(Debug)]
 pub struct ColumnRows {
@@ -205,12 +219,7 @@ impl ColumnRows {
         columns: &[(PgType, usize)],
         rows: std::ops::Range<usize>,
     ) -> Result<Self> {
-        let copy = |(ty, place): &(PgType, usize)| {
-            let data = batch.column(*place).to_data();
-            let mut copy = MutableArrayData::new(vec![&data], false, rows.len());
-            copy.try_extend(0, rows.start, rows.end).map_err(SqlError::internal)?;
-            Ok((*ty, make_array(copy.freeze())))
-        };
+        let copy = |(ty, place): &(PgType, usize)| Ok((*ty, copy_rows(batch.column(*place), &rows)?));
         Ok(ColumnRows { columns: columns.iter().map(copy).collect::<Result<_>>()?, count: rows.len() })
     }
 

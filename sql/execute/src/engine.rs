@@ -1,15 +1,22 @@
 //! DataFusion: how it is set up, where its memory is counted, and what its errors mean.
 
+mod gather;
+
+pub(crate) use gather::Threads;
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use datafusion::config::ConfigOptions;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
 use sql_context::memory::Account;
 use sql_error::{SqlError, code};
@@ -31,17 +38,32 @@ impl Engine {
         let state = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(runtime.build_arc().map_err(from_datafusion)?);
-        Ok(Engine(state.with_physical_optimizer_rules(vec![Arc::new(CombinePartialFinalAggregate::new())]).build()))
+        Ok(Engine(state.with_physical_optimizer_rules(Vec::new()).build()))
     }
 
     /// Starts a plan. Its operators reserve what they hold in the account, and spill or fail with 53200 where that refuses.
-    pub async fn start(&self, plan: &LogicalPlan, account: Arc<Account>) -> Result<SendableRecordBatchStream> {
+    /// With threads all of it runs on those; without, on the caller's, and then each of its tables must have one partition.
+    pub async fn start(
+        &self,
+        plan: &LogicalPlan,
+        account: Arc<Account>,
+        threads: Option<Threads>,
+    ) -> Result<SendableRecordBatchStream> {
         let Engine(state) = self;
         let physical = state.query_planner().create_physical_plan(plan, state).await?;
+        let physical = match threads {
+            Some(threads) => threads.distribute(physical)?,
+            None => merge_aggregate_phases(physical)?,
+        };
         let mut runtime = (**state.runtime_env()).clone();
         runtime.memory_pool = Arc::new(QueryPool { account, reserved_bytes: AtomicUsize::new(0) });
         physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(Arc::new(runtime))))
     }
+}
+
+/// Makes one operator of the partial and the final phase of each aggregate that has nothing between them.
+fn merge_aggregate_phases(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+    CombinePartialFinalAggregate::new().optimize(plan, &ConfigOptions::new())
 }
 
 /// A query's account as DataFusion sees it.

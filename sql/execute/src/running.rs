@@ -40,7 +40,7 @@ pub struct Resources {
     pub tasks: clock::Tasks,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
-    /// A permit for each worker of a parallel scan.
+    /// A permit for each worker of a parallel scan, join or aggregate.
     pub(crate) workers: Arc<Semaphore>,
 }
 

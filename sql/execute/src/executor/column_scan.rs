@@ -4,6 +4,8 @@ mod condition;
 mod source;
 mod workers;
 
+pub(super) use workers::wanted as workers_wanted;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;

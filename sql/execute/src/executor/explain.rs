@@ -35,7 +35,7 @@ pub(super) struct Statistics {
     pub rows_read: u64,
     /// Of those, how many came from the column cache.
     pub rows_cached: u64,
-    /// How many threads read them, if it was a parallel scan.
+    /// How many threads a parallel scan had; at the top of what DataFusion executes, how many its joins and aggregates had.
     pub workers: usize,
     until_first: Duration,
     total: Duration,
@@ -138,12 +138,12 @@ impl Printer<'_, '_> {
         if matches!(rel.node, Node::Scan(_)) && node.actual.as_ref().is_some_and(|actual| actual.loops > 0) {
             let read = self.statistics(rel).unwrap_or_default();
             node.details.push(("Rows Read", Property::Number(read.rows_read.to_string())));
-            if read.workers > 0 {
-                node.details.push(("Workers Launched", Property::Number(read.workers.to_string())));
-            }
             if read.rows_cached > 0 {
                 node.details.push(("Rows From Column Cache", Property::Number(read.rows_cached.to_string())));
             }
+        }
+        if let Some(Statistics { workers: workers @ 1.., .. }) = self.statistics(rel) {
+            node.details.push(("Workers Launched", Property::Number(workers.to_string())));
         }
         if is_vectorized {
             node.detail("Engine", "DataFusion".to_owned());

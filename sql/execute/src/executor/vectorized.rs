@@ -7,6 +7,19 @@
 //!
 //! Only what DataFusion computes exactly as PostgreSQL does is left to it. Every expression is ours, as one of its functions; and where
 //! equal values may differ in their bytes, it sorts and joins by their keys.
+//!
+//! A large scan whose order does not matter is shared out among workers, each of which takes the next batch when it is ready for one:
+//!
+//! ```text
+//!   the query's thread     workers, with one hash table among them
+//!   leaf ─┬──────────────▶ join ─▶ partial aggregate ─┬─▶ final aggregate ─▶ sort ─▶ the query's thread
+//!         └──────────────▶ join ─▶ partial aggregate ─┘
+//! ```
+//!
+//! Workers never touch the transaction. What a query holds is counted by its thread, so such a plan has an account of its own, and a batch is
+//! copied on its way in and out. Otherwise all that the leaves ever gave would count as held.
+//!
+//! Source: Leis and others, "Morsel-Driven Parallelism" (2014).
 
 mod decimal;
 mod function;
@@ -28,16 +41,16 @@ use futures::StreamExt;
 use sql_bind::tree::{ColumnId, Rel};
 use sql_context::memory::Account;
 use sql_types::Datum;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::cursor::{Batches, Cursor, Opened, Operator};
-use super::{Execution, Result};
-use crate::columns::{BatchBuilder, load_datum};
-use crate::engine::from_datafusion;
+use super::{Execution, Result, aside, aside_async, identity};
+use crate::columns::{BatchBuilder, copy_batch, load_datum};
+use crate::engine::{Threads, from_datafusion};
 use lower::Lowering;
 
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    start(&rel.columns, run, |lowering| lowering.lower(rel)).await
+    start(rel, run, |lowering| lowering.whole(rel)).await
 }
 
 /// The rows that a cursor has left, sorted by these columns; those that are alike stay in their order.
@@ -46,23 +59,30 @@ pub(super) async fn stable_sort<'p>(
     keys: &[ColumnId],
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
-    start(&input.rel.columns, run, |lowering| lowering.stable_sort(input, keys)).await
+    start(input.rel, run, |lowering| lowering.stable_sort(input, keys)).await
 }
 
 async fn start<'p>(
-    ids: &'p [ColumnId],
+    rel: &'p Rel,
     run: &mut Execution<'p>,
     lower: impl FnOnce(&mut Lowering<'_, 'p>) -> datafusion::error::Result<LogicalPlanBuilder>,
 ) -> Result<Opened<'p>> {
     let (requests, requested) = mpsc::unbounded_channel();
-    let (logical, leaves) = {
-        let mut lowering = Lowering { run, leaves: Vec::new(), requests, names: 0 };
-        (lower(&mut lowering).and_then(LogicalPlanBuilder::build).map_err(from_datafusion)?, lowering.leaves)
+    let (logical, leaves, workers) = {
+        let mut lowering = Lowering::new(run, requests);
+        let logical = lower(&mut lowering).and_then(LogicalPlanBuilder::build).map_err(from_datafusion)?;
+        (logical, lowering.leaves, lowering.workers)
     };
     let resources = &run.running.resources;
-    let account = run.account.clone().unwrap_or_else(|| Account::open(&resources.memory));
-    let batches = resources.engine.start(&logical, account).await.map_err(from_datafusion)?;
-    Ok(Box::new(Vectorized { batch: RecordBatch::new_empty(batches.schema()), at: 0, batches, ids, leaves, requested }))
+    let threads = (!workers.is_empty()).then(|| Threads { apart: resources.apart.clone(), levels: run.running.levels });
+    if let Some(statistics) = run.statistics.as_mut().filter(|_| threads.is_some()) {
+        statistics.entry(identity(rel)).or_default().workers =
+            workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
+    }
+    let account = run.account.clone().filter(|_| threads.is_none()).unwrap_or_else(|| Account::open(&resources.memory));
+    let batches = resources.engine.start(&logical, account, threads).await.map_err(from_datafusion)?;
+    let batch = RecordBatch::new_empty(batches.schema());
+    Ok(Box::new(Vectorized { batch, at: 0, batches, ids: &rel.columns, leaves, requested, workers }))
 }
 
 /// Which leaf is to give its next batch, and to whom. At its end it gives nothing.
@@ -121,23 +141,32 @@ struct Vectorized<'p> {
     ids: &'p [ColumnId],
     leaves: Vec<Leaf<'p>>,
     requested: mpsc::UnboundedReceiver<Request>,
+    /// Of each pipeline that has any.
+    workers: Vec<OwnedSemaphorePermit>,
 }
 
 impl<'p> Vectorized<'p> {
     /// DataFusion's next batch, which may be empty.
     async fn compute(&mut self, run: &mut Execution<'p>) -> Result<Option<RecordBatch>> {
-        loop {
+        // Where batches pass between this thread and others.
+        let account = run.account.clone().filter(|_| !self.workers.is_empty());
+        let account = account.as_deref();
+        let pass = |batch: &RecordBatch| if account.is_some() { copy_batch(batch) } else { Ok(batch.clone()) };
+        let computed = loop {
             let (place, answer) = tokio::select! {
                 biased;
-                batch = self.batches.next() => return batch.transpose().map_err(from_datafusion),
+                batch = aside_async(account, self.batches.next()) => break batch.transpose().map_err(from_datafusion)?,
                 Some(request) = self.requested.recv() => request,
             };
             let batch = self.leaves[place].next_batch(run).await?;
             if batch.num_rows() > 0 {
                 // An operator that has enough no longer listens.
-                let _ = answer.send(batch);
+                aside(account, || pass(&batch).map(|batch| _ = answer.send(batch)))?;
             }
-        }
+        };
+        let own = computed.as_ref().map(pass).transpose();
+        aside(account, || drop(computed));
+        own
     }
 }
 

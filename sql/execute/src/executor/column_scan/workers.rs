@@ -127,7 +127,7 @@ impl Worker {
 }
 
 /// How many workers a scan should have, by PostgreSQL's settings.
-fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
+pub(in crate::executor) fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
     let (statistics, settings) =
         (scan.statistics.as_ref().filter(|_| scan.access.is_unordered)?, &run.running.view.settings);
     let width: usize = scan.table.columns.iter().filter_map(|column| Some(statistics.column(column)?.width)).sum();

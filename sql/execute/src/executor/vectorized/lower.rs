@@ -12,17 +12,23 @@ use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, O
 use sql_error::stack::level;
 use sql_plan::{QueryPlan, estimate};
 use sql_types::PgType;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::function::Function;
 use super::sum::{exact_average, exact_sum};
 use super::{Cursor, Execution, Leaf, LeafStream, Request};
 use crate::columns::{BatchBuilder, is_plain};
 use crate::engine::to_datafusion;
-use crate::executor::scan;
+use crate::executor::{column_scan, scan};
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
+
+/// Each worker has its own table of groups: an aggregate that is expected to have more than these gets none.
+const PARTIAL_GROUPS_MAX: f64 = 250_000.0;
+
+/// With fewer rows than these to a group, merging the workers' groups takes what they have saved.
+const PARTIAL_ROWS_MIN: f64 = 10.0;
 
 /// The column that numbers the rows of a leaf.
 const NUMBER: &str = "number";
@@ -60,6 +66,33 @@ fn has(rel: &Rel, traits: Traits) -> bool {
     found
 }
 
+/// Whether all that DataFusion would compute of an operator may be computed by workers, which keep no order and whose functions' memory is not counted.
+fn is_parallel_safe(rel: &Rel, plan: &QueryPlan) -> bool {
+    let is_lowered = gives_batches(rel, plan) || matches!(rel.unfiltered().1.node, Node::Probe(_));
+    let is_safe = |input| level(|| is_parallel_safe(input, plan));
+    !is_lowered || (!has(rel, Traits::COSTLY | Traits::VOLATILE) && rel.inputs.iter().all(is_safe))
+}
+
+/// What workers would do for a pipeline, as far as its upper operators tell. It ends below a sort, in an aggregate, or in a join's hash table.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Parallelism {
+    Useless,
+    Useful,
+    Harmful,
+}
+
+impl Parallelism {
+    fn of(rel: &Rel, Aggregate { keys, calls, .. }: &Aggregate) -> Self {
+        let is_computed = |arg: &Expr| arg.as_column().is_none() || !is_plain(arg.ty.base);
+        let has_work = !keys.is_empty() || calls.iter().flat_map(|(_, call)| &call.args).any(is_computed);
+        match estimate(rel) {
+            groups if groups > PARTIAL_GROUPS_MAX => Parallelism::Harmful,
+            groups if has_work && groups * PARTIAL_ROWS_MIN <= estimate(&rel.inputs[0]) => Parallelism::Useful,
+            _ => Parallelism::Useless,
+        }
+    }
+}
+
 /// An aggregate for DataFusion, where there is one that gives what PostgreSQL's does.
 fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
     match (call.function.name, call.args.first().map(|arg| arg.ty.base)) {
@@ -83,34 +116,49 @@ fn columns(ids: &[ColumnId]) -> Vec<logical::Expr> {
 }
 
 pub(super) struct Lowering<'a, 'p> {
-    pub run: &'a Execution<'p>,
+    run: &'a Execution<'p>,
     pub leaves: Vec<Leaf<'p>>,
-    pub requests: mpsc::UnboundedSender<Request>,
+    pub workers: Vec<OwnedSemaphorePermit>,
+    is_parallel_safe: bool,
+    requests: mpsc::UnboundedSender<Request>,
     /// How many names were given out.
-    pub names: usize,
+    names: usize,
 }
 
-impl<'p> Lowering<'_, 'p> {
+impl<'a, 'p> Lowering<'a, 'p> {
+    pub fn new(run: &'a Execution<'p>, requests: mpsc::UnboundedSender<Request>) -> Self {
+        Lowering { run, leaves: Vec::new(), workers: Vec::new(), is_parallel_safe: false, requests, names: 0 }
+    }
+
     /// A plan that gives the columns of an operator, in their order.
-    pub fn lower(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
+    pub fn whole(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
+        self.is_parallel_safe = is_parallel_safe(rel, self.run.plan);
+        self.lower(rel, Parallelism::Useless)
+    }
+
+    fn lower(&mut self, rel: &'p Rel, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
         if !gives_batches(rel, self.run.plan) {
-            return self.leaf(Cursor::new(rel), false);
+            let workers = if parallelism == Parallelism::Useful { self.take_workers(rel) } else { None };
+            return self.leaf(Cursor::new(rel), false, workers.unwrap_or(1));
         }
-        let input = level(|| self.lower(&rel.inputs[0]))?;
+        let mut below = |parallelism| level(|| self.lower(&rel.inputs[0], parallelism));
         let lowered = match &rel.node {
             Node::Filter(conditions) => {
-                input.filter(self.function(Expr::connect(Op::And, conditions.clone()), false))?
+                below(parallelism)?.filter(self.function(Expr::connect(Op::And, conditions.clone()), false))?
             }
             Node::Map(list) => {
+                let input = below(parallelism)?;
                 let computed = list.iter().map(|(id, expr)| self.expr(expr, false).alias(name(*id)));
                 input.project(computed.chain(columns(&rel.inputs[0].columns)))?
             }
             Node::Sort(keys, needed) => {
+                let input = below(Parallelism::Useless)?;
                 let needed = self.run.row_count(needed).map_err(to_datafusion)?;
                 let needed = needed.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
                 self.sort(input, keys, needed, None)?
             }
             Node::Aggregate(aggregate) => {
+                let input = below(Parallelism::of(rel, aggregate))?;
                 let call = |(id, call): &(ColumnId, AggregateCall)| {
                     Some(
                         native(call)?(call.args.first().map_or(lit(1_i64), |arg| self.expr(arg, false)))
@@ -120,7 +168,7 @@ impl<'p> Lowering<'_, 'p> {
                 input
                     .aggregate(columns(&aggregate.keys), aggregate.calls.iter().filter_map(call).collect::<Vec<_>>())?
             }
-            Node::Join(kind, _) => self.join(rel, *kind, input)?,
+            Node::Join(kind, _) => self.join(rel, *kind, parallelism.max(Parallelism::Useful))?,
             _ => unreachable!("no other operator gives batches"),
         };
         lowered.project(columns(&rel.columns))
@@ -128,17 +176,30 @@ impl<'p> Lowering<'_, 'p> {
 
     pub fn stable_sort(&mut self, input: Cursor<'p>, keys: &[ColumnId]) -> Result<LogicalPlanBuilder> {
         let (ids, keys) = (&input.rel.columns, keys.iter().copied().map(SortKey::ascending).collect::<Vec<_>>());
-        let numbered = self.leaf(input, true)?;
+        let numbered = self.leaf(input, true, 1)?;
         self.sort(numbered, &keys, None, Some(NUMBER))?.project(columns(ids))
     }
 
-    fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool) -> Result<LogicalPlanBuilder> {
+    /// Takes workers for the rows of a leaf, if it is a large scan and the node has at least two to spare. Returns how many.
+    fn take_workers(&mut self, rel: &Rel) -> Option<usize> {
+        let spare = &self.run.running.resources.workers;
+        // The scan needs as many of its own.
+        let count = column_scan::workers_wanted(rel, scan::of(rel)?, self.run)?.min(spare.available_permits() / 2);
+        if count < 2 || !self.is_parallel_safe {
+            return None;
+        }
+        self.workers.push(spare.clone().try_acquire_many_owned(count as u32).ok()?);
+        Some(count)
+    }
+
+    fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool, partitions: usize) -> Result<LogicalPlanBuilder> {
         let fields = cursor.rel.columns.iter().map(|id| (name(*id), self.type_of(*id)));
         let builder = BatchBuilder::new(fields.chain(is_numbered.then(|| (NUMBER.to_owned(), PgType::Int8))));
         let schema = builder.schema();
         let stream = LeafStream { place: self.leaves.len(), schema: schema.clone(), requests: self.requests.clone() };
         self.leaves.push(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered });
-        let table = StreamingTable::try_new(schema, vec![Arc::new(stream)])?;
+        let stream = Arc::new(stream);
+        let table = StreamingTable::try_new(schema, vec![stream; partitions])?;
         LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)
     }
 
@@ -159,10 +220,12 @@ impl<'p> Lowering<'_, 'p> {
     }
 
     /// DataFusion builds its hash table of the left side, which should be the smaller one.
-    fn join(&mut self, rel: &'p Rel, kind: JoinKind, left: LogicalPlanBuilder) -> Result<LogicalPlanBuilder> {
+    fn join(&mut self, rel: &'p Rel, kind: JoinKind, probing: Parallelism) -> Result<LogicalPlanBuilder> {
         let (conditions, probed) = rel.inputs[1].unfiltered();
         let Node::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
-        let right = level(|| self.lower(&probed.inputs[0]))?;
+        let builds_left = estimate(&rel.inputs[0]) <= estimate(&probed.inputs[0]);
+        let mut side = |rel, is_built| level(|| self.lower(rel, if is_built { Parallelism::Useless } else { probing }));
+        let (left, right) = (side(&rel.inputs[0], builds_left)?, side(&probed.inputs[0], !builds_left)?);
         let (left, right) = (self.with_keys(left, &probe.values)?, self.with_keys(right, &probe.keys)?);
         let kind = match kind {
             JoinKind::Left => JoinType::Left,
@@ -170,7 +233,7 @@ impl<'p> Lowering<'_, 'p> {
             JoinKind::Anti => JoinType::LeftAnti,
             _ => JoinType::Inner,
         };
-        let (build, stream, kind) = match estimate(&rel.inputs[0]) <= estimate(&probed.inputs[0]) {
+        let (build, stream, kind) = match builds_left {
             true => (left, right, kind),
             false => (right, left, kind.swap()),
         };
