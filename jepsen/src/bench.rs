@@ -52,9 +52,9 @@ pub struct BenchArguments {
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
     clients: Vec<usize>,
-    /// Rows in YCSB's table and in that of accounts; there is a branch for each 10,000 accounts, and ten tellers a branch.
-    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
-    rows: u64,
+    /// Rows of accounts, one run for each; YCSB's table has the first. There is a branch for each 10,000 accounts, and ten tellers a branch.
+    #[arg(long, value_delimiter = ',', default_value = "100000", value_parser = clap::value_parser!(u64).range(1..))]
+    rows: Vec<u64>,
     /// What to measure; everything if it is not given.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Piece>,
@@ -150,7 +150,7 @@ impl BenchArguments {
 pub async fn run(arguments: &BenchArguments) -> Result<()> {
     let directory = tempfile::TempDir::with_prefix("meridian-bench-")?;
     let conditions = format!(
-        "closed loop over loopback, {} rows, {:?} a line, {} processors, {}; the load runs on the same machine",
+        "closed loop over loopback, {:?} rows, {:?} a line, {} processors, {}; the load runs on the same machine",
         arguments.rows,
         arguments.time,
         std::thread::available_parallelism().map_or(0, usize::from),
@@ -233,10 +233,11 @@ impl Bench<'_> {
         Ok(())
     }
 
-    /// For each number of ranges on tables of their own. PostgreSQL has no ranges, and runs each as it is.
+    /// For each number of rows and of ranges on tables of their own. PostgreSQL has no ranges, and runs each as it is.
     async fn short_statements(&mut self, port: u16) -> Result<()> {
         let (BenchArguments { rows, ranges, protocols, .. }, workloads) = (self.arguments, self.arguments.workloads());
-        for (place, ranges) in ranges.iter().enumerate().filter(|_| !workloads.is_empty()) {
+        let layouts = rows.iter().flat_map(|rows| std::iter::repeat(rows).zip(ranges));
+        for (place, (rows, ranges)) in layouts.enumerate().filter(|_| !workloads.is_empty()) {
             let (client, schema) = (connect(port).await?, format!("short{place}"));
             let (prelude, table) = (format!("SET search_path = {schema}"), format!("{schema}.tellers"));
             client.batch_execute(&format!("CREATE SCHEMA {schema}; {prelude}")).await?;
@@ -246,7 +247,7 @@ impl Bench<'_> {
             }
             for &workload in &workloads {
                 for &protocol in protocols {
-                    let name = format!("{}, {}, {ranges} ranges", workload.name(), protocol.name());
+                    let name = format!("{}, {}, {rows} rows, {ranges} ranges", workload.name(), protocol.name());
                     let worker = |_, random| load::Worker { workload, protocol, random, rows: *rows };
                     self.measure(&name, &table, &prelude, worker).await?;
                 }
@@ -263,7 +264,7 @@ impl Bench<'_> {
             }
         }
         if arguments.includes(Piece::Ycsb) {
-            let records = ycsb::Records::fill(&client, arguments.rows).await?;
+            let records = ycsb::Records::fill(&client, arguments.rows[0]).await?;
             for (name, mix) in ycsb::MIXES {
                 self.measure(name, "usertable", "", |_, random| ycsb::Worker { records: records.clone(), mix, random })
                     .await?;

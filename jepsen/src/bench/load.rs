@@ -121,10 +121,8 @@ pub(super) async fn fill(client: &Client, rows: u64) -> Result<()> {
 
 /// Splits Meridian's accounts into so many ranges of one size, apart from all older tables. The other tables lie in the last.
 pub(super) async fn split(client: &Client, rows: u64, ranges: u64) -> Result<()> {
-    for first in (0..ranges).map(|range| range * rows / ranges) {
-        client.batch_execute(&format!("ALTER TABLE accounts SPLIT AT VALUES ({first})")).await?;
-    }
-    Ok(())
+    let firsts = Vec::from_iter((0..ranges).map(|range| format!("({})", range * rows / ranges)));
+    Ok(client.batch_execute(&format!("ALTER TABLE accounts SPLIT AT VALUES {}", firsts.join(", "))).await?)
 }
 
 async fn insert(client: &Client, table: &str, rows: u64, row: impl Fn(u64) -> String) -> Result<()> {
