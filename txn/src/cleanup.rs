@@ -73,6 +73,8 @@ const ATTEMPTS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Requests in one batch of resolutions.
 const BATCH_REQUESTS: usize = 1_000;
+/// How many are under way together. A large transaction leaves up to some thousand spans, each of which takes a round of consensus.
+const BATCHES_AT_ONCE: usize = 8;
 
 /// Cleans up beside the caller. Nothing is started when nothing was left, and nothing is answered unless there are locks to wait for.
 pub(crate) fn start(gateway: &Arc<Gateway>, leftovers: Leftovers, ending: Ending) -> Option<Release> {
@@ -123,7 +125,10 @@ async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending, holdi
     let points: Vec<Request> = points.into_iter().map(request).chain(releases(&meta, locks)).collect();
     let spans: Vec<Request> = spans.into_iter().map(request).collect();
     // What a span holds may be too much for one command. The range cuts it into pieces then, if it stands alone.
-    if let Err(error) = send_batches(gateway, points.chunks(BATCH_REQUESTS).chain(spans.chunks(1)).collect()).await {
+    let batches = Vec::from_iter(points.chunks(BATCH_REQUESTS).chain(spans.chunks(1)));
+    let lane = |first| send_batches(gateway, batches.iter().copied().skip(first).step_by(BATCHES_AT_ONCE).collect());
+    let lanes = Vec::from_iter((0..BATCHES_AT_ONCE.min(batches.len())).map(lane));
+    if let Some(error) = join_all(lanes).await.into_iter().find_map(Result::err) {
         tracing::debug!(txn = %meta.id, %error, "what a transaction left behind is left to whoever meets it");
     }
 }
