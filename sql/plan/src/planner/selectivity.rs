@@ -9,7 +9,7 @@ mod extended;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use sql_bind::tree::{Bound, ColumnId, Comparison, Equal, Expr, Node, Op, Path, Rel, Scan};
+use sql_bind::tree::{Bound, ColumnId, Columns, Comparison, Equal, Expr, Node, Op, Path, Rel, Scan};
 use sql_catalog::ColumnStatistics;
 use sql_error::stack::level;
 use sql_types::{Datum, compare};
@@ -20,9 +20,13 @@ const BETWEEN: f64 = 0.005;
 const PATTERN: f64 = 0.05;
 pub(super) const OTHER: f64 = 0.3;
 
-/// The scans of a plan that have statistics, by their first columns.
+/// What statistics tell of the columns of a plan.
 #[derive(Default)]
-pub(super) struct Analyzed<'a>(BTreeMap<ColumnId, &'a Scan>);
+pub(super) struct Analyzed<'a> {
+    /// Those that have statistics, by their first columns.
+    scans: BTreeMap<ColumnId, &'a Scan>,
+    computed: BTreeMap<ColumnId, &'a Expr>,
+}
 
 /// A column that has statistics.
 #[derive(Clone, Copy)]
@@ -36,18 +40,20 @@ struct Column<'a> {
 
 impl<'a> Analyzed<'a> {
     pub fn of(rels: impl IntoIterator<Item = &'a Rel>) -> Self {
-        let (mut scans, mut open) = (BTreeMap::new(), Vec::from_iter(rels));
+        let (mut scans, mut computed, mut open) = (BTreeMap::new(), BTreeMap::new(), Vec::from_iter(rels));
         while let Some(rel) = open.pop() {
             match &rel.node {
                 Node::Scan(scan) if scan.statistics.is_some() => _ = scans.insert(scan.first, &**scan),
-                _ => open.extend(&rel.inputs),
+                Node::Map(list) => computed.extend(list.iter().map(|(id, expr)| (*id, expr))),
+                _ => {}
             }
+            open.extend(&rel.inputs);
         }
-        Analyzed(scans)
+        Analyzed { scans, computed }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.scans.is_empty()
     }
 
     /// How many values a column has, where that is known.
@@ -55,15 +61,22 @@ impl<'a> Analyzed<'a> {
         self.column_by_id(id)?.statistics.distinct
     }
 
-    /// How many combinations of values these columns have, where that is known.
+    /// How many combinations of values these columns have, where that is known. One that is computed counts as those it is made of.
     pub fn combinations(&self, ids: &[ColumnId]) -> Option<f64> {
-        let mut rest = ids.to_vec();
-        let together: f64 = self.0.values().map(|scan| extended::take_combinations(scan, &mut rest)).product();
+        let (mut rest, mut seen, mut open) = (Vec::new(), Columns::new(), ids.to_vec());
+        while let Some(id) = open.pop() {
+            match self.computed.get(&id).filter(|expr| !expr.is_volatile()) {
+                _ if !seen.insert(id) => {}
+                Some(expr) => open.extend(expr.columns()),
+                None => rest.push(id),
+            }
+        }
+        let together: f64 = self.scans.values().map(|scan| extended::take_combinations(scan, &mut rest)).product();
         rest.iter().try_fold(together, |all, id| Some(all * self.distinct(*id)?))
     }
 
     fn column_by_id(&self, id: ColumnId) -> Option<Column<'a>> {
-        let (_, scan) = self.0.range(..=id).next_back()?;
+        let (_, scan) = self.scans.range(..=id).next_back()?;
         Column::of(scan, scan.position(id)?)
     }
 
@@ -118,7 +131,7 @@ impl<'a> Analyzed<'a> {
                 (None, None) => fraction *= EQUAL,
             }
         }
-        fraction * extended::all_equal(self.0.values().copied(), fixed) * joins.values().product::<f64>()
+        fraction * extended::all_equal(self.scans.values().copied(), fixed) * joins.values().product::<f64>()
     }
 
     fn other(&self, condition: &Expr) -> Option<f64> {
