@@ -136,6 +136,8 @@ mutants! {
     CacheMissesIntents = "cache-misses-intents",
     /// A page that a gateway has kept is said to hold although its span was written to.
     ValidatorMissesWrites = "validator-misses-writes",
+    /// What a leaf transaction has read is not refreshed with its root's reads.
+    LeafReadsForgotten = "leaf-reads-forgotten",
     /// FOR UPDATE's locks live in the leaseholder's memory alone.
     LocksNotReplicated = "locks-not-replicated",
     /// Below SERIALIZABLE, a write does not look whether its key was written since it was read.

@@ -271,22 +271,25 @@ def reductions(statement):
                 yield statement[:start] + shorter + statement[end:]
 
 
+ENGINES = ["SET vectorize = on", "SET vectorize = always", "SET vectorize = always; SET distsql = always"]
+
+
 def main():
     ours, theirs, seed, count = map(int, sys.argv[1:])
     connect = lambda port: psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True)
-    postgresql, engines, generator = connect(theirs), {"on": connect(ours), "always": connect(ours)}, Generator(seed)
+    postgresql, engines, generator = connect(theirs), {settings: connect(ours) for settings in ENGINES}, Generator(seed)
     for statement in generator.tables():
         postgresql.execute(statement)
-        engines["on"].execute(statement)
+        engines[ENGINES[0]].execute(statement)
     postgresql.execute("SET jit = off")
     for setting, connection in engines.items():
-        connection.execute(f"SET search_path = random; SET vectorize = {setting}")
+        connection.execute(f"SET search_path = random; {setting}")
 
     def difference(statement, is_ordered, expected):
         """In words; None if there is none, or PostgreSQL refuses the statement."""
         for setting, connection in engines.items():
             if not isinstance(expected, str) and (found := outcome(connection, statement, is_ordered)) != expected:
-                return f"vectorize = {setting}: {str(found)[:200]}\n    PostgreSQL: {str(expected)[:200]}"
+                return f"{setting}: {str(found)[:200]}\n    PostgreSQL: {str(expected)[:200]}"
 
     differing, refused, with_rows = [], 0, 0
     for _ in range(count):

@@ -9,6 +9,7 @@ mod definitions;
 mod departures;
 pub mod differential;
 mod disk;
+mod distributed;
 mod drivers;
 mod dump;
 mod faults;
@@ -108,6 +109,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("definitions are stopped", |_, _| Box::pin(definitions::stopped())),
     ("notifications", |_, _| Box::pin(notifications::check())),
     ("follower reads", |_, _| Box::pin(follower_reads::check())),
+    ("distributed queries", |_, _| Box::pin(distributed::check())),
     ("a minority refuses", |cluster, _| Box::pin(limits::minority(cluster))),
     ("disk full", |_, _| Box::pin(limits::disk_full())),
     ("any two of five nodes are lost", |_, _| Box::pin(losses::any_two())),

@@ -130,9 +130,10 @@ impl Router {
         self.first_range()
     }
 
-    /// The node that is believed to hold the lease of the range that contains the key.
-    pub fn believed_leaseholder(&self, key: &[u8]) -> Option<u64> {
-        self.cache.lock().get(key)?.leaseholder
+    /// The node that is believed to hold the lease of the range that contains the key, and the key at which that is believed to end.
+    pub fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
+        let CachedRange { descriptor, leaseholder } = self.cache.lock().get(key)?;
+        Some((leaseholder?, if descriptor.end.is_empty() { keys::MAX.into() } else { descriptor.end.clone() }))
     }
 
     /// Routes until every request has been answered. The header is addressed anew for each attempt.

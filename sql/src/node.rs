@@ -21,6 +21,7 @@ impl SqlNode {
     pub async fn start(config: SqlNodeConfig) -> Result<SqlNode, SqlError> {
         let shared = Shared::start(config).await?;
         Session::sweep_temporary_schemas(&shared);
+        Session::serve_fragments(&shared);
         Ok(SqlNode { shared })
     }
 

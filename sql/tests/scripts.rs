@@ -32,6 +32,9 @@ impl PeerNetwork for OneRange {
     fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
         Default::default()
     }
+    fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {
+        None
+    }
     fn set_peer_handler(&self, _: PeerHandler) {}
     async fn ask_peer(&self, _: u64, _: Bytes, _: Duration) -> Result<Bytes, String> {
         Err("there is no other node".to_owned())

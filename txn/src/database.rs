@@ -11,7 +11,7 @@ use kv::api::{
 
 use crate::gateway::Gateway;
 use crate::heartbeat::Heartbeats;
-use crate::{Error, Settings, SharedCounts, Transaction, TxnOptions, audit};
+use crate::{Error, LeafInput, Settings, SharedCounts, Transaction, TxnOptions, audit};
 
 /// How long a closed timestamp may take to get to a follower: two intervals of its asking, a write under way, and the way there.
 const CLOSED_TIMESTAMP_TRAVEL: Duration = Duration::from_millis(800);
@@ -73,6 +73,12 @@ impl Database {
             audit::began(&meta);
         }
         Ok(Transaction::begin(self.gateway.clone(), meta, options))
+    }
+
+    /// Begins a transaction that reads for another, of any node: see [`Transaction::delegate`].
+    /// REQUIRES: it is used for nothing but reads without locks, and then dropped.
+    pub fn begin_leaf(&self, input: LeafInput) -> Arc<Transaction> {
+        Transaction::begin_leaf(self.gateway.clone(), input)
     }
 
     /// The gateway's clock now: what `AS OF` is measured against, and what `now()` in SQL may be made from.

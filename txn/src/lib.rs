@@ -37,9 +37,9 @@ pub use database::Database;
 pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
-    COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeasedReads, NestedStatement, OwnWrites, Page,
-    ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest, StatementMark, StillHeld, Transaction, TxnOptions,
-    WaitPolicy,
+    COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput, LeasedReads,
+    NestedStatement, OwnWrites, Page, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest, StatementMark, StillHeld,
+    Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

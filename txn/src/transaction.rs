@@ -26,6 +26,7 @@
 mod bulk;
 mod commit;
 mod isolation;
+mod leaf;
 mod leased;
 mod lock;
 mod nested;
@@ -45,6 +46,7 @@ use kv::api::{BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
+pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
 pub use nested::NestedStatement;
@@ -101,6 +103,8 @@ struct State {
     min_timestamp: Option<Timestamp>,
     /// See [`Transaction::set_non_blocking`].
     non_blocking: bool,
+    /// It reads for its root, which has the same identity; see [`leaf`].
+    is_leaf: bool,
     phase: Phase,
     /// Why nothing but a rollback is left.
     failure: Option<Error>,
@@ -194,6 +198,7 @@ impl Transaction {
             lock_timeout: options.lock_timeout,
             min_timestamp: options.min_timestamp,
             non_blocking: false,
+            is_leaf: false,
             phase: Phase::Active,
             failure: None,
             must_rewind: None,

@@ -42,6 +42,10 @@ impl Measured {
     }
 }
 
+fn tables() -> Span {
+    Span { start: vec![kv::keys::TABLE].into(), end: vec![kv::keys::TABLE + 1].into() }
+}
+
 /// Runs a test with sessions on the node that holds all leases of a table of four ranges, and on another.
 fn in_three_regions(clock_error: Duration, test: impl AsyncFnOnce(&SimCluster, &mut dyn Client, &mut dyn Client)) {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -72,8 +76,7 @@ fn in_three_regions(clock_error: Duration, test: impl AsyncFnOnce(&SimCluster, &
         }
         sleep(Duration::from_secs(10)).await;
         let first = cluster.node(0).expect("it runs");
-        let tables = Span { start: vec![kv::keys::TABLE].into(), end: vec![kv::keys::TABLE + 1].into() };
-        for range in first.admin().ranges(tables).await.expect("the directory answers") {
+        for range in first.admin().ranges(tables()).await.expect("the directory answers") {
             first.admin().transfer_lease(range.descriptor.start, first.node_id()).await.expect("it has a replica");
         }
         cluster.change_links(|links| links.fix_delay(3, ROUND_TRIP / 2));
@@ -153,5 +156,25 @@ fn a_follower_read_sends_no_message() {
         cluster.change_links(|links| links.begin(1, cuts.map(|(from, to)| LinkFault::Cut { from, to }).collect()));
         sleep(Duration::from_millis(700)).await;
         assert_eq!(answer(far, &bounded).await, "5");
+    });
+}
+
+#[test]
+fn a_distributed_aggregate_asks_all_leaseholders_at_once_and_follows_their_leases() {
+    in_three_regions(Duration::from_millis(1), async |cluster, _, far| {
+        let count = "SELECT count(*) FROM t";
+        let fragments = |read: &Measured| read.report["Plan"]["Plans"][0]["Remote Fragments"].as_u64();
+        far.run("SET vectorize = always; SET distsql = always").await.expect("it is set");
+        let read = Measured::of(far, count).await;
+        assert_eq!((read.rounds(), fragments(&read)), ([1, 0, 0], Some(1)));
+        let (first, third) = (cluster.node(0).expect("it runs").admin(), cluster.node(2).expect("it runs").node_id());
+        let last = first.ranges(tables()).await.expect("the directory answers").pop().expect("there are four");
+        first.transfer_lease(last.descriptor.start, third).await.expect("it has a replica");
+        sleep(Duration::from_secs(2)).await;
+        for _ in 0..2 {
+            assert_eq!(far.run(count).await.expect(count)[0][0].as_deref(), Some("5"));
+        }
+        let read = Measured::of(far, count).await;
+        assert_eq!((read.rounds(), fragments(&read)), ([1, 0, 0], Some(2)));
     });
 }

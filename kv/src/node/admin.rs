@@ -157,6 +157,9 @@ pub trait Admin: Send + Sync + 'static {
     /// waits, and of the rest up to [`super::LISTED_LOCKS_MAX`].
     fn locks(&self) -> Vec<LockInfo>;
 
+    /// See [`crate::router::Router::believed_leaseholder`]. It asks nobody.
+    fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)>;
+
     /// Says who answers the SQL layers of other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
 
@@ -246,7 +249,7 @@ impl Shared {
     /// What a range's leaseholder, or else any of its replicas, says of its size; and its leader, which need not be the leaseholder,
     /// of the voters that answer.
     async fn measure_range(&self, descriptor: RangeDescriptor) -> RangeInfo {
-        let believed = self.router.believed_leaseholder(&descriptor.start);
+        let believed = self.router.believed_leaseholder(&descriptor.start).map(|(node, _)| node);
         let mut nodes: Vec<u64> = descriptor.replicas.iter().map(|replica| replica.node_id).collect();
         nodes.sort_by_key(|node| (believed != Some(*node), !self.registry.is_live(*node), *node));
         let mut found: Option<RangeInfo> = None;
@@ -340,6 +343,10 @@ impl Admin for Shared {
 
     fn locks(&self) -> Vec<LockInfo> {
         self.list_locks()
+    }
+
+    fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
+        self.router.believed_leaseholder(key)
     }
 
     fn set_peer_handler(&self, handler: PeerHandler) {

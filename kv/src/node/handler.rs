@@ -71,7 +71,7 @@ impl Handler for KvHandler {
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
             NodeRequestKind::Drain(_) => NodeAnswerKind::Drained(node.drain().await),
-            NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question)?),
+            NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
             NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
             NodeRequestKind::PrepareMerge(right) => {

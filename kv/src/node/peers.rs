@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use super::Shared;
 use crate::api::LockInfo;
@@ -14,7 +15,7 @@ use crate::message::{NodeAnswerKind, NodeRequestKind};
 pub const LISTED_LOCKS_MAX: usize = 10_000;
 
 /// Answers what the SQL layer of another node asks, or says why it cannot. It must not block.
-pub type PeerHandler = Box<dyn Fn(Bytes) -> Result<Bytes, String> + Send + Sync>;
+pub type PeerHandler = Box<dyn Fn(Bytes) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 impl Shared {
     /// See [`super::Admin::locks`].
@@ -27,8 +28,8 @@ impl Shared {
     }
 
     /// What this node's SQL layer answers.
-    pub(super) fn answer_peer(&self, question: Bytes) -> Result<Bytes, String> {
-        self.peer_handler.get().ok_or("it does not serve SQL yet")?(question)
+    pub(super) async fn answer_peer(&self, question: Bytes) -> Result<Bytes, String> {
+        self.peer_handler.get().ok_or("it does not serve SQL yet")?(question).await
     }
 
     /// What another node's SQL layer answers, or why it does not.

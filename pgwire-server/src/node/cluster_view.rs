@@ -66,6 +66,10 @@ impl PeerNetwork for View {
         }
     }
 
+    fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
+        self.0.upgrade()?.believed_leaseholder(key)
+    }
+
     fn set_peer_handler(&self, handler: PeerHandler) {
         if let Ok(admin) = self.admin() {
             admin.set_peer_handler(handler);

@@ -34,7 +34,7 @@ const SMALL_PAGE_ROWS: usize = 1_024;
 const PAGE_BYTES: usize = 512;
 
 /// All that decides what is decoded for a column. Its ID is not enough: that of one whose addition was rolled back is given again.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ColumnKey(u32, u64, Vec<u8>);
 
 impl ColumnKey {

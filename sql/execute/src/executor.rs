@@ -4,6 +4,7 @@
 //!   plan ─▶ row by row, on the session's thread, within a budget ─ done ─▶ rows
 //!              └ budget spent, or costly ─▶ anew on a thread of its own ─▶ rows as they come
 //!                                              └ large sorts, aggregates and hash joins ─▶ DataFusion
+//!                                              └ large scans, with what makes their rows fewer ─▶ their leaseholders
 //! ```
 //!
 //! An execution has one row with a place for every column of its statement. An operator's `next` writes its columns there, so that an
@@ -19,6 +20,7 @@ mod aggregate;
 mod buffer;
 mod column_scan;
 mod cursor;
+mod distributed;
 mod explain;
 mod expression;
 mod inverted;
@@ -38,6 +40,7 @@ mod subquery;
 mod vectorized;
 mod window;
 
+pub use distributed::serve_fragment;
 pub use explain::{analyze, explain};
 pub use projection::Projection;
 pub use query::execute;
@@ -86,6 +89,8 @@ pub struct Execution<'p> {
     looked_up: Option<(usize, Box<scan::TableScan<'p>>)>,
     /// Columns of the tables whose rows are locked with SKIP LOCKED.
     skipping: Columns,
+    /// Of a fragment of a distributed query: what its one scan is to read.
+    assignment: Option<column_scan::Assignment>,
     /// For EXPLAIN ANALYZE, by operator.
     statistics: Option<BTreeMap<usize, explain::Statistics>>,
 }
@@ -109,6 +114,7 @@ impl<'p> Execution<'p> {
             work_tables: BTreeMap::new(),
             looked_up: None,
             skipping: Columns::new(),
+            assignment: None,
             statistics: None,
         }
     }

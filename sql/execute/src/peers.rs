@@ -6,6 +6,7 @@
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
 //!   a commit that has notified, or has changed the catalog
 //!                                   ─▶ all that live, whose answers do not matter
+//!   a fragment of a query           ─▶ the leaseholder of its keys
 //! ```
 //!
 //! A node that is not known to live is asked too, with less patience: where no range has a quorum none is known to live, and that is
@@ -15,13 +16,13 @@
 
 mod locks;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use sql_catalog::CatalogManager;
 use sql_catalog::locks::NodeLocks;
@@ -39,8 +40,11 @@ const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How often it is looked whether a session that was told to end has.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
+/// What a message begins with that is a fragment of a query. No question does, being JSON.
+const FRAGMENT_MARK: &[u8] = b"\0";
+
 /// Answers what another node asks, or says why it cannot. It must not block.
-pub type PeerHandler = Box<dyn Fn(Bytes) -> Result<Bytes, String> + Send + Sync>;
+pub type PeerHandler = Box<dyn Fn(Bytes) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 /// A node of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +64,9 @@ pub trait PeerNetwork: Send + Sync + 'static {
     /// The locks at this node's leaseholders, without their sessions.
     fn own_locks(&self) -> NodeLocks;
 
+    /// The node that has last served the range of a key for this one, and where that range ends. It asks nobody, and may be out of date.
+    fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)>;
+
     /// Says who answers the other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
 
@@ -77,6 +84,7 @@ pub struct Peers {
     sessions: Arc<Sessions>,
     manager: Arc<CatalogManager>,
     nudge: Notify,
+    fragment_handler: OnceLock<PeerHandler>,
 }
 
 impl Peers {
@@ -88,10 +96,18 @@ impl Peers {
         manager: Arc<CatalogManager>,
         tasks: clock::Tasks,
     ) -> Arc<Self> {
-        let peers = Arc::new(Peers { node_id, network, sessions, manager, nudge: Notify::new() });
+        let peers = Arc::new(Peers {
+            node_id,
+            network,
+            sessions,
+            manager,
+            nudge: Notify::new(),
+            fragment_handler: OnceLock::new(),
+        });
         let answering = Arc::downgrade(&peers);
         peers.network.set_peer_handler(Box::new(move |question| {
-            Ok(encode(&answering.upgrade().ok_or("it has stopped")?.answer(&decode(&question)?)))
+            let peers = answering.upgrade();
+            Box::pin(async move { peers.ok_or("it has stopped")?.handle(question).await })
         }));
         let announcing = Arc::downgrade(&peers);
         peers.manager.set_announcer(Box::new(move |is_awaited| {
@@ -102,6 +118,32 @@ impl Peers {
             }
         }));
         peers
+    }
+
+    async fn handle(&self, message: Bytes) -> Result<Bytes, String> {
+        if !message.starts_with(FRAGMENT_MARK) {
+            return Ok(encode(&self.answer(&decode(&message)?)));
+        }
+        self.fragment_handler.get().ok_or("it runs no queries yet")?(message.slice(FRAGMENT_MARK.len()..)).await
+    }
+
+    /// Says who runs the fragments of queries that this node is sent. Only the first call counts.
+    pub fn set_fragment_handler(&self, handler: PeerHandler) {
+        self.fragment_handler.get_or_init(|| handler);
+    }
+
+    /// Has a node, which may be this one, run a fragment of a query.
+    pub(crate) async fn send_fragment(&self, node_id: u64, request: &[u8], timeout: Duration) -> Result<Bytes, String> {
+        let message = [FRAGMENT_MARK, request].concat().into();
+        match node_id == self.node_id {
+            true => self.handle(message).await,
+            false => self.network.ask_peer(node_id, message, timeout).await,
+        }
+    }
+
+    /// See [`PeerNetwork::believed_leaseholder`].
+    pub(crate) fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
+        self.network.believed_leaseholder(key)
     }
 
     /// Refuses unless the user of a session may give this signal to another session, if there is such.

@@ -8,6 +8,7 @@ mod copy;
 mod cursor;
 mod ddl;
 mod execute;
+mod fragments;
 mod log_in;
 mod modes;
 mod notify;

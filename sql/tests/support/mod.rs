@@ -15,7 +15,7 @@ use sql::{
     SqlSettings,
 };
 
-/// The cluster as one node sees it. A node that was dropped does not answer.
+/// The cluster as one node sees it. The first has the lease. A node that was dropped does not answer.
 struct OneRange {
     node_id: u64,
     handlers: Arc<BTreeMap<u64, OnceLock<PeerHandler>>>,
@@ -29,11 +29,14 @@ impl PeerNetwork for OneRange {
     fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
         Default::default()
     }
+    fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {
+        Some((1, kv::keys::MAX.into()))
+    }
     fn set_peer_handler(&self, handler: PeerHandler) {
         self.handlers[&self.node_id].get_or_init(|| handler);
     }
     async fn ask_peer(&self, node_id: u64, question: Bytes, _: Duration) -> Result<Bytes, String> {
-        self.handlers[&node_id].get().ok_or("it has not started")?(question)
+        self.handlers[&node_id].get().ok_or("it has not started")?(question).await
     }
 }
 

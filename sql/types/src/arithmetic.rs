@@ -7,7 +7,7 @@ use super::interval::DAY;
 use super::{Datum, Interval, Numeric, PgType, format_type};
 
 /// An arithmetic operator of two operands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum BinaryOperator {
     /// `+`
     Add,

@@ -35,7 +35,7 @@ use super::{
 };
 
 /// Where a cast is applied without being asked for; each level includes those before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum CastContext {
     /// In any expression.
     Implicit,

@@ -66,7 +66,7 @@ impl Transaction {
             KvError::Ambiguous(detail) => return Err(unanswered(detail).into()),
             other => return Err(self.fail(other.into())),
         };
-        if self.historical || !may_go_on {
+        if self.historical || !may_go_on || self.state.lock().is_leaf {
             return Err(self.fail(Error::Retry(Box::new(conflict))));
         }
         self.advance(conflict, moves).await

@@ -19,8 +19,9 @@ impl Drop for Transaction {
     /// Whoever held it went away: so do its locks. A commit that was cut short is rolled back, unless the record says that it
     /// happened.
     fn drop(&mut self) {
-        let phase = self.state.get_mut().phase;
+        let State { phase, is_leaf, .. } = *self.state.get_mut();
         match phase {
+            _ if is_leaf => {}
             Phase::Active => self.end(Phase::RolledBack, Ending::RollBack),
             Phase::Committing => {
                 // The request may be on its way: only the record knows.

@@ -121,6 +121,9 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
         // Tables are too small here to be read through the column cache otherwise.
         settings.prelude = Some("SET vectorize = 'always'");
     }
+    if matches!(options.workload.as_str(), "scan" | "bank" | "monotonic") && random("distsql").chance(0.3) {
+        settings.prelude = Some("SET vectorize = 'always'; SET distsql = 'always'");
+    }
     if random("bulk").chance(0.3) {
         // The runs of one index overlap.
         settings.transactions.bulk_batch_bytes = 512;

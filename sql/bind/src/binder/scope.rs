@@ -28,6 +28,13 @@ pub struct ColumnInfo {
     pub(super) is_forbidden: bool,
 }
 
+impl From<Type> for ColumnInfo {
+    /// Of a plan that is made without a binder.
+    fn from(ty: Type) -> Self {
+        ColumnInfo { ty, origin: None, depth: 0, is_forbidden: false }
+    }
+}
+
 /// One query, while it is bound.
 #[derive(Default)]
 pub(super) struct Scope {

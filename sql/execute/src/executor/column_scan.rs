@@ -1,10 +1,12 @@
 //! A large scan of a table through the [column cache](crate::column_cache): in the order of its keys, unless it has [`workers`].
 
+mod assignment;
 mod condition;
 mod source;
 mod workers;
 
-pub(super) use workers::wanted as workers_wanted;
+pub(super) use assignment::Assignment;
+pub(super) use workers::{cuts, is_large, wanted as workers_wanted};
 
 use std::sync::Arc;
 
@@ -15,7 +17,7 @@ use sql_bind::tree::{ColumnId, Columns, Expr, Rel, Scan};
 use sql_context::memory::Account;
 use sql_error::SqlError;
 use sql_storage::RowCodec;
-use txn::ScanRequest;
+use txn::{ScanRequest, Span};
 
 use super::cursor::{Batches, Operator};
 use super::{Execution, Result, aside, aside_async, identity};
@@ -45,7 +47,7 @@ impl<'p> ColumnScan<'p> {
     pub fn new(rel: &'p Rel, scan: &'p Scan, rest: ScanRequest, run: &Execution<'p>) -> Option<Self> {
         let (conditions, mut is_correlated) = (rel.unfiltered().0, false);
         scan.access.for_each_expr(&mut |value| is_correlated |= value.uses(|_| true));
-        if is_correlated || !scan.access.wanted.is_empty() {
+        if is_correlated {
             return None;
         }
         let used: Columns = conditions.iter().flat_map(Expr::columns).chain(rel.columns.iter().copied()).collect();
@@ -70,8 +72,17 @@ impl<'p> ColumnScan<'p> {
         })
     }
 
+    /// For a part of a scan that is distributed.
+    pub fn over(rel: &'p Rel, scan: &'p Scan, span: Span, run: &Execution<'p>) -> Result<Self> {
+        let opened = ColumnScan::new(rel, scan, Assignment::request(span), run);
+        opened.ok_or_else(|| SqlError::internal("a distributed scan cannot be read as columns"))
+    }
+
     /// Takes up the next page; `false` when there is none.
     async fn turn_page(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        if run.assignment.as_ref().is_some_and(|assignment| assignment.is_over(run.running)) {
+            return Ok(false);
+        }
         let account = self.account.as_deref();
         let page = match &mut self.workers {
             Some(workers) => aside_async(account, workers.next()).await?,
@@ -79,6 +90,10 @@ impl<'p> ColumnScan<'p> {
         };
         let Some(page) = page else { return Ok(false) };
         aside(account, || (self.page, self.at) = (page, 0));
+        if let Some(assignment) = &mut run.assignment {
+            assignment.advance(&self.page, &self.source.rest.start);
+            aside(account, || self.page.select(&mut self.conditions, &mut run.row, run.running))?;
+        }
         if let Some(statistics) = &mut run.statistics {
             let statistics = statistics.entry(identity(self.rel.unfiltered().1)).or_default();
             statistics.rows_read += self.page.rows as u64;

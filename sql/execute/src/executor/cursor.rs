@@ -45,6 +45,8 @@ pub(super) struct Cursor<'p> {
 
 enum State<'p> {
     New,
+    /// Not yet asked.
+    Prepared(Opened<'p>),
     Open(Opened<'p>),
     Done,
 }
@@ -52,6 +54,11 @@ enum State<'p> {
 impl<'p> Cursor<'p> {
     pub fn new(rel: &'p Rel) -> Self {
         Cursor { rel, state: State::New }
+    }
+
+    /// With something in the operator's place.
+    pub fn prepared(rel: &'p Rel, operator: Opened<'p>) -> Self {
+        Cursor { rel, state: State::Prepared(operator) }
     }
 
     /// The rows of the first input of an operator.
@@ -67,7 +74,7 @@ impl<'p> Cursor<'p> {
         }
         let (begun, is_new) = self.begin_call(run);
         if is_new {
-            self.state = State::Open(level_async(open(self.rel, run)).await?);
+            self.start(run).await?;
         }
         let State::Open(operator) = &mut self.state else { return Ok(false) };
         let has_row = match operator.next_now(run)? {
@@ -81,8 +88,8 @@ impl<'p> Cursor<'p> {
     /// The next rows as a batch, by the shortest way; none at the end. It may be called again then.
     pub async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
         let (begun, is_new) = self.begin_call(run);
-        if is_new && opens_with_batches(self.rel, run) {
-            self.state = State::Open(level_async(open(self.rel, run)).await?);
+        if is_new && (opens_with_batches(self.rel, run) || matches!(self.state, State::Prepared(_))) {
+            self.start(run).await?;
         }
         let batches = if let State::Open(operator) = &mut self.state { operator.batches() } else { None };
         let Some(batches) = batches else { return self.gather(builder, run).await };
@@ -99,9 +106,17 @@ impl<'p> Cursor<'p> {
         builder.finish()
     }
 
+    async fn start(&mut self, run: &mut Execution<'p>) -> Result<()> {
+        self.state = State::Open(match std::mem::replace(&mut self.state, State::New) {
+            State::Prepared(operator) => operator,
+            _ => level_async(open(self.rel, run)).await?,
+        });
+        Ok(())
+    }
+
     /// The time, where it is taken, and whether this is the first call.
     fn begin_call(&self, run: &Execution<'p>) -> (Option<Instant>, bool) {
-        (run.statistics.as_ref().map(|_| super::explain::now()), matches!(self.state, State::New))
+        (run.statistics.as_ref().map(|_| super::explain::now()), matches!(self.state, State::New | State::Prepared(_)))
     }
 
     fn end_call(&mut self, begun: Option<Instant>, is_first: bool, rows: usize, run: &mut Execution<'p>) {

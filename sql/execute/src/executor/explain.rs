@@ -37,6 +37,10 @@ pub(super) struct Statistics {
     pub rows_cached: u64,
     /// How many threads a parallel scan had; at the top of what DataFusion executes, how many its joins and aggregates had.
     pub workers: usize,
+    /// Of a distributed scan: what was done at the leaseholders, how often by another node, and how much that has sent.
+    pub pushed_down: Option<&'static str>,
+    pub remote_fragments: u64,
+    pub bytes_received: u64,
     until_first: Duration,
     total: Duration,
 }
@@ -140,6 +144,11 @@ impl Printer<'_, '_> {
             node.details.push(("Rows Read", Property::Number(read.rows_read.to_string())));
             if read.rows_cached > 0 {
                 node.details.push(("Rows From Column Cache", Property::Number(read.rows_cached.to_string())));
+            }
+            if let Some(what) = read.pushed_down {
+                node.detail("Pushed Down", what.to_owned());
+                node.details.push(("Remote Fragments", Property::Number(read.remote_fragments.to_string())));
+                node.details.push(("Bytes Received", Property::Number(read.bytes_received.to_string())));
             }
         }
         if let Some(Statistics { workers: workers @ 1.., .. }) = self.statistics(rel) {

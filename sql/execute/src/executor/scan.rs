@@ -11,6 +11,7 @@ use txn::{KeyValue, LockStrength};
 
 use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
+use super::distributed::DistributedScan;
 use super::{Execution, Reader, Result, aside, aside_async, identity};
 use crate::columns::BatchBuilder;
 
@@ -28,8 +29,17 @@ pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'
     if let Some((_, begun)) = run.looked_up.take_if(|(operator, _)| *operator == identity(rel)) {
         return Ok(begun);
     }
+    if let Some(assignment) = &run.assignment {
+        return Ok(Box::new(ColumnScan::over(rel, scan, assignment.rest.clone(), run)?));
+    }
+    if run.vectorizes
+        && let Some(distributed) = Box::pin(DistributedScan::plan(rel, run)).await
+    {
+        return Ok(Box::new(distributed));
+    }
     let rows = TableScan::new(rel, scan, run).await?;
-    let columns = run.vectorizes.then(|| ColumnScan::new(rel, scan, rows.reader.as_one_scan()?, run));
+    let columns = (run.vectorizes && scan.access.wanted.is_empty())
+        .then(|| ColumnScan::new(rel, scan, rows.reader.as_one_scan()?, run));
     Ok(match columns.flatten() {
         Some(columns) => Box::new(columns),
         None => Box::new(rows),

@@ -28,6 +28,7 @@ mod sum;
 
 pub(super) use lower::takes;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -44,13 +45,18 @@ use sql_types::Datum;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::cursor::{Batches, Cursor, Opened, Operator};
+use super::distributed::DistributedScan;
 use super::{Execution, Result, aside, aside_async, identity};
 use crate::columns::{BatchBuilder, copy_batch, load_datum};
 use crate::engine::{Threads, from_datafusion};
 use lower::Lowering;
 
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    start(rel, run, |lowering| lowering.whole(rel)).await
+    let mut distributed = BTreeMap::new();
+    for reduction in lower::sorts_and_aggregates(rel, run.plan) {
+        distributed.extend(DistributedScan::plan(reduction, run).await.map(|scan| (identity(reduction), scan)));
+    }
+    start(rel, run, |lowering| lowering.whole(rel, distributed)).await
 }
 
 /// The rows that a cursor has left, sorted by these columns; those that are alike stay in their order.

@@ -4,8 +4,10 @@ use bytes::Bytes;
 use datafusion::arrow::array::ArrayRef;
 use sql_error::SqlError;
 use sql_storage::RowCodec;
+use sql_types::Datum;
 use txn::{KeyValue, Page, Revalidated, ScanRequest, Span};
 
+use super::condition::Condition;
 use crate::Running;
 use crate::column_cache::{CachedPage, ColumnKey, Found};
 use crate::columns::BatchBuilder;
@@ -20,8 +22,18 @@ pub(super) struct ColumnPage {
     pub rows: usize,
     pub columns: Vec<ArrayRef>,
     pub was_cached: bool,
-    /// The places of the rows for which the conditions hold, if a worker has tested them.
+    /// The places of the rows for which the conditions hold, if all were tested at once.
     pub selected: Option<Vec<u32>>,
+}
+
+impl ColumnPage {
+    /// Tests all its rows. `row` has the outer columns, and room for the page's.
+    pub fn select(&mut self, conditions: &mut [Condition], row: &mut [Datum], running: &Running) -> Result<()> {
+        conditions.iter_mut().try_for_each(|condition| {
+            let places = self.selected.get_or_insert_with(|| (0..self.rows as u32).collect());
+            condition.retain(places, &self.columns, row, running)
+        })
+    }
 }
 
 /// Where pages come from.

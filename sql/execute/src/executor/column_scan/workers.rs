@@ -56,7 +56,8 @@ impl Workers {
         let (Running { resources, levels, .. }, ScanRequest { start, end, .. }) = (run.running, &source.rest);
         let count =
             Some(wanted(rel, scan, run)?.min(resources.workers.available_permits())).filter(|count| *count > 0)?;
-        let cuts = cuts(scan, &source.rest, count, &resources.columns).unwrap_or_default();
+        let span = Span { start: start.clone(), end: end.clone() };
+        let cuts = cuts(scan, &span, count, &resources.columns).unwrap_or_default();
         let permits = resources.workers.clone().try_acquire_many_owned(cuts.len() as u32 + 1).ok()?;
         // What a worker allocates is not counted.
         let may_test =
@@ -118,27 +119,32 @@ impl Worker {
 
     async fn next(mut self) -> Result<Option<(ColumnPage, Self)>> {
         let Some(mut page) = self.source.next(&self.running).await? else { return Ok(None) };
-        for condition in &mut self.conditions {
-            let places = page.selected.get_or_insert_with(|| (0..page.rows as u32).collect());
-            condition.retain(places, &page.columns, &mut self.row, &self.running)?;
-        }
+        page.select(&mut self.conditions, &mut self.row, &self.running)?;
         Ok(Some((page, self)))
     }
 }
 
 /// How many workers a scan should have, by PostgreSQL's settings.
 pub(in crate::executor) fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
-    let (statistics, settings) =
-        (scan.statistics.as_ref().filter(|_| scan.access.is_unordered)?, &run.running.view.settings);
+    let is_parallel = scan.access.is_unordered && is_large(rel, scan, run)?;
+    run.running.view.settings.integer("max_parallel_workers_per_gather").filter(|_| is_parallel)
+}
+
+/// Whether a scan is expected to read `min_parallel_table_scan_size`; `None` without statistics.
+pub(in crate::executor) fn is_large(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<bool> {
+    let (statistics, settings) = (scan.statistics.as_ref()?, &run.running.view.settings);
     let width: usize = scan.table.columns.iter().filter_map(|column| Some(statistics.column(column)?.width)).sum();
     let bytes = sql_plan::estimate(rel.unfiltered().1) * (ROW_BYTES + width) as f64;
-    let is_large =
-        bytes as usize / settings.integer("block_size")? >= settings.integer("min_parallel_table_scan_size")?;
-    settings.integer("max_parallel_workers_per_gather").filter(|_| is_large)
+    Some(bytes as usize / settings.integer("block_size")? >= settings.integer("min_parallel_table_scan_size")?)
 }
 
 /// Keys inside a span that cut it into at most so many parts of about as many rows, and cut no page of the cache.
-fn cuts(scan: &Scan, span: &ScanRequest, parts: usize, cache: &ColumnCache) -> Option<BTreeSet<Bytes>> {
+pub(in crate::executor) fn cuts(
+    scan: &Scan,
+    span: &Span,
+    parts: usize,
+    cache: &ColumnCache,
+) -> Option<BTreeSet<Bytes>> {
     let (table, first) = (&scan.table, scan.table.primary.columns.first()?);
     let column = table.column_by_id(first.column_id)?;
     let statistics = scan.statistics.as_ref()?.column(column)?;

@@ -1,5 +1,6 @@
 //! From our operators to DataFusion's logical plan, through its builder. Column 7 is called `c7` there.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::catalog::streaming::StreamingTable;
@@ -15,11 +16,12 @@ use sql_types::PgType;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::function::Function;
-use super::sum::{exact_average, exact_sum};
+use super::sum::{average_of_sums, exact_average, exact_sum};
 use super::{Cursor, Execution, Leaf, LeafStream, Request};
 use crate::columns::{BatchBuilder, is_plain};
 use crate::engine::to_datafusion;
-use crate::executor::{column_scan, scan};
+use crate::executor::distributed::DistributedScan;
+use crate::executor::{column_scan, identity, scan};
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
@@ -60,6 +62,21 @@ fn gives_batches(mut rel: &Rel, plan: &QueryPlan) -> bool {
     level(|| takes(rel, plan))
 }
 
+/// Whether an operator below one that DataFusion takes is part of the same plan.
+fn is_lowered(rel: &Rel, plan: &QueryPlan) -> bool {
+    gives_batches(rel, plan) || matches!(rel.unfiltered().1.node, Node::Probe(_))
+}
+
+/// Those of DataFusion's plan for an operator.
+pub(super) fn sorts_and_aggregates<'p>(rel: &'p Rel, plan: &QueryPlan) -> Vec<&'p Rel> {
+    let (mut found, mut todo) = (Vec::new(), vec![rel]);
+    while let Some(rel) = todo.pop() {
+        found.extend(matches!(rel.node, Node::Sort(..) | Node::Aggregate(_)).then_some(rel));
+        todo.extend(rel.inputs.iter().filter(|input| is_lowered(input, plan)));
+    }
+    found
+}
+
 fn has(rel: &Rel, traits: Traits) -> bool {
     let mut found = false;
     rel.node.for_each_expr(|expr| found |= expr.traits.has(traits));
@@ -68,9 +85,8 @@ fn has(rel: &Rel, traits: Traits) -> bool {
 
 /// Whether all that DataFusion would compute of an operator may be computed by workers, which keep no order and whose functions' memory is not counted.
 fn is_parallel_safe(rel: &Rel, plan: &QueryPlan) -> bool {
-    let is_lowered = gives_batches(rel, plan) || matches!(rel.unfiltered().1.node, Node::Probe(_));
     let is_safe = |input| level(|| is_parallel_safe(input, plan));
-    !is_lowered || (!has(rel, Traits::COSTLY | Traits::VOLATILE) && rel.inputs.iter().all(is_safe))
+    !is_lowered(rel, plan) || (!has(rel, Traits::COSTLY | Traits::VOLATILE) && rel.inputs.iter().all(is_safe))
 }
 
 /// What workers would do for a pipeline, as far as its upper operators tell. It ends below a sort, in an aggregate, or in a join's hash table.
@@ -107,6 +123,15 @@ fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
     }
 }
 
+/// What makes the value of such an aggregate of its partial ones, which are the next of these columns.
+fn combining(call: &AggregateCall, partials: &mut impl Iterator<Item = logical::Expr>) -> Option<logical::Expr> {
+    Some(match call.function.name {
+        "count" => sum(partials.next()?),
+        "avg" => average_of_sums(partials.next()?, partials.next()?),
+        _ => native(call)?(partials.next()?),
+    })
+}
+
 fn name(id: ColumnId) -> String {
     format!("c{id}")
 }
@@ -120,6 +145,8 @@ pub(super) struct Lowering<'a, 'p> {
     pub leaves: Vec<Leaf<'p>>,
     pub workers: Vec<OwnedSemaphorePermit>,
     is_parallel_safe: bool,
+    /// The inputs of those sorts and aggregates that begin at the leaseholders, by operator.
+    distributed: BTreeMap<usize, DistributedScan<'p>>,
     requests: mpsc::UnboundedSender<Request>,
     /// How many names were given out.
     names: usize,
@@ -127,11 +154,24 @@ pub(super) struct Lowering<'a, 'p> {
 
 impl<'a, 'p> Lowering<'a, 'p> {
     pub fn new(run: &'a Execution<'p>, requests: mpsc::UnboundedSender<Request>) -> Self {
-        Lowering { run, leaves: Vec::new(), workers: Vec::new(), is_parallel_safe: false, requests, names: 0 }
+        Lowering {
+            run,
+            leaves: Vec::new(),
+            workers: Vec::new(),
+            is_parallel_safe: false,
+            distributed: BTreeMap::new(),
+            requests,
+            names: 0,
+        }
     }
 
     /// A plan that gives the columns of an operator, in their order.
-    pub fn whole(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
+    pub fn whole(
+        &mut self,
+        rel: &'p Rel,
+        distributed: BTreeMap<usize, DistributedScan<'p>>,
+    ) -> Result<LogicalPlanBuilder> {
+        self.distributed = distributed;
         self.is_parallel_safe = is_parallel_safe(rel, self.run.plan);
         self.lower(rel, Parallelism::Useless)
     }
@@ -141,6 +181,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
             let workers = if parallelism == Parallelism::Useful { self.take_workers(rel) } else { None };
             return self.leaf(Cursor::new(rel), false, workers.unwrap_or(1));
         }
+        let partial = self.distributed.remove(&identity(rel)).map(|scan| self.partial(rel, scan)).transpose()?;
         let mut below = |parallelism| level(|| self.lower(&rel.inputs[0], parallelism));
         let lowered = match &rel.node {
             Node::Filter(conditions) => {
@@ -152,10 +193,16 @@ impl<'a, 'p> Lowering<'a, 'p> {
                 input.project(computed.chain(columns(&rel.inputs[0].columns)))?
             }
             Node::Sort(keys, needed) => {
-                let input = below(Parallelism::Useless)?;
+                let input = partial.map_or_else(|| below(Parallelism::Useless), Ok)?;
                 let needed = self.run.row_count(needed).map_err(to_datafusion)?;
                 let needed = needed.filter(|rows| (1..TOP_ROWS_MAX).contains(rows));
                 self.sort(input, keys, needed, None)?
+            }
+            Node::Aggregate(aggregate) if let Some(input) = partial => {
+                let mut partials = input.schema().columns().into_iter().map(logical::Expr::Column);
+                let call =
+                    |(id, call): &(ColumnId, AggregateCall)| Some(combining(call, &mut partials)?.alias(name(*id)));
+                input.aggregate(columns(&aggregate.keys), Vec::from_iter(aggregate.calls.iter().filter_map(call)))?
             }
             Node::Aggregate(aggregate) => {
                 let input = below(Parallelism::of(rel, aggregate))?;
@@ -195,9 +242,20 @@ impl<'a, 'p> Lowering<'a, 'p> {
     fn leaf(&mut self, cursor: Cursor<'p>, is_numbered: bool, partitions: usize) -> Result<LogicalPlanBuilder> {
         let fields = cursor.rel.columns.iter().map(|id| (name(*id), self.type_of(*id)));
         let builder = BatchBuilder::new(fields.chain(is_numbered.then(|| (NUMBER.to_owned(), PgType::Int8))));
-        let schema = builder.schema();
+        self.add_leaf(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered }, partitions)
+    }
+
+    /// The input of a sort or an aggregate, as the leaseholders have reduced it.
+    fn partial(&mut self, rel: &'p Rel, scan: DistributedScan<'p>) -> Result<LogicalPlanBuilder> {
+        let builder = BatchBuilder::new(scan.columns().map(|(id, ty)| (name(id), ty)));
+        let cursor = Cursor::prepared(&rel.inputs[0], Box::new(scan));
+        self.add_leaf(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered: false }, 1)
+    }
+
+    fn add_leaf(&mut self, leaf: Leaf<'p>, partitions: usize) -> Result<LogicalPlanBuilder> {
+        let schema = leaf.builder.schema();
         let stream = LeafStream { place: self.leaves.len(), schema: schema.clone(), requests: self.requests.clone() };
-        self.leaves.push(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered });
+        self.leaves.push(leaf);
         let stream = Arc::new(stream);
         let table = StreamingTable::try_new(schema, vec![stream; partitions])?;
         LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)

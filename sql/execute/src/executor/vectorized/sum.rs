@@ -20,17 +20,22 @@ use crate::engine::to_datafusion;
 
 /// Of integers or numerics.
 pub(super) fn exact_sum(values: Expr) -> Expr {
-    call(false, values)
+    call(false, vec![values])
 }
 
 /// Likewise.
 pub(super) fn exact_average(values: Expr) -> Expr {
-    call(true, values)
+    call(true, vec![values])
 }
 
-fn call(is_average: bool, values: Expr) -> Expr {
-    let signature = Signature::any(1, Volatility::Immutable);
-    AggregateUDF::new_from_impl(ExactSum { is_average, signature }).call(vec![values])
+/// The average of all values, of which parts were summed and counted.
+pub(super) fn average_of_sums(sums: Expr, counts: Expr) -> Expr {
+    call(true, vec![sums, counts])
+}
+
+fn call(is_average: bool, args: Vec<Expr>) -> Expr {
+    let signature = Signature::any(args.len(), Volatility::Immutable);
+    AggregateUDF::new_from_impl(ExactSum { is_average, signature }).call(args)
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -95,15 +100,15 @@ impl Sums {
 
     /// Adds values, or sums that come with their counts, each to its group.
     fn add(&mut self, columns: &[ArrayRef], group_of: impl Fn(usize) -> usize) -> Result<(), SqlError> {
+        let counts = columns.get(1).map(AsArray::as_primitive::<Int64Type>);
         if let Some(integers) = columns[0].as_primitive_opt::<Int64Type>() {
             for (at, value) in integers.iter().enumerate() {
                 let sum = &mut self.groups[group_of(at)];
                 sum.unscaled += i128::from(value.unwrap_or(0));
-                sum.count += i64::from(value.is_some());
+                sum.count += counts.map_or(i64::from(value.is_some()), |counts| counts.value(at));
             }
             return Ok(());
         }
-        let counts = columns.get(1).map(AsArray::as_primitive::<Int64Type>);
         for (at, packed) in columns[0].as_binary::<i32>().iter().enumerate() {
             let (Some(mut packed), sum) = (packed, &mut self.groups[group_of(at)]) else { continue };
             if !Decimal::unpack(packed).is_some_and(|value| sum.try_add(value)) {

@@ -1,0 +1,49 @@
+//! What the fragments of distributed queries run in: no client's session, but the settings that one begins with, and the node's catalog as it is.
+//! Their gateway has checked the privileges, and holds the table's definition in place.
+
+use std::sync::Arc;
+
+use sql_context::memory::ClientMemory;
+use sql_execute::executor::serve_fragment;
+use sql_execute::{Running, SessionSequences};
+use txn::Transaction;
+
+use super::Session;
+use super::settings::Settings;
+use crate::shared::Shared;
+
+impl Session {
+    /// Runs the fragments that the node is sent, for as long as it lives.
+    pub fn serve_fragments(shared: &Arc<Shared>) {
+        let node = Arc::downgrade(shared);
+        shared.resources.peers.set_fragment_handler(Box::new(move |request| {
+            let shared = node.upgrade();
+            Box::pin(async move {
+                let shared = shared.ok_or("it has stopped")?;
+                serve_fragment(request, &shared.resources, |leaf| running(leaf, &shared)).await
+            })
+        }));
+    }
+}
+
+fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
+    let catalog = shared.manager.current();
+    Running {
+        transaction,
+        view: Arc::new(Settings::new("", &Arc::default(), shared).view(0, &catalog)),
+        catalog,
+        params: Arc::default(),
+        sequences: SessionSequences::new(&shared.sequences),
+        deferred: Arc::default(),
+        outbox: Arc::default(),
+        advisory_locks: Arc::default(),
+        cursors: Vec::new(),
+        is_read_only: true,
+        is_outermost: true,
+        steps: Vec::new(),
+        routines: None,
+        resources: shared.resources.clone(),
+        memory: ClientMemory::new(&shared.resources.memory),
+        levels: 0,
+    }
+}
