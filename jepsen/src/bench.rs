@@ -207,8 +207,9 @@ impl Bench<'_> {
         self.print_resident("at the start");
         if self.arguments.includes(Piece::Init) && start::pgbench_init(port).await? {
             self.print_resident("after pgbench -i -s 10");
-            let port = self.targets("pgbench_accounts").await?[0].1.port;
-            self.report.add_answers(bulk::TITLE, system, bulk::on_accounts(port).await?);
+            let targets = self.targets("pgbench_accounts").await?;
+            let [port, other_port] = [0, targets.len() - 1].map(|at| targets[at].1.port);
+            self.report.add_answers(bulk::TITLE, system, bulk::on_accounts(port, other_port).await?);
         }
         self.short_statements(port).await?;
         self.standard_loads(port).await?;

@@ -11,20 +11,28 @@ use crate::cluster::connect;
 
 pub(super) const TITLE: &str = "Queries over pgbench's 1,000,000 accounts";
 
-const QUERIES: [(&str, &str); 5] = [
+const QUERIES: [(&str, &str); 7] = [
     ("count", "SELECT count(*) FROM pgbench_accounts"),
     ("sum of a tenth", "SELECT sum(abalance) FROM pgbench_accounts WHERE aid <= 100000"),
     ("group by", "SELECT bid, count(*), sum(abalance) FROM pgbench_accounts GROUP BY bid"),
+    ("filter", "SELECT aid, filler FROM pgbench_accounts WHERE aid % 1000 = 7"),
+    ("first ten of an order", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid LIMIT 10"),
     ("sort by three keys", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid OFFSET 999999"),
     ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
 ];
 
-/// Asks the queries, and then makes an index. REQUIRES: pgbench has made its tables.
-pub(super) async fn on_accounts(port: u16) -> Result<Vec<Answer>> {
+/// Asks the queries at the leaseholder and at another gateway, and then makes an index. REQUIRES: pgbench has made its tables.
+pub(super) async fn on_accounts(port: u16, other_port: u16) -> Result<Vec<Answer>> {
     let (client, mut answers) = (connect(port).await?, Vec::new());
     client.batch_execute("VACUUM ANALYZE pgbench_accounts").await?;
     for (name, query) in QUERIES {
         answers.push(ask(&client, name, query).await?);
+    }
+    let other = connect(other_port).await?;
+    // It would hear of the statistics only after some seconds.
+    other.batch_execute("ANALYZE pgbench_accounts").await?;
+    for (name, query) in QUERIES {
+        answers.push(ask(&other, &format!("{name}, then at another gateway"), query).await?);
     }
     let begun = Instant::now();
     client.batch_execute("CREATE INDEX ON pgbench_accounts (bid)").await?;
@@ -51,5 +59,8 @@ pub(super) async fn copy_csv(port: u16, mebibytes: usize) -> Result<()> {
     }
     let rows = sink.finish().await?;
     println!("  COPY of {mebibytes} MiB of CSV, {rows} rows, took {:.2?}", begun.elapsed());
+    let begun = Instant::now();
+    client.batch_execute("SELECT count(*) FROM copied").await?;
+    println!("  to count them right afterwards took {:.2?}", begun.elapsed());
     Ok(())
 }
