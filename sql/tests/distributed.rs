@@ -65,6 +65,14 @@ fn what_leaves_few_rows_runs_at_the_leaseholder_unless_it_depends_on_the_session
 }
 
 #[test]
+fn an_aggregate_over_a_whole_table_takes_one_round() {
+    with_sessions(async |mut far, _| {
+        let plan = run(&mut far, "RESET vectorize; EXPLAIN ANALYZE SELECT sum(k) FROM t").await.expect("explained");
+        assert!(plan.iter().any(|row| row[0].as_str() == Some("Rounds: 1")), "{plan:?}");
+    });
+}
+
+#[test]
 fn only_rows_that_are_reached_fail_a_query() {
     with_sessions(async |mut far, _| {
         let from = "FROM t WHERE k = 0 AND 1 / (id - 16900) = 0";

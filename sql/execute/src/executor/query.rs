@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use futures::{FutureExt, SinkExt, StreamExt, stream};
-use sql_bind::tree::{Expr, Node, Traits};
+use sql_bind::tree::{Expr, Node, Path, Rel, Traits};
 use sql_context::apart::Items;
 use sql_context::interrupt::Work;
 use sql_context::memory::PIECE_BYTES;
@@ -53,13 +53,26 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
             Node::Scan(scan) => scan.access.is_point(&scan.table),
             node => matches!(node, Node::Unit),
         };
-    let may_try = is_small || (!plan.traits.has(Traits::EFFECTS) && vectorize(running) != "always");
+    let may_try =
+        is_small || (!plan.traits.has(Traits::EFFECTS) && vectorize(running) != "always" && !is_known_large(&plan.rel));
     let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
     (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
         budget,
         is_before_writes: running.steps.is_empty() && running.is_outermost && running.routines.is_none(),
         ..Execution::new(running, plan)
     })
+}
+
+/// Whether a plan begins by reading all of a table that had more rows than the budget when it was analyzed. A try would cost two round trips.
+fn is_known_large(mut rel: &Rel) -> bool {
+    while let Some(input) = rel.inputs.first() {
+        rel = input;
+    }
+    let Node::Scan(scan) = &rel.node else { return false };
+    let is_whole = |path: &Path| path.index.is_none() && path.equal.is_empty() && path.bounds.is_empty();
+    scan.access.is_unordered
+        && scan.access.paths.iter().any(is_whole)
+        && scan.statistics.as_ref().is_some_and(|table| table.rows as usize > BUDGET_STEPS)
 }
 
 /// An execution on a thread of its own.
