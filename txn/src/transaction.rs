@@ -421,8 +421,7 @@ impl Transaction {
     /// that others may meet.
     fn keep_alive(&self, state: &mut State) {
         let now = self.gateway.hlc.interval();
-        // True time is not before it, and so no clock by which it can be ended.
-        state.meta.held_since.get_or_insert(Timestamp::new(now.earliest_ns, 0));
+        state.hold_from(now);
         self.gateway.heartbeats.register(state.meta.id, self.this.clone(), now.latest_ns);
     }
 }
@@ -470,6 +469,13 @@ impl State {
         self.statement_spilled = false;
         self.statement_loaded = false;
         StatementMark { statement: self.statement }
+    }
+
+    /// Notes that it may end from now on, by a pusher or by its commit; its record is kept for a time from then. Were that counted
+    /// from its snapshot, one that has only read for so long could never commit.
+    fn hold_from(&mut self, now: clock::Interval) {
+        // True time is not before it, and so no clock by which it can be ended.
+        self.meta.held_since.get_or_insert(Timestamp::new(now.earliest_ns, 0));
     }
 
     /// Anchors the record at the key, if it has no anchor yet.

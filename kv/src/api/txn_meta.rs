@@ -78,8 +78,8 @@ pub struct TxnMeta {
     /// Its writes that do not count, being rolled back to a savepoint: in order, apart from each other.
     #[prost(message, repeated, tag = "12")]
     pub ignored: Vec<SequenceSpan>,
-    /// When it first asked for a lock or an intent, by its gateway's clock: nobody can have ended it before. `None` while it holds
-    /// nothing, and in intents, which need not say so.
+    /// When it first asked for a lock, an intent or its commit, by its gateway's clock: it cannot have ended before. `None` until
+    /// then, and in intents, which need not say so.
     #[prost(message, optional, tag = "13")]
     pub held_since: Option<Timestamp>,
     /// Below `Serializable` a later commit timestamp costs it little, so readers move it instead of waiting.

@@ -18,7 +18,7 @@
 //! ```
 //!
 //! That it began or read later does not help: a coordinator that stalled refreshes its snapshot first. A transaction that holds
-//! nothing was in nobody's way, and is only bound by how long its commit may be under way, which is counted from its snapshot.
+//! nothing was in nobody's way, and is only bound by how long its commit may be under way, counted from when that is first sent.
 //!
 //! A push of a transaction without a record is remembered in the timestamp cache at the record's key; a record created later
 //! starts above it.

@@ -217,6 +217,9 @@ impl Transaction {
             let (header, requests, moves) = {
                 let mut state = self.state.lock();
                 state.choose_anchor();
+                if state.meta.held_since.is_none() {
+                    state.hold_from(self.gateway.hlc.interval());
+                }
                 (self.header(&state), state.writes_and(end), state.moves)
             };
             let sent = Sent::new(true, header, requests);
