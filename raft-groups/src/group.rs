@@ -189,7 +189,7 @@ impl Group {
             last_applied: metrics.last_applied.as_ref().map(types::position),
             last_log: metrics.last_log_index,
             voters: membership.voter_ids().map(node).collect(),
-            learners: membership.learner_ids().map(node).collect(),
+            learners: membership.non_write_voter_ids().map(node).collect(),
             is_joint: membership.get_joint_config().len() > 1,
             peers: Default::default(),
         };

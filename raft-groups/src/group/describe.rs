@@ -64,7 +64,6 @@ fn call_words(call: Option<&RaftCall>) -> String {
 fn outcome_words(outcome: &RaftOutcome) -> String {
     match outcome {
         RaftOutcome::Appended(_) => "appended".to_owned(),
-        RaftOutcome::AppendedUpTo(up_to) => format!("appended up to {}", index(up_to.position.map(|at| at.index))),
         RaftOutcome::Conflict(_) => "my log differs".to_owned(),
         RaftOutcome::HigherVote(vote) => format!("I am in term {}", vote.term),
         RaftOutcome::Vote(answer) if answer.is_granted => format!("yes, term {}", answer.vote.term),

@@ -18,17 +18,17 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
-use openraft::storage::Snapshot;
+use openraft::type_config::alias::SnapshotOf;
 use prost::Message;
 
 use super::batching::{Follower, NodeBatching, batched, last_of};
 use super::heartbeats::Heartbeats;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
-use super::types::{LeaderId, LogId, Types, Vote, command_bytes};
+use super::types::{LogId, Types, Vote, command_bytes};
 use super::wire::{RaftAnswer, RaftCall, RaftOutcome, RaftRequest};
 use crate::config::GroupConfig;
 use crate::network::{Class, NetworkError, Transport};
@@ -117,14 +117,11 @@ impl PeerClient {
         option.soft_ttl().max(Duration::from_millis(self.context.config.election_ms_min))
     }
 
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<Types>,
-        timeout: Duration,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
+    async fn append(&self, request: AppendEntriesRequest<Types>, timeout: Duration) -> RpcResult<AppendResult<Types>> {
         let timeout = timeout + time_for_bytes(command_bytes(&request.entries));
+        let (previous, last) = (request.prev_log_id, last_of(&request));
         let outcome = self.call(RPCTypes::AppendEntries, RaftCall::Append(request.into()), timeout).await?;
-        outcome.into_append().ok_or_else(|| unreachable("the answer is of another kind"))
+        outcome.into_append(previous, last).ok_or_else(|| unreachable("the answer is of another kind"))
     }
 }
 
@@ -149,20 +146,13 @@ impl Session {
         &mut self,
         previous: Option<LogId>,
         last: Option<LogId>,
-        response: RpcResult<AppendEntriesResponse<Types>>,
-    ) -> RpcResult<StreamAppendResult<Types>> {
-        let result = match response? {
-            AppendEntriesResponse::Conflict => match previous {
-                // An earlier request of the session was accepted up to here: this one overtook it.
-                Some(previous) if Some(previous) > self.matched || self.matched.is_none() => {
-                    Err(StreamAppendError::Conflict(previous))
-                }
-                _ => {
-                    return Err(RPCError::Network(RaftNetworkError::from_string("appends overtook each other")));
-                }
-            },
-            response => response.into_stream_result(previous, last),
-        };
+        response: RpcResult<AppendResult<Types>>,
+    ) -> RpcResult<AppendResult<Types>> {
+        let result = response?;
+        // An earlier request of the session was accepted up to here: this one overtook it.
+        if matches!(result, Err(AppendError::Conflict { .. })) && previous <= self.matched {
+            return Err(RPCError::Network(RaftNetworkError::from_string("appends overtook each other")));
+        }
         if let Ok(matched) = &result {
             self.matched = self.matched.max(*matched);
             // After a partial success the session begins anew from there.
@@ -179,7 +169,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
+    ) -> RpcResult<AppendResult<Types>> {
         self.append(request, option.soft_ttl()).await
     }
 
@@ -187,7 +177,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -202,9 +192,7 @@ impl RaftNetworkV2<Types> for PeerClient {
                 let (client, follower, sent) = (client.clone(), follower.clone(), tokio::time::Instant::now());
                 async move {
                     let response = client.append(request, timeout).await;
-                    if let (Ok(AppendEntriesResponse::Success), Some(last)) =
-                        (&response, last.filter(|_| last > previous))
-                    {
+                    if let (Ok(Ok(_)), Some(last)) = (&response, last.filter(|_| last > previous)) {
                         follower.answered(last, sent.elapsed());
                     }
                     (previous, last, response)
@@ -237,7 +225,7 @@ impl RaftNetworkV2<Types> for PeerClient {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<LeaderId, u64, u64, SnapshotHandle>,
+        snapshot: SnapshotOf<Types, SnapshotHandle>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {

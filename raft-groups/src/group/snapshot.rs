@@ -18,7 +18,7 @@ use bytes::Bytes;
 use openraft::errors::{NetworkError as RaftNetworkError, StreamingError};
 use openraft::network::RPCTypes;
 use openraft::raft::SnapshotResponse;
-use openraft::storage::Snapshot;
+use openraft::type_config::alias::SnapshotOf;
 use openraft::{ErrorSubject, ErrorVerb, StorageError};
 use parking_lot::Mutex;
 use prost::Message;
@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 use super::peer::{PeerClient, time_for_bytes};
 use super::state_machine_adapter::{SnapshotHandle, state_of};
-use super::types::{LeaderId, SnapshotMeta, Types, Vote};
+use super::types::{SnapshotMeta, Types, Vote};
 use super::wire::{SnapshotAnswer, SnapshotChunk, SnapshotHead, SnapshotRequest, SnapshotStep, SnapshotTail};
 use crate::network::{Class, MESSAGE_BYTES_MAX, NetworkError};
 use crate::state_machine::{SnapshotSink, StateMachine};
@@ -40,7 +40,7 @@ const RESUME_PAUSE: Duration = Duration::from_millis(200);
 pub(super) async fn send(
     client: &PeerClient,
     vote: Vote,
-    snapshot: Snapshot<LeaderId, u64, u64, SnapshotHandle>,
+    snapshot: SnapshotOf<Types, SnapshotHandle>,
 ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
     let SnapshotHandle::Outgoing(mut source, in_use) = snapshot.snapshot else {
         return Err(read_error(&snapshot.meta, io::Error::other("the snapshot is not one to send")));

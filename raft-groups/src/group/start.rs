@@ -49,6 +49,7 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
         heartbeat_interval: config.heartbeat_ms,
         // `MultiRaft` says when, for all groups at once.
         enable_heartbeat: false,
+        enable_tick: false,
         heartbeat_min_interval: Some(config.heartbeat_ms / 2),
         election_timeout_min: config.election_ms_min,
         election_timeout_max: config.election_ms_max,
@@ -64,7 +65,7 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
         removed_leader_step_down: StepDownPolicy::After(config.heartbeat_ms),
         // Nobody reads these statistics, and each group would allocate room for them.
         log_stage_capacity: Some(1),
-        backoff: "50ms 100ms 200ms ..500ms".to_owned(),
+        backoff: Some("50ms 100ms 200ms ..500ms".to_owned()),
         ..Config::default()
     };
     config.validate().map(Arc::new).map_err(|error| GroupError::Stopped(format!("the settings are refused: {error}")))

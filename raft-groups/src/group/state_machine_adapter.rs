@@ -13,6 +13,7 @@ use clock::mutation::{self, Mutant};
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
+use openraft::type_config::alias::SnapshotOf;
 use openraft::{EntryPayload, OptionalSend};
 use prost::Message;
 
@@ -21,8 +22,8 @@ use super::durability::Durability;
 use super::end::EndCause;
 use super::log_store::{LogStore, SyncedMark};
 use super::types::{
-    Command, Entry, LeaderId, LogId, SnapshotMeta, StoredMembership, Types, decode_membership, log_id,
-    membership_record, position,
+    Command, Entry, LogId, SnapshotMeta, StoredMembership, Types, decode_membership, log_id, membership_record,
+    position,
 };
 use crate::ReplicaId;
 use crate::state_machine::{
@@ -174,9 +175,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
         Ok(())
     }
 
-    async fn get_current_snapshot(
-        &mut self,
-    ) -> Result<Option<Snapshot<LeaderId, u64, u64, SnapshotHandle>>, io::Error> {
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, SnapshotHandle>>, io::Error> {
         if !self.has_built {
             return Ok(None);
         }
@@ -189,7 +188,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     type SnapshotData = SnapshotHandle;
 
-    async fn build_snapshot(&mut self) -> Result<Snapshot<LeaderId, u64, u64, SnapshotHandle>, io::Error> {
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotHandle>, io::Error> {
         // Read before the sync: what is applied after it may not be covered by it.
         let state = self.state_machine.applied_state().map_err(|error| self.cause.note(error))?;
         if !self.is_first {

@@ -31,7 +31,9 @@ impl RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Command, u64, u64>;
+    type Membership = Membership<u64, u64>;
+    type MembershipEdit = openraft::ChangeMembers<u64, u64>;
+    type Payload = EntryPayload<Command, Self::Membership>;
     type Entry = openraft::impls::Entry<LeaderId, Self::Payload>;
     type AsyncRuntime = GroupRuntime;
     type Responder<T>

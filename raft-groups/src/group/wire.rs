@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use prost::{Message, Oneof};
 
@@ -65,8 +66,9 @@ pub(crate) struct VoteAsk {
     pub vote: VoteRecord,
     #[prost(message, optional, tag = "2")]
     pub last: Option<PositionRecord>,
-    #[prost(bool, tag = "3")]
-    pub is_transfer: bool,
+    /// The leader that has told the candidate to take over.
+    #[prost(message, optional, tag = "4")]
+    pub transfer_from: Option<VoteRecord>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -81,21 +83,19 @@ pub(crate) struct Transfer {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RaftAnswer {
-    #[prost(oneof = "RaftOutcome", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "RaftOutcome", tags = "1, 3, 4, 5, 6, 7")]
     pub outcome: Option<RaftOutcome>,
     /// In the order of the request; without an outcome where a group gave none.
     #[prost(message, repeated, tag = "8")]
     pub heartbeats: Vec<RaftAnswer>,
 }
 
-#[derive(Clone, Copy, PartialEq, Oneof)]
+#[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum RaftOutcome {
     #[prost(message, tag = "1")]
     Appended(Nothing),
-    #[prost(message, tag = "2")]
-    AppendedUpTo(MaybePosition),
     #[prost(message, tag = "3")]
-    Conflict(Nothing),
+    Conflict(Conflict),
     #[prost(message, tag = "4")]
     HigherVote(VoteRecord),
     #[prost(message, tag = "5")]
@@ -109,10 +109,11 @@ pub(crate) enum RaftOutcome {
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Nothing {}
 
-#[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct MaybePosition {
-    #[prost(message, optional, tag = "1")]
-    pub position: Option<PositionRecord>,
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Conflict {
+    /// Some positions of the follower's log, up to its end, by which the leader finds sooner where the two agree.
+    #[prost(message, repeated, tag = "1")]
+    pub hint: Vec<PositionRecord>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -242,7 +243,7 @@ impl From<&VoteRequest<Types>> for VoteAsk {
         VoteAsk {
             vote: (&request.vote).into(),
             last: request.last_log_id.as_ref().map(position_record),
-            is_transfer: request.leadership_transfer,
+            transfer_from: request.leadership_transfer_from.as_ref().map(Into::into),
         }
     }
 }
@@ -250,7 +251,7 @@ impl From<&VoteRequest<Types>> for VoteAsk {
 impl From<VoteAsk> for VoteRequest<Types> {
     fn from(ask: VoteAsk) -> Self {
         let mut request = VoteRequest::new(ask.vote.into(), ask.last.map(from_record));
-        request.leadership_transfer = ask.is_transfer;
+        request.leadership_transfer_from = ask.transfer_from.map(Into::into);
         request
     }
 }
@@ -271,28 +272,30 @@ impl From<Transfer> for TransferLeaderRequest<Types> {
     }
 }
 
-impl From<AppendEntriesResponse<Types>> for RaftOutcome {
-    fn from(response: AppendEntriesResponse<Types>) -> Self {
+impl From<AppendResult<Types>> for RaftOutcome {
+    fn from(response: AppendResult<Types>) -> Self {
         match response {
-            AppendEntriesResponse::Success => RaftOutcome::Appended(Nothing {}),
-            AppendEntriesResponse::PartialSuccess(upto) => {
-                RaftOutcome::AppendedUpTo(MaybePosition { position: upto.as_ref().map(position_record) })
+            // A replica takes all entries of a request, or none.
+            Ok(_) => RaftOutcome::Appended(Nothing {}),
+            Err(AppendError::Conflict { log_id: _, hint }) => {
+                let hint = hint.iter().flat_map(|hint| &hint.log_ids).map(position_record).collect();
+                RaftOutcome::Conflict(Conflict { hint })
             }
-            AppendEntriesResponse::Conflict => RaftOutcome::Conflict(Nothing {}),
-            AppendEntriesResponse::HigherVote(vote) => RaftOutcome::HigherVote((&vote).into()),
+            Err(AppendError::HigherVote(vote)) => RaftOutcome::HigherVote((&vote).into()),
         }
     }
 }
 
 impl RaftOutcome {
-    pub fn into_append(self) -> Option<AppendEntriesResponse<Types>> {
+    /// The answer to a request for the entries in `(previous, last]`.
+    pub fn into_append(self, previous: Option<LogId>, last: Option<LogId>) -> Option<AppendResult<Types>> {
         match self {
-            RaftOutcome::Appended(_) => Some(AppendEntriesResponse::Success),
-            RaftOutcome::AppendedUpTo(upto) => {
-                Some(AppendEntriesResponse::PartialSuccess(upto.position.map(from_record)))
+            RaftOutcome::Appended(_) => Some(Ok(last)),
+            RaftOutcome::Conflict(Conflict { hint }) => {
+                let hint = (!hint.is_empty()).then(|| ConflictHint::new(hint.into_iter().map(from_record).collect()));
+                Some(Err(AppendError::Conflict { log_id: previous?, hint }))
             }
-            RaftOutcome::Conflict(_) => Some(AppendEntriesResponse::Conflict),
-            RaftOutcome::HigherVote(vote) => Some(AppendEntriesResponse::HigherVote(vote.into())),
+            RaftOutcome::HigherVote(vote) => Some(Err(AppendError::HigherVote(vote.into()))),
             _ => None,
         }
     }
