@@ -43,6 +43,8 @@ mutants! {
     LeaseNeverEnds = "lease-never-ends",
     /// A lease is acquired before the former one has run out, and may overlap it.
     LeaseOverlaps = "lease-overlaps",
+    /// A new leader takes over a leader lease as soon as the expiration in the log has passed.
+    LeaderLeaseCutShort = "leader-lease-cut-short",
     /// A restarted leaseholder goes on under the lease of its former life.
     LeaseSurvivesRestart = "lease-survives-restart",
     /// A holder whose transfer is on its way goes on serving.

@@ -17,6 +17,9 @@
 //! acquired a sequence of its own, as leader, which it may do at once. The same rule serves a holder that
 //! was restarted.
 //!
+//! An extension may make it a *leader lease*, which its holder goes on extending without a word in the log. The next
+//! holder then has more to wait for than the expiration that it knows, and says that it has.
+//!
 //! The module knows nothing of clocks or logs: it judges one lease against the next.
 
 use clock::Timestamp;
@@ -43,6 +46,9 @@ pub struct Lease {
     /// The Raft term it was acquired in; 0 for one that was received and that nobody serves under.
     #[prost(uint64, tag = "6")]
     pub term: u64,
+    /// Its holder may extend it by itself for as long as a quorum confirms that it leads in `term`.
+    #[prost(bool, tag = "7")]
+    pub is_leader_lease: bool,
 }
 
 /// A change of the lease, as a command carries it.
@@ -57,6 +63,9 @@ pub struct LeaseChange {
     /// The lease from then on.
     #[prost(message, required, tag = "3")]
     pub lease: Lease,
+    /// The proposer knew the former lease to be a leader lease when it chose the start.
+    #[prost(bool, tag = "4")]
+    pub follows_leader_lease: bool,
 }
 
 /// Why a change does not apply; the same on every replica.
@@ -89,7 +98,9 @@ impl Lease {
             return Err(LeaseRefusal::OtherSequence);
         }
         if next.sequence == self.sequence {
-            let extends = Lease { expiration: next.expiration, ..*self } == next && next.expiration >= self.expiration;
+            let is_leader_lease = self.is_leader_lease || next.is_leader_lease;
+            let extends = Lease { expiration: next.expiration, is_leader_lease, ..*self } == next
+                && next.expiration >= self.expiration;
             return if extends && self.sequence > 0 { Ok(next) } else { Err(LeaseRefusal::NotAnExtension) };
         }
         if next.sequence != self.sequence + 1 {
@@ -97,7 +108,8 @@ impl Lease {
         }
         let by_holder = (self.sequence > 0 && change.proposer == self.holder) || mutation::is(Mutant::LeaseOverlaps);
         let earliest_start = if by_holder { self.start } else { self.expiration };
-        if next.start < earliest_start || next.expiration <= next.start {
+        let is_unaware = self.is_leader_lease && !change.follows_leader_lease && !by_holder;
+        if is_unaware || next.start < earliest_start || next.expiration <= next.start {
             return Err(LeaseRefusal::Overlap);
         }
         let former_end = self.expiration.min(next.start);

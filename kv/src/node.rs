@@ -416,6 +416,7 @@ async fn open_store(
         NodeId(node_id),
         wal.clone(),
         config.transport.clone(),
+        config.hlc.clone(),
         config.raft_tasks.clone(),
         config.random.fork(&format!("raft {node_id}")),
         config.groups.clone(),

@@ -11,6 +11,8 @@ pub struct GroupConfig {
     pub election_ms_min: u64,
     /// See `election_ms_min`.
     pub election_ms_max: u64,
+    /// On a node that leads more groups than this, those with nothing to replicate are quiescent.
+    pub quiesce_above_leaders: usize,
     /// The log is compacted after this many entries were applied since the last time.
     pub compact_after_entries: u64,
     /// The same in bytes of entries.
@@ -42,6 +44,7 @@ impl Default for GroupConfig {
             heartbeat_ms: 200,
             election_ms_min: 600,
             election_ms_max: 1_200,
+            quiesce_above_leaders: 64,
             compact_after_entries: 10_000,
             compact_after_bytes: 4 << 20,
             keep_entries: 5_000,

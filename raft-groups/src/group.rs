@@ -14,12 +14,14 @@
 mod batching;
 mod codec;
 mod compaction;
+mod contact;
 mod describe;
 mod durability;
 mod end;
 mod heartbeats;
 mod log_store;
 mod peer;
+mod quiescence;
 pub mod recovery;
 mod runtime;
 mod serve;
@@ -48,18 +50,20 @@ use tokio::sync::oneshot;
 
 pub(crate) use batching::NodeBatching;
 pub use codec::initial_state;
+pub(crate) use contact::Round;
 pub use describe::describe_message;
 pub use end::GroupEnd;
 pub(crate) use heartbeats::{Heartbeats, gather_answers};
 pub(crate) use start::{GroupParts, raft_config, start};
-pub(crate) use wire::{RaftAnswer, RaftCall, RaftRequest, SnapshotRequest};
+pub(crate) use wire::{Probe, RaftAnswer, RaftCall, RaftRequest, SnapshotRequest};
 
+use self::contact::Contact;
 use self::durability::InUse;
 use self::end::EndCause;
 use self::log_store::SyncedMark;
 use self::snapshot::Receiver;
 use self::state_machine_adapter::StateMachineAdapter;
-use self::types::{Answer, Command, Types};
+use self::types::{Answer, Command, Types, Vote};
 use crate::state_machine::StateMachine;
 use crate::status::GroupStatus;
 use crate::wal::{GroupLog, LogSize};
@@ -136,6 +140,11 @@ struct Inner {
     cause: EndCause,
     receiver: Receiver,
     election_ms_max: u64,
+    /// How long a quiescent follower goes without its leader before its election timer runs again. No two replicas wait alike.
+    longest_silence: Duration,
+    /// Locked after `metrics`, and before `vote`.
+    contact: Arc<Mutex<Contact>>,
+    vote: Arc<Mutex<Option<Vote>>>,
     synced: SyncedMark,
     in_use: tokio::sync::Mutex<InUse>,
     /// Cleared when the group stops, so that the watcher of its leadership ends.
@@ -159,6 +168,7 @@ impl Group {
     /// # Errors
     /// [`ProposeError`], which says whether the command may yet apply.
     pub async fn propose(&self, command: Bytes, term: u64) -> Result<(), ProposeError> {
+        self.unquiesce().await;
         let (outcome_to, outcome) = oneshot::channel();
         let leader = <Types as RaftTypeConfig>::LeaderId::new(term, 0).to_committed();
         let request = self.inner.raft.write(Command(command)).responder(Answer(outcome_to)).with_leader(leader);
@@ -198,9 +208,11 @@ impl Group {
                 let peer = status.peers.entry(ReplicaId(*replica)).or_default();
                 peer.matched = matched.as_ref().map(|matched| matched.index());
             }
+            let contact = self.inner.contact.lock();
             for (replica, heard) in metrics.heartbeat.iter().flatten() {
                 let peer = status.peers.entry(ReplicaId(*replica)).or_default();
-                peer.heard_ago = heard.map(|heard| heard.elapsed());
+                let confirmed = contact.of(*replica, status.term).map(|known| known.round.began.elapsed());
+                peer.heard_ago = heard.map(|heard| heard.elapsed()).into_iter().chain(confirmed).min();
             }
         }
         status
@@ -227,13 +239,17 @@ impl Group {
 
     /// Whether, as leader, this replica has heard from a quorum within `window`.
     pub fn heard_quorum_within(&self, window: Duration) -> bool {
+        let acked = self.inner.metrics.borrow_watched().last_quorum_acked;
+        self.leader_term().is_some()
+            && (acked.is_some_and(|acked| acked.elapsed() <= window)
+                || self.is_confirmed_within(window)
+                || self.is_quorum_alone())
+    }
+
+    fn is_quorum_alone(&self) -> bool {
         let metrics = self.inner.metrics.borrow_watched();
-        if metrics.state != ServerState::Leader {
-            return false;
-        }
         let sets = metrics.membership_config.membership().get_joint_config();
-        let is_quorum_alone = sets.iter().all(|set| set.len() == 1 && set.contains(&self.inner.replica.0));
-        is_quorum_alone || metrics.last_quorum_acked.is_some_and(|acked| acked.elapsed() <= window)
+        sets.iter().all(|set| set.len() == 1 && set.contains(&self.inner.replica.0))
     }
 
     /// Returns once the status fulfils a condition; looks again at each change.
@@ -275,6 +291,7 @@ impl Group {
     /// # Errors
     /// [`GroupError::NotLeader`], [`GroupError::Membership`], [`GroupError::Stopped`].
     pub async fn add_learner(&self, replica: ReplicaId, node: NodeId) -> Result<(), GroupError> {
+        self.unquiesce().await;
         changed(self.inner.raft.add_learner(replica.0, node.0, false).await)
     }
 
@@ -285,6 +302,7 @@ impl Group {
     /// As [`Group::add_learner`].
     pub async fn change_voters(&self, voters: &[ReplicaId]) -> Result<(), GroupError> {
         let voters: BTreeSet<u64> = voters.iter().map(|replica| replica.0).collect();
+        self.unquiesce().await;
         changed(self.inner.raft.change_membership(voters, false).await)
     }
 
@@ -294,6 +312,7 @@ impl Group {
     /// As [`Group::add_learner`].
     pub async fn remove_learner(&self, replica: ReplicaId) -> Result<(), GroupError> {
         let removal = ChangeMembers::RemoveNodes(BTreeSet::from([replica.0]));
+        self.unquiesce().await;
         changed(self.inner.raft.change_membership(removal, false).await)
     }
 
@@ -302,9 +321,8 @@ impl Group {
     /// # Errors
     /// [`GroupError::NotLeader`], [`GroupError::Timeout`] (nothing changed, or not yet), [`GroupError::Stopped`].
     pub async fn transfer_leadership(&self, to: ReplicaId) -> Result<(), GroupError> {
-        if self.leader_term().is_none() {
-            return Err(GroupError::NotLeader { leader: self.leader() });
-        }
+        let Some(term) = self.leader_term() else { return Err(GroupError::NotLeader { leader: self.leader() }) };
+        self.inner.contact.lock().handed_over_in = Some(term);
         self.inner.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
         let own = self.inner.replica;
         let timeout_ms = 2 * self.inner.election_ms_max;

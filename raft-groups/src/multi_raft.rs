@@ -14,19 +14,24 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clock::{Random, Tasks};
+use clock::{Hlc, Random, Tasks};
 use parking_lot::{Mutex, RwLock};
 use prost::Message;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::group::{
-    Group, GroupEnd, GroupError, GroupParts, Heartbeats, NodeBatching, RaftAnswer, RaftCall, RaftRequest,
+    Group, GroupEnd, GroupError, GroupParts, Heartbeats, NodeBatching, Probe, RaftAnswer, RaftCall, RaftRequest, Round,
     SnapshotRequest, gather_answers, raft_config, start,
 };
 use crate::network::{Class, Handler, Transport};
 use crate::state_machine::StateMachine;
 use crate::wal::Wal;
 use crate::{GroupConfig, GroupId, NodeId, ReplicaId};
+
+/// How many quiescent followers get their election timers back in one tick, beside those that a request waits for. When a node is lost,
+/// thousands of elections at once would all time out.
+const RESUMED_A_TICK: usize = 64;
 
 /// Told of messages for a group that does not run here: which, for which replica, from which node. Answers whether the group is about to
 /// run, so that the message should wait for it.
@@ -40,6 +45,7 @@ pub struct MultiRaft {
     node: NodeId,
     wal: Wal,
     transport: Arc<dyn Transport>,
+    hlc: Arc<Hlc>,
     heartbeats: Arc<Heartbeats>,
     batching: NodeBatching,
     tasks: Tasks,
@@ -61,9 +67,18 @@ enum Slot {
     Stopping,
 }
 
+impl Slot {
+    fn running(&self) -> Option<&Group> {
+        match self {
+            Slot::Running(group) => Some(group),
+            Slot::Starting | Slot::Stopping => None,
+        }
+    }
+}
+
 impl MultiRaft {
     /// Begins without groups, and answers the transport's Raft and bulk requests from now on. `random`
-    /// must differ from node to node, or elections are tied.
+    /// must differ from node to node, or elections are tied. `hlc` must be the clock that the transport carries.
     ///
     /// # Errors
     /// When the settings contradict each other.
@@ -71,6 +86,7 @@ impl MultiRaft {
         node: NodeId,
         wal: Wal,
         transport: Arc<dyn Transport>,
+        hlc: Arc<Hlc>,
         tasks: Tasks,
         random: Random,
         config: GroupConfig,
@@ -80,6 +96,7 @@ impl MultiRaft {
             node,
             wal,
             transport: transport.clone(),
+            hlc,
             batching: NodeBatching::default(),
             heartbeats: Heartbeats::new(transport.clone(), tasks.clone()),
             tasks,
@@ -182,10 +199,7 @@ impl MultiRaft {
 
     /// The running group of this ID.
     pub fn group(&self, group: GroupId) -> Option<Group> {
-        match self.groups.lock().get(&group) {
-            Some(Slot::Running(group)) => Some(group.clone()),
-            _ => None,
-        }
+        self.groups.lock().get(&group)?.running().cloned()
     }
 
     /// The index of the newest entry that a group's log has had, whether or not the group runs.
@@ -279,11 +293,37 @@ impl MultiRaft {
         let request = RaftRequest::decode(body).map_err(|error| error.to_string())?;
         let answer = match request.call {
             Some(_) => self.serve_call(from, request).await?,
+            None if !request.probes.is_empty() => self.answer_probes(&request.probes),
             None => {
                 gather_answers(request.heartbeats.into_iter().map(|one| self.serve_call(from, one)).collect()).await
             }
         };
         Ok(answer.encode_to_vec().into())
+    }
+
+    fn answer_probes(&self, probes: &[Probe]) -> RaftAnswer {
+        let now = Instant::now();
+        let answer = |probe: &Probe| Some(self.group(GroupId(probe.group))?.answer_probe(probe, now));
+        RaftAnswer {
+            probes: probes.iter().map(|probe| answer(probe).unwrap_or_default()).collect(),
+            ..RaftAnswer::default()
+        }
+    }
+
+    /// Has all leaders make themselves heard, and followers miss those that do not.
+    fn tick(&self) {
+        let round = self.hlc.now().ok().map(|timestamp| Round { timestamp, began: Instant::now() });
+        let mut groups = Vec::from_iter(self.groups.lock().values().filter_map(Slot::running).cloned());
+        groups.iter().filter(|group| group.resume_elections()).take(RESUMED_A_TICK).for_each(drop);
+        groups.retain(|group| group.leader_term().is_some());
+        if let Some(round) = round.filter(|_| groups.len() > self.config.quiesce_above_leaders) {
+            let (mut by_node, timeout) = (BTreeMap::new(), Duration::from_millis(self.config.election_ms_max));
+            groups.retain(|group| !group.quiesce(round, &mut by_node));
+            for (node, probes) in by_node {
+                self.tasks.spawn("probes", probes.send(self.transport.clone(), node, round, timeout));
+            }
+        }
+        groups.iter().for_each(Group::heartbeat);
     }
 
     async fn serve_call(&self, from: NodeId, request: RaftRequest) -> Result<RaftAnswer, String> {
@@ -295,7 +335,7 @@ impl MultiRaft {
         }
         let group = self.find(request.group, request.to_replica, from).await?;
         let outcome = group.serve(call).await?;
-        Ok(RaftAnswer { outcome: Some(outcome), heartbeats: Vec::new() })
+        Ok(RaftAnswer { outcome: Some(outcome), ..RaftAnswer::default() })
     }
 
     async fn serve_bulk(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
@@ -313,7 +353,7 @@ async fn tick(multi_raft: Weak<MultiRaft>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
         let Some(multi_raft) = multi_raft.upgrade() else { return };
-        multi_raft.groups().into_iter().filter_map(|group| multi_raft.group(group)).for_each(|group| group.heartbeat());
+        multi_raft.tick();
     }
 }
 

@@ -7,11 +7,19 @@ use super::*;
 
 fn lease(sequence: u64, holder: u64, start: u64, expiration: u64) -> Lease {
     let at = |wall_ns| Timestamp::new(wall_ns, 0);
-    Lease { sequence, holder, node: holder, start: at(start), expiration: at(expiration), term: 1 }
+    Lease {
+        sequence,
+        holder,
+        node: holder,
+        start: at(start),
+        expiration: at(expiration),
+        term: 1,
+        is_leader_lease: false,
+    }
 }
 
 fn change(expected_sequence: u64, proposer: u64, lease: Lease) -> LeaseChange {
-    LeaseChange { expected_sequence, proposer, lease }
+    LeaseChange { expected_sequence, proposer, lease, follows_leader_lease: false }
 }
 
 #[test]
@@ -72,4 +80,13 @@ proptest! {
             prop_assert!(pair[0].sequence < pair[1].sequence);
         }
     }
+}
+
+#[test]
+fn a_leader_lease_stays_one_and_is_taken_only_by_who_knows_of_it() {
+    let made = lease(1, 1, 10, 20).check_change(&change(1, 1, Lease { is_leader_lease: true, ..lease(1, 1, 10, 30) }));
+    let (made, taken) = (made.expect("an extension"), change(1, 2, lease(2, 2, 50, 60)));
+    assert_eq!(made.check_change(&change(1, 1, lease(1, 1, 10, 40))), Err(LeaseRefusal::NotAnExtension));
+    assert_eq!(made.check_change(&taken), Err(LeaseRefusal::Overlap));
+    assert_eq!(made.check_change(&LeaseChange { follows_leader_lease: true, ..taken }), Ok(taken.lease));
 }

@@ -30,6 +30,9 @@ use crate::store::Held;
 /// election, so a range that is used now and then should run on as long as there is room.
 const CROWDED: u64 = 64;
 
+/// However crowded the node is, a range with a leader lease runs on for so long: it was used more than once, and costs only memory.
+const LEADER_LEASE_IDLE_MS: u64 = 60_000;
+
 /// For how long the log has not moved before: followers learn that its end is committed with the next heartbeat.
 const STILL_FOR: Duration = Duration::from_millis(500);
 
@@ -56,6 +59,7 @@ impl Shared {
         let awake = CROWDED.max(self.store.count_awake() as u64);
         // Under a lease of term 0 nothing was ever served.
         let idle_ms = if lease.term == 0 || !held.log.is_used() { 0 } else { after_ms * CROWDED.pow(2) / awake.pow(2) };
+        let idle_ms = if lease.is_leader_lease { idle_ms.max(after_ms.min(LEADER_LEASE_IDLE_MS)) } else { idle_ms };
         let is_unused = lease.expiration.plus(Duration::from_millis(idle_ms)) < now && held.replica.is_idle();
         if after_ms == 0 || range_id == FIRST_RANGE_ID || !is_unused || self.zones.get().is_none() {
             return None;
@@ -70,7 +74,10 @@ impl Shared {
     /// Stops the group of a range led here, and then those of its followers: a heartbeat would wake them again.
     pub(super) async fn hibernate(&self, held: &Held, index: u64) {
         let range = held.replica.descriptor();
-        if self.store.hibernate(range.range_id, index).await {
+        if held.replica.lease().is_leader_lease {
+            // It is due again later, whether or not this succeeds.
+            let _ = held.replica.end_leader_lease();
+        } else if self.store.hibernate(range.range_id, index).await {
             let request = NodeRequestKind::Hibernate(Hibernate { range_id: range.range_id, index });
             let others = range.replicas.iter().filter(|replica| replica.node_id != self.identity.node_id);
             futures::future::join_all(others.map(|other| self.ask_node(other.node_id, request.clone(), TELL_TIMEOUT)))

@@ -210,7 +210,8 @@ impl Shared {
             self.age_replica(&held);
             if held.log.leader_term().is_none() {
                 self.maintenance.with_learners(|learners| learners.forget(range_id));
-                if held.replica.lease().expiration > self.wall_now() {
+                let lease = held.replica.lease();
+                if lease.is_leader_lease || lease.expiration > self.wall_now() {
                     // What another replica serves is not known here.
                     self.maintenance.forget_cold(range_id);
                 }

@@ -9,6 +9,7 @@ mod follower_reads;
 mod founding;
 mod garbage;
 mod hibernation;
+mod leader_leases;
 mod leases;
 mod merges;
 mod recovery;

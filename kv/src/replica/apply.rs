@@ -124,6 +124,11 @@ impl StateMachine for Replica {
     }
 
     fn leadership(&self, status: &GroupStatus) {
+        if status.is_leader
+            && let Ok(now) = self.hlc.now()
+        {
+            self.lease.lock().elected_by(status.term, now);
+        }
         self.changed.notify_waiters();
         if let Some(replica) = self.this.upgrade() {
             self.events.leadership(&replica, status);
@@ -368,14 +373,14 @@ impl Replica {
         let was_held = state.held().is_some();
         state.apply(change, ours, self.replica_id);
         let held = state.held().is_some();
+        if moved && held && !mutation::is(Mutant::ReadsForgottenWithLease) {
+            // Everything served by former holders lies below the start. No other thread may find the lease before this is known.
+            self.concurrency.assume_read_until(change.lease.start);
+        }
         drop(state);
         // Before those of earlier sequences are rejected, of which this change was one.
         self.finish_proposal(proposal, ProposalOutcome::Applied);
         if moved {
-            if held && !mutation::is(Mutant::ReadsForgottenWithLease) {
-                // Everything served by former holders lies below the start.
-                self.concurrency.assume_read_until(change.lease.start);
-            }
             if was_held && !held {
                 self.concurrency.clear_locks();
             }

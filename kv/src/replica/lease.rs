@@ -11,6 +11,16 @@
 //!
 //! One change is proposed at a time; everyone who needs it waits for it. While a change by this holder is on its way,
 //! nothing at or above its start is served under the former sequence; a transfer once proposed stops service for good.
+//!
+//! To extend thousands of leases through their logs would take all of a node's time. So the lease of a range of rows whose group is
+//! quiescent becomes a leader lease, which costs nothing to keep, and up to its duration more to take over:
+//!
+//! ```text
+//!   holder       a quorum confirms its term after s ─▶ serves below s + duration
+//!   new leader   its clock reads e > s once it is elected ─▶ starts at or above e + duration
+//! ```
+//!
+//! Sources: leader leases in Spanner, YugabyteDB and CockroachDB.
 
 use std::time::Duration;
 
@@ -23,6 +33,7 @@ use super::propose::{Pending, ProposalOutcome};
 use super::{Proposer, Replica};
 use crate::api::{KvError, error_detail};
 use crate::command::{Command, Trigger};
+use crate::keys;
 use crate::lease::{Lease, LeaseChange};
 
 /// How long a request looks again for a leader before it is sent elsewhere.
@@ -38,7 +49,7 @@ const LATELY: Duration = Duration::from_secs(15);
 /// The lease as this process may use it.
 #[derive(Debug)]
 pub(super) struct LeaseState {
-    /// As applied.
+    /// As applied; at the holder of a leader lease, with the expiration that it has come to since.
     pub applied: Lease,
     /// The sequence this process acquired, if it is the applied one.
     own: Option<u64>,
@@ -48,6 +59,8 @@ pub(super) struct LeaseState {
     transferred_to: Option<u64>,
     /// A change is being proposed.
     changing: bool,
+    /// The newest term that this replica has led in, and a reading of its clock from after that election.
+    elected: (u64, Timestamp),
 }
 
 /// The right to evaluate: which sequence, in which term, and up to when.
@@ -61,7 +74,14 @@ pub(super) struct HeldLease {
 
 impl LeaseState {
     pub fn new(applied: Lease) -> Self {
-        LeaseState { applied, own: None, limit: Timestamp::MIN, transferred_to: None, changing: false }
+        LeaseState {
+            applied,
+            own: None,
+            limit: Timestamp::MIN,
+            transferred_to: None,
+            changing: false,
+            elected: (0, Timestamp::MIN),
+        }
     }
 
     /// What a mutant takes a lease for: its own still, although it was restarted.
@@ -87,14 +107,36 @@ impl LeaseState {
         Some(HeldLease { sequence, term: self.applied.term, limit: self.limit })
     }
 
+    fn extend_to(&mut self, expiration: Timestamp) {
+        let expiration = expiration.max(self.applied.expiration);
+        if self.limit == self.applied.expiration {
+            self.limit = expiration;
+        }
+        self.applied.expiration = expiration;
+    }
+
+    /// A timestamp that was issued after this replica had won the term. REQUIRES: `now` is one.
+    pub fn elected_by(&mut self, term: u64, now: Timestamp) -> Timestamp {
+        if self.elected.0 < term {
+            self.elected = (term, now);
+        }
+        self.elected.1
+    }
+
+    /// Below what another replica that holds the applied lease has served, and ever will. REQUIRES: as [`Self::elected_by`].
+    fn end(&mut self, term: u64, now: Timestamp, duration: Duration) -> Timestamp {
+        match self.applied.is_leader_lease && !mutation::is(Mutant::LeaderLeaseCutShort) {
+            true => self.applied.expiration.max(self.elected_by(term, now).plus(duration)),
+            false => self.applied.expiration,
+        }
+    }
+
     /// A change has applied. `ours`: this very process proposed it.
     pub fn apply(&mut self, change: &LeaseChange, ours: bool, replica: u64) {
         let next = change.lease;
         if next.sequence == self.applied.sequence {
-            if self.limit == self.applied.expiration {
-                self.limit = next.expiration;
-            }
-            self.applied = next;
+            self.applied.is_leader_lease = next.is_leader_lease;
+            self.extend_to(next.expiration);
             return;
         }
         let acquired = ours && next.holder == replica && next.term > 0;
@@ -268,9 +310,10 @@ impl Replica {
             return Ok(Step::AwaitChange);
         }
         if lease.sequence > 0 && lease.holder != self.replica_id {
-            let earliest_ns = self.hlc.interval().earliest_ns;
-            if earliest_ns <= lease.expiration.wall_ns && !mutation::is(Mutant::LeaseOverlaps) {
-                return Ok(Step::AwaitExpiry(Duration::from_nanos(lease.expiration.wall_ns - earliest_ns + 1)));
+            let (now, earliest_ns) = (self.clock_now()?, self.hlc.interval().earliest_ns);
+            let end = self.lease.lock().end(term, now, self.lease_duration());
+            if earliest_ns <= end.wall_ns && !mutation::is(Mutant::LeaseOverlaps) {
+                return Ok(Step::AwaitExpiry(Duration::from_nanos(end.wall_ns - earliest_ns + 1)));
             }
         }
         self.begin_acquisition(term)?;
@@ -297,12 +340,39 @@ impl Replica {
         let Some(held) = state.held().filter(|held| !state.changing && held.limit == state.applied.expiration) else {
             return Ok(());
         };
-        let expiration = now.plus(self.lease_duration()).max(state.applied.expiration);
-        let lease = Lease { expiration, ..state.applied };
+        let (former, duration) = (state.applied, self.lease_duration());
+        let confirmed = self.proposer.get().and_then(|proposer| proposer.confirmed(held.term));
+        let supported = confirmed.map(|at| at.plus(duration)).filter(|until| now.plus(duration / 4) < *until);
+        // A split on its way would give a part of the range to a group whose elections no confirmation speaks of.
+        if let Some(until) = supported.filter(|_| former.is_leader_lease && !self.has_open_proposals()) {
+            state.extend_to(until);
+            drop(state);
+            if former.expiration < until {
+                self.changed.notify_waiters();
+            }
+            return Ok(());
+        }
         state.changing = true;
         drop(state);
-        self.spawn_lease_change(held.sequence, lease, held.term, None);
+        // Everything waits for the system's ranges when a node is lost, and they are few.
+        let is_leader_lease =
+            former.is_leader_lease || (supported.is_some() && !keys::is_system(&self.view.read().descriptor.start));
+        let lease = Lease { expiration: now.plus(duration).max(former.expiration), is_leader_lease, ..former };
+        self.spawn_lease_change(self.lease_change(former, lease), None);
         Ok(())
+    }
+
+    /// Begins to replace a leader lease by an ordinary one, if this replica leads: whoever is elected after that has run out need not wait.
+    pub(crate) fn end_leader_lease(&self) -> Result<(), KvError> {
+        match self.proposer.get().and_then(|proposer| proposer.leader_term()) {
+            Some(term) if self.lease().holder == self.replica_id => self.begin_acquisition(term),
+            _ => self.lease_step().map(drop),
+        }
+    }
+
+    fn lease_change(&self, former: Lease, lease: Lease) -> LeaseChange {
+        let follows_leader_lease = former.is_leader_lease;
+        LeaseChange { expected_sequence: former.sequence, proposer: self.replica_id, lease, follows_leader_lease }
     }
 
     /// Takes a new sequence. REQUIRES: this replica leads in `term`, and holds the applied lease or its
@@ -324,7 +394,7 @@ impl Replica {
         };
         let own = former.sequence > 0 && former.holder == self.replica_id;
         let may_overlap = own || mutation::is(Mutant::LeaseOverlaps);
-        let start = if may_overlap { now.max(former.start) } else { now.max(former.expiration) };
+        let start = now.max(if may_overlap { former.start } else { state.end(term, now, self.lease_duration()) });
         // Below the expiration in any case: an extension of a former term that applies only now must not bring it past the start.
         state.limit = restore.min(start).min(former.expiration.prev());
         state.changing = true;
@@ -336,17 +406,18 @@ impl Replica {
             start,
             expiration: start.plus(self.lease_duration()),
             term,
+            is_leader_lease: false,
         };
-        self.spawn_lease_change(former.sequence, lease, term, Some(restore));
+        self.spawn_lease_change(self.lease_change(former, lease), Some(restore));
         Ok(())
     }
 
     /// Proposes a change in the background. `restore`: the limit to go back to when it certainly cannot apply.
-    fn spawn_lease_change(&self, expected_sequence: u64, lease: Lease, term: u64, restore: Option<Timestamp>) {
+    fn spawn_lease_change(&self, change: LeaseChange, restore: Option<Timestamp>) {
         let replica = self.handle();
         self.tasks.spawn("lease change", async move {
-            let change = LeaseChange { expected_sequence, proposer: replica.replica_id, lease };
-            let outcome = replica.propose_lease_change(change, term).await;
+            let LeaseChange { expected_sequence, lease, .. } = change;
+            let outcome = replica.propose_lease_change(change, lease.term).await;
             tracing::debug!(range = replica.range_id, ?outcome, sequence = lease.sequence, "lease change proposed");
             if outcome == ProposalOutcome::Rejected && replica.lease().sequence == expected_sequence {
                 // Refused at the door: a new leader takes nothing before a quorum has answered it.
@@ -401,9 +472,9 @@ impl Replica {
                 start,
                 expiration: start.plus(self.lease_duration()),
                 term: 0,
+                is_leader_lease: false,
             };
-            let change = LeaseChange { expected_sequence: held.sequence, proposer: self.replica_id, lease };
-            (change, held.term)
+            (self.lease_change(state.applied, lease), held.term)
         };
         let outcome = self.propose_lease_change(change, term).await;
         if outcome != ProposalOutcome::Applied {

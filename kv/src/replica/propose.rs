@@ -131,6 +131,10 @@ impl Replica {
         self.proposals.lock().open.contains_key(&proposal)
     }
 
+    pub(super) fn has_open_proposals(&self) -> bool {
+        !self.proposals.lock().open.is_empty()
+    }
+
     /// The outcome of a command is known: its locks change hands, its latches leave, and who waits is told.
     pub(super) fn finish_proposal(&self, proposal: u64, outcome: ProposalOutcome) {
         let Some(pending) = self.proposals.lock().open.remove(&proposal) else { return };

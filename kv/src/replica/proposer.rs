@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use clock::Timestamp;
 use parking_lot::Mutex;
 use raft_groups::{
     CommittedEntry, EntryKind, Group, GroupError, GroupStatus, LogPosition, NodeId, ProposeError, ReplicaId,
@@ -31,7 +32,12 @@ pub trait Proposer: Send + Sync + 'static {
     /// Whether, as leader, this replica has heard from a quorum within `window`.
     fn heard_quorum_within(&self, window: Duration) -> bool;
 
-    /// The log is needed: if it hibernates, it starts again and looks for a leader. Does not wait for that.
+    /// See [`Group::confirmed`]. A log that never says has its leases extended by commands.
+    fn confirmed(&self, _term: u64) -> Option<Timestamp> {
+        None
+    }
+
+    /// The log is needed: if it hibernates, or its leader is lost, it looks for a leader. Does not wait for that.
     fn wake(&self) {}
 
     /// Hands leadership to another voter.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use clock::Timestamp;
 use parking_lot::RwLock;
 use raft_groups::{Group, GroupError, GroupStatus, ProposeError, ReplicaId};
 use tokio::sync::mpsc;
@@ -90,7 +91,14 @@ impl Proposer for Log {
         self.with(|group| group.heard_quorum_within(window)).unwrap_or(false)
     }
 
+    fn confirmed(&self, term: u64) -> Option<Timestamp> {
+        self.with(|group| group.confirmed(term))?
+    }
+
     fn wake(&self) {
+        if self.with(Group::resume_elections).is_some() {
+            return;
+        }
         let mut state = self.state.write();
         if matches!(*state, LogState::Hibernating) {
             *state = LogState::Waking;

@@ -26,6 +26,11 @@ pub fn describe_message(body: &[u8], is_answer: bool, is_bulk: bool) -> String {
 
 fn request_words(request: &RaftRequest) -> String {
     match &request.heartbeats[..] {
+        [] if !request.probes.is_empty() => {
+            let words =
+                request.probes.iter().map(|probe| format!("group {} still in term {}?", probe.group, probe.term));
+            Vec::from_iter(words).join("; ")
+        }
         [] => format!("group {} {}", request.group, call_words(request.call.as_ref())),
         heartbeats => heartbeats.iter().map(request_words).collect::<Vec<_>>().join("; "),
     }
@@ -33,6 +38,10 @@ fn request_words(request: &RaftRequest) -> String {
 
 fn answer_words(answer: &RaftAnswer) -> String {
     match &answer.heartbeats[..] {
+        [] if !answer.probes.is_empty() => {
+            let words = |applied: Option<u64>| applied.map_or("no".to_owned(), |index| format!("yes, applied {index}"));
+            Vec::from_iter(answer.probes.iter().map(|probe| words(probe.applied))).join("; ")
+        }
         [] => answer.outcome.as_ref().map_or("refused".to_owned(), outcome_words),
         heartbeats => heartbeats.iter().map(answer_words).collect::<Vec<_>>().join("; "),
     }

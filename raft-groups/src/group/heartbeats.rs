@@ -87,5 +87,5 @@ pub(crate) async fn gather_answers(serving: Vec<impl Future<Output = Result<Raft
     while let Some((at, answer)) = others.next().await {
         heartbeats[at] = answer.unwrap_or_default();
     }
-    RaftAnswer { outcome: None, heartbeats }
+    RaftAnswer { heartbeats, ..RaftAnswer::default() }
 }

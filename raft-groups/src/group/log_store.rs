@@ -107,6 +107,11 @@ impl LogStore {
         self.synced.clone()
     }
 
+    /// The newest vote, from the moment at which it is handed to the log.
+    pub fn vote(&self) -> Arc<Mutex<Option<Vote>>> {
+        self.vote.clone()
+    }
+
     pub fn log(&self) -> GroupLog {
         self.log.clone()
     }

@@ -22,9 +22,11 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::batching::{Follower, NodeBatching, batched, last_of};
+use super::contact::Contact;
 use super::heartbeats::Heartbeats;
 use super::snapshot;
 use super::state_machine_adapter::SnapshotHandle;
@@ -49,6 +51,7 @@ pub(crate) struct PeerContext {
     pub transport: Arc<dyn Transport>,
     pub heartbeats: Arc<Heartbeats>,
     pub batching: NodeBatching,
+    pub contact: Arc<Mutex<Contact>>,
     /// Only asked which commands are urgent.
     pub state_machine: Weak<dyn StateMachine>,
     pub random: clock::Random,
@@ -89,7 +92,7 @@ impl PeerClient {
             to_replica: self.target,
             from_replica: self.context.replica.0,
             call: Some(call),
-            heartbeats: Vec::new(),
+            ..RaftRequest::default()
         };
         if self.is_for_heartbeats {
             let outcome = self.context.heartbeats.send(self.node, request, timeout).await;
@@ -112,7 +115,7 @@ impl PeerClient {
         }
     }
 
-    /// How long an append without entries may take, which waits for the follower's disk all the same.
+    /// How long an append without entries may take.
     fn append_timeout(&self, option: &RPCOption) -> Duration {
         option.soft_ttl().max(Duration::from_millis(self.context.config.election_ms_min))
     }
@@ -120,6 +123,14 @@ impl PeerClient {
     async fn append(&self, request: AppendEntriesRequest<Types>, timeout: Duration) -> RpcResult<AppendResult<Types>> {
         let timeout = timeout + time_for_bytes(command_bytes(&request.entries));
         let (previous, last) = (request.prev_log_id, last_of(&request));
+        if self.is_for_heartbeats {
+            let (term, committed) = (request.vote.leader_id.term, request.leader_commit.map(|last| last.index()));
+            let lately = Duration::from_millis(self.context.config.election_ms_min);
+            // The answer to a heartbeat counts towards no commit.
+            if self.context.contact.lock().is_level(self.target, term, committed, lately) {
+                return Ok(Ok(last));
+            }
+        }
         let outcome = self.call(RPCTypes::AppendEntries, RaftCall::Append(request.into()), timeout).await?;
         outcome.into_append(previous, last).ok_or_else(|| unreachable("the answer is of another kind"))
     }

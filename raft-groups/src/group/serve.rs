@@ -20,6 +20,7 @@ impl Group {
                 let response = raft.vote(ask.into()).await;
                 response.map(|response| RaftOutcome::from_vote(&response)).map_err(|error| error.to_string())
             }
+            RaftCall::PreVote(_) if self.has_quiescent_leader() => Err("the group has a leader".to_owned()),
             RaftCall::PreVote(ask) => {
                 let response = raft.pre_vote(ask.into()).await;
                 response.map(|response| RaftOutcome::from_vote(&response)).map_err(|error| error.to_string())

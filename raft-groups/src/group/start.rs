@@ -78,18 +78,20 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
     let unreadable = |error: std::io::Error| GroupError::Stopped(format!("its log cannot be read: {error}"));
     let (durability, in_use) = Durability::new(state_machine.clone());
     let log_store = LogStore::open(log.clone(), durability).map_err(unreadable)?;
-    let synced = log_store.synced();
+    let (synced, vote, contact) = (log_store.synced(), log_store.vote(), Arc::default());
     let applied = Arc::new(Applied::new(&config, log.size()));
     let cause = EndCause::default();
     let adapter = StateMachineAdapter::new(replica, state_machine.clone(), &log_store, applied.clone(), cause.clone());
     let seed = random.next_u64();
     let election_ms_max = config.election_ms_max;
+    let longest_silence = Duration::from_millis(election_ms_max + random.range(0, config.election_ms_min));
     let network = PeerFactory(Arc::new(PeerContext {
         group,
         replica,
         transport,
         heartbeats,
         batching,
+        contact: Arc::clone(&contact),
         state_machine: Arc::downgrade(&state_machine),
         random,
         config: config.clone(),
@@ -113,6 +115,9 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
         cause,
         receiver: Receiver::default(),
         election_ms_max,
+        longest_silence,
+        contact,
+        vote,
         synced,
         in_use: tokio::sync::Mutex::new(in_use),
         watcher: Mutex::new(None),

@@ -7,6 +7,7 @@ mod heartbeats;
 mod lifecycle;
 pub(super) mod machine;
 mod membership;
+mod quiescence;
 mod real;
 mod replay;
 mod snapshots;

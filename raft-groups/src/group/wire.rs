@@ -11,7 +11,7 @@ use super::codec::PositionRecord;
 use super::types::{EntryParts, LogId, SnapshotMeta, Types, Vote, VoteRecord, log_id, position};
 use crate::state_machine::AppliedState;
 
-/// A request from one replica to another of its group; or, without a call, the heartbeats of many groups.
+/// A request from one replica to another of its group; or, without a call, the heartbeats or probes of many groups.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RaftRequest {
     #[prost(uint64, tag = "1")]
@@ -24,6 +24,26 @@ pub(crate) struct RaftRequest {
     pub call: Option<RaftCall>,
     #[prost(message, repeated, tag = "8")]
     pub heartbeats: Vec<RaftRequest>,
+    #[prost(message, repeated, tag = "9")]
+    pub probes: Vec<Probe>,
+}
+
+/// The leader of a quiescent group asks whether a replica is still in its term.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Probe {
+    #[prost(uint64, tag = "1")]
+    pub group: u64,
+    #[prost(uint64, tag = "2")]
+    pub to_replica: u64,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct ProbeAnswer {
+    /// If it is: the index that it has applied.
+    #[prost(uint64, optional, tag = "1")]
+    pub applied: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -88,6 +108,9 @@ pub(crate) struct RaftAnswer {
     /// In the order of the request; without an outcome where a group gave none.
     #[prost(message, repeated, tag = "8")]
     pub heartbeats: Vec<RaftAnswer>,
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "9")]
+    pub probes: Vec<ProbeAnswer>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]

@@ -54,6 +54,8 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
     let groups = raft_groups::GroupConfig {
         compact_after_entries,
         keep_entries: compact_after_entries / 2,
+        // No simulated node leads as many groups as it takes otherwise.
+        quiesce_above_leaders: [0, 0, 2, 64][Random::from_seed(options.seed).fork("quiescence").range(0, 4) as usize],
         ..raft_groups::GroupConfig::default()
     };
     let mut settings = SimSettings {

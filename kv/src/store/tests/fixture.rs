@@ -42,7 +42,8 @@ pub async fn open(engine: Arc<dyn Engine>) -> Arc<Store> {
     let settings = Settings { disk_floor_bytes: 0, snapshot_batch_bytes: 4 << 10, ..Settings::default() };
     let wal = Wal::open(disk.clone(), WalOptions::small(), tasks.clone()).expect("a new log opens");
     let groups = GroupConfig::default();
-    let multi_raft = MultiRaft::new(NodeId(1), wal, transport.clone(), tasks.clone(), random.fork("raft"), groups);
+    let multi_raft =
+        MultiRaft::new(NodeId(1), wal, transport.clone(), hlc.clone(), tasks.clone(), random.fork("raft"), groups);
     let registry = Arc::new(Registry::new(hlc.clone(), settings.clone()));
     let router = Arc::new(Router::new(transport, registry, hlc.clone(), settings.clone()));
     let parts = StoreParts {

@@ -68,12 +68,13 @@ impl Cluster {
         self.lives += 1;
         let hlc =
             Hlc::new(Arc::new(self.time.clone()), Duration::from_millis(10), Arc::new(VolatileCeiling), Timestamp::MIN);
-        let transport = self.network.connect(id, &format!("node-{id}"), Arc::new(hlc));
+        let hlc = Arc::new(hlc);
+        let transport = self.network.connect(id, &format!("node-{id}"), hlc.clone());
         let node = self.nodes.get_mut(&id).expect("the node is one of the cluster's");
         let wal = Wal::open(Arc::new(node.disk.clone()), WalOptions::small(), self.tasks.clone());
         let wal = wal.expect("what was synced can be read");
         let random = self.random.fork(&format!("host {id} life {}", self.lives));
-        let multi_raft = MultiRaft::new(id, wal, transport, self.tasks.clone(), random, self.config.clone());
+        let multi_raft = MultiRaft::new(id, wal, transport, hlc, self.tasks.clone(), random, self.config.clone());
         node.multi_raft = Some(multi_raft.expect("the settings are sound"));
     }
 

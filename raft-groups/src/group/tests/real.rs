@@ -26,14 +26,14 @@ async fn start(id: u64, dir: &std::path::Path, machine: Machine, listen: &str) -
     let tasks = Tasks::on(tokio::runtime::Handle::current());
     let time = Arc::new(SystemTime::with_error(Duration::from_millis(10)));
     let hlc = Arc::new(Hlc::new(time, Duration::from_millis(10), Arc::new(VolatileCeiling), Timestamp::MIN));
-    let transport = GrpcTransport::new(NodeId(id), 5, hlc, tasks.clone(), GrpcConfig::default());
+    let transport = GrpcTransport::new(NodeId(id), 5, hlc.clone(), tasks.clone(), GrpcConfig::default());
     let address = transport.serve(listen.parse().expect("an address")).await.expect("a free port");
     let disk = OsDir::open(dir.join(format!("{id}"))).expect("a directory");
     let wal = Wal::open(Arc::new(disk), WalOptions::small(), tasks.clone()).expect("a log");
     let random = Random::from_seed(id);
     let network: Arc<dyn Transport> = Arc::new(transport.clone());
     let multi_raft =
-        MultiRaft::new(NodeId(id), wal, network, tasks, random, GroupConfig::default()).expect("sound settings");
+        MultiRaft::new(NodeId(id), wal, network, hlc, tasks, random, GroupConfig::default()).expect("sound settings");
     let group =
         multi_raft.start_group(GROUP, ReplicaId(id), Arc::new(machine.clone())).await.expect("the group starts");
     RealNode { multi_raft, transport, machine, group, address: address.to_string() }
