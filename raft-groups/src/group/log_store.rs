@@ -99,6 +99,9 @@ impl LogStore {
     pub fn open(log: GroupLog, durability: Arc<Durability>) -> Result<Self, io::Error> {
         let state = log.state();
         let vote = state.vote.map(decode_vote).transpose().map_err(io::Error::other)?;
+        // Who was voted for is all that Raft must remember. Told that this one has won, openraft would refuse all others for an election
+        // timeout, for the sake of its own lease reads, which nobody uses; and each group that wakes would wait that long.
+        let vote = vote.map(|vote| Vote { committed: false, ..vote });
         let synced = SyncedMark::new(log.synced().or(state.purged).map_or(0, |last| last.index + 1));
         Ok(LogStore { log, vote: Arc::new(Mutex::new(vote)), synced, durability })
     }

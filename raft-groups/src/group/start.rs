@@ -103,7 +103,6 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
         Ok(started) => started.map_err(|fatal| GroupError::Stopped(fatal.to_string()))?,
         Err(error) => return Err(GroupError::Stopped(error.to_string())),
     };
-    let started = tokio::time::Instant::now();
     let metrics = raft.metrics();
     let inner = Inner {
         group,
@@ -134,10 +133,6 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
         }
     });
     *group.inner.watcher.lock() = Some(watcher);
-    // openraft takes its former leader for alive, and refuses all votes, until the clock has moved past its start.
-    while started.elapsed().is_zero() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
     Ok(group)
 }
 
