@@ -43,6 +43,9 @@ pub struct Settings {
     pub merge_after_ms: u64,
     /// For how long a range's lease has run out before the range hibernates, where the cluster does not say; 0 for never.
     pub hibernate_after_ms: u64,
+    /// With more groups running on a node, ranges hibernate sooner: with twice as many, after a quarter of the time. Waking costs an
+    /// election, so a range that is used now and then should run on as long as there is memory for it.
+    pub awake_replicas: u64,
     /// How long a lease lasts; it is renewed at half of it while the range is used.
     pub lease_duration_ms: u64,
     /// How long a request waits for locks and quorums when its batch does not say.
@@ -112,6 +115,7 @@ impl Default for Settings {
             protection_ms_max: 86_400_000,
             merge_after_ms: 300_000,
             hibernate_after_ms: 300_000,
+            awake_replicas: 2_048,
             lease_duration_ms: 2_000,
             request_timeout_ms: 10_000,
             closed_timestamp_lag_ms: CLOSED_TIMESTAMP_LAG.as_millis() as u64,

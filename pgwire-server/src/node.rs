@@ -204,6 +204,7 @@ impl StartingNode {
             random: self.random.clone(),
             settings: kv::Settings {
                 row_cache_bytes: memory.row_cache as u64,
+                awake_replicas: memory.awake_replicas as u64,
                 // Gathering spares processor time and costs latency, so it begins where processors are short.
                 commit_siblings: std::thread::available_parallelism().map_or(1, usize::from) + 1,
                 ..self.options.settings

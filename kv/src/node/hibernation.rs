@@ -26,13 +26,6 @@ use crate::placement::Action;
 use crate::replica::Proposer;
 use crate::store::Held;
 
-/// With more groups running on a node, ranges hibernate sooner: with twice as many, after a quarter of the time. Waking costs an
-/// election, so a range that is used now and then should run on as long as there is room.
-const CROWDED: u64 = 64;
-
-/// However crowded the node is, a range with a leader lease runs on for so long: it was used more than once, and costs only memory.
-const LEADER_LEASE_IDLE_MS: u64 = 60_000;
-
 /// For how long the log has not moved before: followers learn that its end is committed with the next heartbeat.
 const STILL_FOR: Duration = Duration::from_millis(500);
 
@@ -56,10 +49,14 @@ impl Shared {
     pub(super) fn hibernation_due(&self, held: &Held) -> Option<u64> {
         let (range_id, lease, now) = (held.replica.range_id(), held.replica.lease(), self.wall_now());
         let after_ms = self.registry.cluster().get().hibernate_after_ms;
-        let awake = CROWDED.max(self.store.count_awake() as u64);
+        let room = self.settings.awake_replicas.max(1);
+        let awake = room.max(self.store.count_awake() as u64);
         // Under a lease of term 0 nothing was ever served.
-        let idle_ms = if lease.term == 0 || !held.log.is_used() { 0 } else { after_ms * CROWDED.pow(2) / awake.pow(2) };
-        let idle_ms = if lease.is_leader_lease { idle_ms.max(after_ms.min(LEADER_LEASE_IDLE_MS)) } else { idle_ms };
+        let idle_ms = if lease.term == 0 || !held.log.is_used() {
+            0
+        } else {
+            after_ms.saturating_mul(room.pow(2)) / awake.pow(2)
+        };
         let is_unused = lease.expiration.plus(Duration::from_millis(idle_ms)) < now && held.replica.is_idle();
         if after_ms == 0 || range_id == FIRST_RANGE_ID || !is_unused || self.zones.get().is_none() {
             return None;

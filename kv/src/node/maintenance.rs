@@ -31,7 +31,7 @@ const ASK_RARELY: u32 = 12;
 const PERIOD_NS: u64 = 5_000_000_000;
 
 /// How long the loop rests after a look, for each range that it looked at.
-const REST_A_RANGE: Duration = Duration::from_micros(100);
+const REST_A_RANGE: Duration = Duration::from_micros(400);
 
 /// So many decisions are remembered of each range.
 const PAST_MAX: usize = 16;

@@ -285,7 +285,7 @@ pub(super) struct Start {
     /// How many mebibytes of the store's blocks are kept in memory. [default: a 64th of --memory-mib]
     #[arg(long, value_parser = clap::value_parser!(u32).range(8..))]
     pub cache_mib: Option<u32>,
-    /// How many mebibytes of the columns that large scans have read are kept for the next ones. [default: a 32nd of --memory-mib]
+    /// How many mebibytes of the columns that large scans have read are kept for the next ones. [default: a 16th of --memory-mib]
     #[arg(long)]
     pub column_cache_mib: Option<u32>,
     /// A node silent for longer is taken for dead, and the copies it held are made anew on others.

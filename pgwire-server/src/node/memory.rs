@@ -3,11 +3,12 @@
 //! | for a machine of | 512 MiB | 4 GiB | 64 GiB |
 //! |---|---|---|---|
 //! | statements and sessions | 32 MiB | 256 MiB | 4 GiB |
-//! | column cache | 16 MiB | 128 MiB | 2 GiB |
+//! | column cache | 32 MiB | 256 MiB | 4 GiB |
 //! | block cache | 8 MiB | 64 MiB | 1 GiB |
 //! | row cache | 4 MiB | 32 MiB | 512 MiB |
 //! | a memtable, and the log's newest entries | 4 MiB | 16 MiB | 64 MiB |
 //! | a batch of a bulk load | 1 MiB | 8 MiB | 8 MiB |
+//! | replicas that stay awake unused | 256 | 2,048 | 4,096 |
 //!
 //! Most is left to the operating system, whose cache of the store's files the block cache relies on.
 
@@ -32,6 +33,8 @@ pub struct MemoryBudget {
     pub memtable: usize,
     /// One batch of a bulk load.
     pub bulk_batch: usize,
+    /// Not bytes: how many Raft groups may run before ranges hibernate sooner.
+    pub awake_replicas: usize,
 }
 
 impl MemoryBudget {
@@ -40,11 +43,12 @@ impl MemoryBudget {
         let bytes = bytes.max(256 << 20);
         MemoryBudget {
             sql: bytes / 16,
-            column_cache: bytes / 32,
+            column_cache: bytes / 16,
             block_cache: bytes / 64,
             row_cache: bytes / 128,
             memtable: (bytes / 1024).clamp(16 << 20, 64 << 20).min(bytes / 128),
             bulk_batch: (bytes / 512).min(8 << 20),
+            awake_replicas: (bytes >> 21).min(4_096),
         }
     }
 }
