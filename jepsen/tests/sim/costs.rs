@@ -178,3 +178,12 @@ fn a_distributed_aggregate_asks_all_leaseholders_at_once_and_follows_their_lease
         assert_eq!((read.rounds(), fragments(&read)), ([1, 0, 0], Some(2)));
     });
 }
+
+#[test]
+fn the_rows_of_an_upsert_share_their_requests() {
+    in_three_regions(Duration::from_millis(1), async |_, _, far| {
+        let upsert =
+            "INSERT INTO t SELECT g, 0 FROM generate_series(1, 90) g ON CONFLICT (id) DO UPDATE SET n = t.n + 1";
+        assert_eq!(Measured::of(far, upsert).await.rounds(), [2, 1, 2]);
+    });
+}

@@ -30,6 +30,7 @@ pub mod merge;
 pub mod modification;
 pub mod pending;
 mod policies;
+mod prefetch;
 mod referential_action;
 mod row_change;
 pub mod rules;

@@ -20,6 +20,7 @@ use sql_types::{Datum, PgType, compare};
 use txn::{GetOptions, ReadKind};
 
 use super::pending::{Pending, Removal};
+use super::prefetch::References;
 use super::search::{first_found, key_in_words, search, values_at};
 use crate::Running;
 use crate::codec::{is_possible, key_prefix};
@@ -188,7 +189,7 @@ pub(super) async fn check_references(
     rows: Vec<(Option<&Row>, &Row)>,
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
-    let mut wanted = BTreeMap::new();
+    let mut wanted = References::new();
     for descriptor in table.foreign_keys.iter().filter(|_| !is_loaded(running, table)) {
         let foreign_key = ForeignKey::new(&running.catalog, table, descriptor)?;
         for (_, new) in rows.iter().filter(|(old, new)| old.is_none_or(|old| differ(old, new, &foreign_key.positions)))
@@ -198,6 +199,20 @@ pub(super) async fn check_references(
             }
         }
     }
+    let Some(prefetched) = &mut pending.prefetched else {
+        return find_references(running, table, wanted, pending).await;
+    };
+    prefetched.references.extend(wanted);
+    Ok(())
+}
+
+/// Those that are not there yet are looked for again when their constraints are due.
+pub(super) async fn find_references(
+    running: &Running,
+    table: &Table,
+    wanted: References,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
     let found = are_there(running, wanted.keys().map(|(_, stored)| stored.clone()).collect()).await?;
     for (((constraint, _), key), _) in wanted.into_iter().zip(found).filter(|(_, is_there)| !is_there) {
         pending.check_later(Subject { table: table.id, constraint, check: Check::Reference }, key)?;

@@ -169,11 +169,7 @@ impl InsertPlan {
                         }
                         Writer::new(running, rules, pending).insert(&rows).await?
                     }
-                    Some(conflict) => {
-                        for row in std::mem::take(&mut rows) {
-                            rows.extend(Box::pin(conflict.upsert(running, rules, row, pending)).await?);
-                        }
-                    }
+                    Some(conflict) => rows = Box::pin(conflict.upsert_all(running, rules, rows, pending)).await?,
                 }
                 changed.rows += rows.len() as u64;
                 changed.give(running, self.returning.as_ref(), rows).await?;

@@ -9,6 +9,7 @@ use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
+use super::prefetch::Prefetched;
 use crate::deferred::Subject;
 use crate::routines::TriggerCall;
 
@@ -26,6 +27,8 @@ pub struct Pending {
     pub(super) after_statement: Vec<TriggerCall>,
     /// What it has begun to do to tables that have triggers.
     pub(super) begun: BTreeSet<(u32, Command)>,
+    /// Of the rows that an ON CONFLICT is at.
+    pub(super) prefetched: Option<Prefetched>,
     /// The keys of the rows that it must not change a second time.
     touched: BTreeSet<Bytes>,
     held: Hold,
@@ -52,6 +55,7 @@ impl Pending {
             after_rows: Vec::new(),
             after_statement: Vec::new(),
             begun: BTreeSet::new(),
+            prefetched: None,
             touched: BTreeSet::new(),
             held: memory.nothing(),
         }

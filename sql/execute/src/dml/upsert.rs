@@ -11,11 +11,13 @@ use sql_error::{SqlError, code};
 use sql_parser::Inference;
 use sql_types::Datum;
 use sqlparser::ast;
-use txn::LockStrength;
+use txn::{LockStrength, Transaction};
 
 use super::clauses::{Assignments, Target, find_column};
+use super::foreign_key::find_references;
 use super::pending::Pending;
 use super::policies::RowCheck;
+use super::prefetch::Prefetched;
 use super::row_change::{Found, RowChange};
 use super::rules::Rules;
 use super::writer::Writer;
@@ -95,15 +97,36 @@ impl OnConflict {
         self.update.as_ref().map(|update| &update.change.rules)
     }
 
-    /// Inserts a row, or does what the clause says. Returns the row as written; none when nothing was.
-    pub async fn upsert(
+    /// Inserts each row, or does what the clause says. Returns those that were written, as they were.
+    pub async fn upsert_all(
+        &self,
+        running: &Running,
+        rules: &Rules,
+        rows: Vec<Row>,
+        pending: &mut Pending,
+    ) -> Result<Vec<Row>, SqlError> {
+        // A routine may write between two rows.
+        if running.routines.is_none() {
+            pending.prefetched = Some(self.prefetch(&running.transaction, &rows).await?);
+        }
+        let mut written = Vec::with_capacity(rows.len());
+        for row in rows {
+            written.extend(self.upsert(running, rules, row, pending).await?);
+        }
+        if let Some(prefetched) = pending.prefetched.take() {
+            find_references(running, &self.table, prefetched.references, pending).await?;
+        }
+        Ok(written)
+    }
+
+    async fn upsert(
         &self,
         running: &Running,
         rules: &Rules,
         row: Row,
         pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
-        let Some((old_key, old)) = self.find_conflict(running, &row).await? else {
+        let Some((old_key, old)) = self.find_conflict(running, &row, pending).await? else {
             pending.touch(&row_key(&self.table, &row)?)?;
             Writer::new(running, rules, pending).insert(std::slice::from_ref(&row)).await?;
             return Ok(Some(row));
@@ -136,25 +159,73 @@ impl OnConflict {
         pending.touch(&row_key(&self.table, &new)?).map(|_| Some(new))
     }
 
-    /// The row that stands in the way of a new one, as far as ON CONFLICT cares.
-    async fn find_conflict(&self, running: &Running, row: &[Datum]) -> Result<Option<(Bytes, Row)>, SqlError> {
-        let lock = if self.update.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::None };
-        let transaction = &running.transaction;
-        if self.arbiters.contains(&self.table.primary.id) {
-            let key = row_key(&self.table, row)?;
-            if let Some(value) = transaction.get(key.clone(), lock).await? {
-                return Ok(Some((key, decode_row(&self.table, &value)?)));
+    /// Of the row that is there.
+    fn lock(&self) -> LockStrength {
+        if self.update.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::None }
+    }
+
+    /// The key that no other row may have in an index.
+    fn unique_key(&self, index: &IndexDescriptor, row: &[Datum]) -> Result<Option<Bytes>, SqlError> {
+        match index.id == self.table.primary.id {
+            true => row_key(&self.table, row).map(Some),
+            false => {
+                Ok(index_entry(&self.table, index, row)?.filter(|entry| entry.is_exclusive).map(|entry| entry.key))
             }
         }
-        for index in self.table.indexes.iter().filter(|index| self.arbiters.contains(&index.id)) {
-            let Some(own) = index_entry(&self.table, index, row)?.filter(|entry| entry.is_exclusive) else { continue };
-            if let Some(entry) = transaction.get(own.key, lock).await? {
-                let key = row_key_of_entry(&self.table, &entry);
-                let value = transaction.get(key.clone(), lock).await?.ok_or_else(|| {
+    }
+
+    fn unique_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
+        self.table.primary_key().into_iter().chain(&self.table.indexes).filter(|index| index.unique)
+    }
+
+    /// Reads what the rows will ask for unless they conflict with each other. One that has no valid key fails in its turn.
+    async fn prefetch(&self, transaction: &Transaction, rows: &[Row]) -> Result<Prefetched, SqlError> {
+        let (mut prefetched, mut new) = (Prefetched::default(), Vec::from_iter(rows));
+        let key_in = |index: &IndexDescriptor, row: &Row| self.unique_key(index, row).ok().flatten();
+        for index in self.unique_indexes().filter(|index| self.arbiters.contains(&index.id)) {
+            prefetched
+                .fetch(transaction, new.iter().filter_map(|row| key_in(index, row)).collect(), self.lock())
+                .await?;
+            let mut found = Vec::new();
+            new.retain(|row| {
+                let entry = key_in(index, row).and_then(|key| prefetched.get(&key, self.lock())?.as_ref());
+                found.extend(
+                    entry
+                        .filter(|_| index.id != self.table.primary.id)
+                        .map(|entry| row_key_of_entry(&self.table, entry)),
+                );
+                entry.is_none()
+            });
+            prefetched.fetch(transaction, found, self.lock()).await?;
+        }
+        let claimed = self.unique_indexes().flat_map(|index| new.iter().filter_map(|row| key_in(index, row))).collect();
+        prefetched.fetch(transaction, claimed, transaction.lock_for_insert()).await.map(|()| prefetched)
+    }
+
+    async fn get(&self, running: &Running, key: &Bytes, pending: &Pending) -> Result<Option<Bytes>, SqlError> {
+        match pending.prefetched.as_ref().and_then(|prefetched| prefetched.get(key, self.lock())) {
+            Some(known) => Ok(known.clone()),
+            None => Ok(running.transaction.get(key.clone(), self.lock()).await?),
+        }
+    }
+
+    /// The row that stands in the way of a new one, as far as ON CONFLICT cares.
+    async fn find_conflict(
+        &self,
+        running: &Running,
+        row: &[Datum],
+        pending: &Pending,
+    ) -> Result<Option<(Bytes, Row)>, SqlError> {
+        for index in self.unique_indexes().filter(|index| self.arbiters.contains(&index.id)) {
+            let Some(mut key) = self.unique_key(index, row)? else { continue };
+            let Some(mut value) = self.get(running, &key, pending).await? else { continue };
+            if index.id != self.table.primary.id {
+                key = row_key_of_entry(&self.table, &value);
+                value = self.get(running, &key, pending).await?.ok_or_else(|| {
                     SqlError::internal(format!("index \"{}\" has an entry without a row", index.name))
                 })?;
-                return Ok(Some((key, decode_row(&self.table, &value)?)));
             }
+            return Ok(Some((key, decode_row(&self.table, &value)?)));
         }
         Ok(None)
     }

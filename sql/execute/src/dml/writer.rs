@@ -97,6 +97,7 @@ impl<'a> Writer<'a> {
             note_removal(self.running, self.table, old, Some(new), self.pending)?;
         }
         for key in stale {
+            self.forget(&key);
             self.running.transaction.delete(key).await?;
         }
         self.put(&claims, puts).await?;
@@ -120,6 +121,10 @@ impl<'a> Writer<'a> {
             Box::pin(triggers.after_row(self.running, Some(row), None, self.pending)).await?;
         }
         Ok(())
+    }
+
+    fn forget(&mut self, key: &Bytes) {
+        self.pending.prefetched.iter_mut().for_each(|prefetched| prefetched.forget(key));
     }
 
     fn count(&self, rows: usize) {
@@ -155,6 +160,7 @@ impl<'a> Writer<'a> {
     async fn put(&mut self, claims: &[Claim<'_>], puts: Vec<(Bytes, Bytes)>) -> Result<(), SqlError> {
         self.verify_unique(claims).await?;
         for (key, value) in puts {
+            self.forget(&key);
             if self.load.is_some() {
                 self.running.transaction.put_invisible(&key, &value).await?;
             } else {
@@ -184,6 +190,11 @@ impl<'a> Writer<'a> {
         let taken = match claims {
             [] => None,
             _ if let Some(load) = &mut self.load => Box::pin(first_loaded(load, claims, transaction)).await?,
+            _ if let Some(known) = &self.pending.prefetched
+                && claims.iter().all(|claim| known.get(&claim.key, transaction.lock_for_insert()) == Some(&None)) =>
+            {
+                first_repeated(claims)
+            }
             [claim] => transaction.get(claim.key.clone(), transaction.lock_for_insert()).await?.map(|_| claim),
             _ if let Some(twice) = first_repeated(claims) => Some(twice),
             _ => {
