@@ -199,3 +199,38 @@ fn workers_stop_with_their_statement_and_give_their_memory_back() {
         tokio::time::timeout(Duration::from_secs(60), given_back).await.expect("the hash tables are gone");
     });
 }
+
+#[test]
+fn kernels_answer_and_fail_as_one_row_after_the_other_does() {
+    with_workers(async |_, mut a| {
+        let table = "CREATE TABLE e (id int PRIMARY KEY, s smallint, i int, b bigint, d date);
+            INSERT INTO e SELECT g, nullif(g % 9 - 4, 3), nullif(g - 50, 7) * 1000, g * -7, DATE '2020-01-01' + g FROM generate_series(1, 99) g;
+            INSERT INTO e VALUES (100, -32768, -2147483648, -9223372036854775808, 'infinity'), (101, -1, 2147483647, NULL, NULL)";
+        for statements in [table, PARALLEL] {
+            run(&mut a, statements).await.expect(statements);
+        }
+        let operands = ["s", "i", "b", "(-1)"];
+        let pairs = operands[..3].iter().flat_map(|left| std::iter::repeat(left).zip(operands));
+        let mut values = Vec::from_iter(
+            pairs.flat_map(|(left, right)| ["+", "-", "*", "/", "%"].map(|by| format!("{left} {by} {right}"))),
+        );
+        values.extend(["i::smallint", "b::int", "s::bigint", "(d + s) - d"].map(String::from));
+        let mut codes = std::collections::BTreeSet::new();
+        for (value, rows) in values.iter().flat_map(|value| std::iter::repeat(value).zip(["id < 100", "s <> 0"])) {
+            for query in [
+                format!("SELECT sum({value}) FROM e WHERE {rows}"),
+                format!("SELECT sum(id) FROM e WHERE {rows} AND (s = 0 OR NOT {value} >= id OR i IS NULL)"),
+            ] {
+                let mut answer = async |mode| {
+                    run(&mut a, &format!("SET vectorize = {mode}; {query}"))
+                        .await
+                        .map_err(|error| error.code.to_string())
+                };
+                let expected = answer("off").await;
+                assert_eq!(answer("always").await, expected, "{query}");
+                codes.extend(expected.err());
+            }
+        }
+        assert_eq!(Vec::from_iter(codes), ["22003", "22012"]);
+    });
+}

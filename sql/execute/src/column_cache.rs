@@ -1,4 +1,4 @@
-//! The column cache: pages of tables that large queries have read, kept at their gateway as Arrow's columns.
+//! The column cache: pages of tables that large queries have read, kept at their gateway as [compressed columns](Column).
 //!
 //! ```text
 //!   table    ├─ page ─┼─ page ─┼─ page ─┼─ page ─┤
@@ -11,15 +11,18 @@
 //! Only the columns that were asked for are kept. A page displaces only such as have not been used for long: a table that is larger
 //! than the cache would otherwise push each of its pages out just before it is wanted again.
 
+mod column;
+mod packed;
 #[cfg(test)]
 mod tests;
+
+pub(crate) use column::Column;
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use datafusion::arrow::array::ArrayRef;
 use parking_lot::Mutex;
 use sql_storage::{StoredColumn, pack};
 use txn::{Span, Validator};
@@ -54,13 +57,13 @@ pub(crate) struct CachedPage {
     pub keys: [Bytes; 2],
     pub validator: Validator,
     pub rows: usize,
-    pub columns: BTreeMap<ColumnKey, ArrayRef>,
+    pub columns: BTreeMap<ColumnKey, Arc<Column>>,
 }
 
 impl CachedPage {
     fn bytes(&self) -> usize {
         let keys = self.keys.iter().chain([&self.span.start, &self.span.end]).map(Bytes::len);
-        PAGE_BYTES + keys.chain(self.columns.values().map(|column| column.get_array_memory_size())).sum::<usize>()
+        PAGE_BYTES + keys.chain(self.columns.values().map(|column| column.bytes())).sum::<usize>()
     }
 }
 

@@ -12,12 +12,13 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, BinaryBuilder, BooleanBuilder, Int64Builder, MutableArrayData, RecordBatch,
-    RecordBatchOptions, StringBuilder, make_array,
+    Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanBuilder, Int64Builder, MutableArrayData,
+    NullBufferBuilder, RecordBatch, RecordBatchOptions, StringBuilder, make_array,
 };
+use datafusion::arrow::buffer::OffsetBuffer;
 use datafusion::arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use sql_error::SqlError;
-use sql_storage::{RowCodec, StoredValue, integer_datum, pack, unpack};
+use sql_storage::{Decimal, RowCodec, StoredValue, integer_datum, pack, unpack};
 use sql_types::{Datum, PgType};
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -68,6 +69,30 @@ pub(crate) fn integer_of(value: &Datum) -> Option<i64> {
         Datum::Time(at) | Datum::Timestamp(at) | Datum::TimestampTz(at) => Some(*at),
         _ => value.as_i64(),
     }
+}
+
+/// The values of a column of integers or numerics; `None` unless all are short enough.
+pub(crate) fn decimals(array: &ArrayRef) -> Option<Vec<Option<Decimal>>> {
+    if let Some(integers) = array.as_primitive_opt::<Int64Type>() {
+        return Some(integers.iter().map(|value| value.map(Decimal::from)).collect());
+    }
+    let mut values = Vec::with_capacity(array.len());
+    for packed in array.as_binary_opt::<i32>()? {
+        values.push(packed.map_or(Some(None), |packed| Decimal::unpack(packed).map(Some))?);
+    }
+    Some(values)
+}
+
+/// The column of such numerics.
+pub(crate) fn decimal_array(values: impl ExactSizeIterator<Item = Option<Decimal>>) -> ArrayRef {
+    let (mut offsets, mut nulls) = (Vec::with_capacity(values.len() + 1), NullBufferBuilder::new(values.len()));
+    let mut bytes = Vec::with_capacity(10 * values.len());
+    offsets.push(0);
+    for value in values {
+        nulls.append(value.map(|value| value.pack(&mut bytes)).is_some());
+        offsets.push(bytes.len() as i32);
+    }
+    Arc::new(BinaryArray::new(OffsetBuffer::new(offsets.into()), bytes.into(), nulls.finish()))
 }
 
 pub(crate) enum ColumnBuilder {

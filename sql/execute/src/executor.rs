@@ -25,6 +25,7 @@ mod explain;
 mod expression;
 mod inverted;
 mod join;
+mod kernels;
 mod lock;
 mod lookup;
 mod pipeline;

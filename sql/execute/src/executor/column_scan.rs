@@ -11,8 +11,7 @@ pub(super) use workers::{cuts, is_large, wanted as workers_wanted};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use datafusion::arrow::array::{RecordBatch, RecordBatchOptions, UInt32Array};
-use datafusion::arrow::compute::take;
+use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel, Scan};
 use sql_context::memory::Account;
 use sql_error::SqlError;
@@ -22,7 +21,7 @@ use txn::{ScanRequest, Span};
 use super::cursor::{Batches, Operator};
 use super::{Execution, Result, aside, aside_async, identity};
 use crate::column_cache::ColumnKey;
-use crate::columns::{BATCH_ROWS, BatchBuilder, load_datum};
+use crate::columns::{BATCH_ROWS, BatchBuilder};
 use condition::Condition;
 use source::{ColumnPage, Source};
 use workers::Workers;
@@ -153,7 +152,7 @@ impl<'p> Operator<'p> for ColumnScan<'p> {
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
         let Some(at) = self.next_in_page(run)? else { return Ok(None) };
         for (id, place) in self.rel.columns.iter().zip(&self.given) {
-            load_datum(run.plan.columns[*id].ty.base, &self.page.columns[*place], at, &mut run.row[*id])?;
+            self.page.columns[*place].load(run.plan.columns[*id].ty.base, at, &mut run.row[*id])?;
         }
         Ok(Some(true))
     }
@@ -168,17 +167,14 @@ impl<'p> Batches<'p> for ColumnScan<'p> {
     async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
         let selected = loop {
             match self.select(run)? {
-                selected if !selected.is_empty() => break UInt32Array::from(selected),
+                selected if !selected.is_empty() => break selected,
                 _ if self.turn_page(run).await? => {}
                 _ => return builder.finish(),
             }
         };
         let options = RecordBatchOptions::new().with_row_count(Some(selected.len()));
-        let columns: Result<_, _> =
-            self.given.iter().map(|at| take(&self.page.columns[*at], &selected, None)).collect();
-        columns
-            .and_then(|columns| RecordBatch::try_new_with_options(builder.schema(), columns, &options))
-            .map_err(SqlError::internal)
+        let columns = self.given.iter().map(|at| self.page.columns[*at].take(&selected)).collect::<Result<_>>()?;
+        RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
     }
 }
 

@@ -21,7 +21,6 @@
 //!
 //! Source: Leis and others, "Morsel-Driven Parallelism" (2014).
 
-mod decimal;
 mod function;
 mod lower;
 mod sum;

@@ -1,14 +1,18 @@
 //! A condition on the rows of a page of columns. Rows are tested in their order and only when they are reached, as any scan does, so
 //! that both fail for the same ones. Only where all rows are needed anyway is a whole page tested at once.
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray};
-use datafusion::arrow::datatypes::{DataType, Int64Type};
+use std::cmp::Ordering::{Equal, Greater, Less};
+use std::sync::Arc;
+
+use datafusion::arrow::array::{Array, AsArray, BooleanArray};
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op};
 use sql_types::{Datum, PgType};
 
 use crate::Running;
-use crate::columns::{data_type, integer_of, load_datum};
+use crate::column_cache::Column;
+use crate::columns::integer_of;
 use crate::executor::buffer::KeyMap;
+use crate::executor::kernels::{Operands, compare_as_integers};
 use crate::executor::{Execution, Result};
 
 /// Of so many values, of up to so many bytes, it is remembered whether they satisfy a condition.
@@ -51,7 +55,7 @@ impl Condition {
     /// Whether all hold for the row at a place. `row` has the outer columns, and room for the page's.
     pub fn all_hold(
         all: &mut [Self],
-        page: &[ArrayRef],
+        page: &[Arc<Column>],
         at: usize,
         row: &mut [Datum],
         running: &Running,
@@ -68,21 +72,51 @@ impl Condition {
     pub fn retain(
         &mut self,
         places: &mut Vec<u32>,
-        page: &[ArrayRef],
+        page: &[Arc<Column>],
         row: &mut [Datum],
         running: &Running,
     ) -> Result<()> {
-        if let Some(Shortcut::Integers(by, [Operand::Column(place), Operand::Value(value)])) = self.shortcut {
-            let column = page[place].as_primitive::<Int64Type>();
-            return retain(places, |at| Ok(column.is_valid(at) && by.holds(column.value(at).cmp(&value))));
+        if let Some(Shortcut::Integers(by, [Operand::Column(place), Operand::Value(value)])) = self.shortcut
+            && let Column::Integers(column) = &*page[place]
+        {
+            let verdicts = [Less, Equal, Greater].map(|order| by.holds(order));
+            return retain(places, |at| {
+                Ok(column.get(at).is_some_and(|own| verdicts[(own.cmp(&value) as i8 + 1) as usize]))
+            });
+        }
+        if let Some(Shortcut::Verdicts(_)) = self.shortcut
+            && let Some(codes) =
+                page[self.columns[0].2].codes().filter(|codes| codes.distance_max() < VERDICTS_MAX as u64)
+        {
+            let mut verdicts = vec![None; codes.distance_max() as usize + 1];
+            return retain(places, |at| match &mut verdicts[codes.distance(at) as usize] {
+                Some(verdict) => Ok(*verdict),
+                unknown => Ok(*unknown.insert(self.holds(page, at, row, running)?)),
+            });
+        }
+        if let Some(verdicts) = self.by_kernels(places, page, running) {
+            let holding = verdicts.values().set_indices().filter(|at| verdicts.is_valid(*at));
+            *places = holding.map(|at| places[at]).collect();
+            return Ok(());
         }
         retain(places, |at| self.holds(page, at, row, running))
     }
 
-    fn holds(&mut self, page: &[ArrayRef], at: usize, row: &mut [Datum], running: &Running) -> Result<bool> {
+    fn by_kernels(&self, places: &[u32], page: &[Arc<Column>], running: &Running) -> Option<BooleanArray> {
+        let operand = |(id, ty, place): &(ColumnId, PgType, usize)| match &*page[*place] {
+            column @ Column::Integers(_) => Some(((*id, *ty), column.take(places).ok()?)),
+            _ => None,
+        };
+        let (columns, arrays): (Vec<_>, Vec<_>) = self.columns.iter().map(operand).collect::<Option<_>>()?;
+        let operands =
+            Operands { columns: &columns, arrays: &arrays, rows: places.len(), context: running.eval_context() };
+        operands.compute(&self.expr)?.as_boolean_opt().cloned()
+    }
+
+    fn holds(&mut self, page: &[Arc<Column>], at: usize, row: &mut [Datum], running: &Running) -> Result<bool> {
         let mut evaluate = || {
             for (id, ty, place) in &self.columns {
-                load_datum(*ty, &page[*place], at, &mut row[*id])?;
+                page[*place].load(*ty, at, &mut row[*id])?;
             }
             sql_context::interrupt::check()?;
             Ok(self.expr.eval_ref(&EvalContext { row, ..running.eval_context() })?.as_bool() == Some(true))
@@ -90,16 +124,14 @@ impl Condition {
         match &mut self.shortcut {
             Some(Shortcut::Integers(by, operands)) => {
                 let [left, right] = operands.map(|operand| match operand {
-                    Operand::Column(place) => {
-                        let column = page[place].as_primitive::<Int64Type>();
-                        column.is_valid(at).then(|| column.value(at))
-                    }
+                    Operand::Column(place) => page[place].integer(at),
                     Operand::Value(value) => Some(value),
                 });
                 Ok(left.zip(right).is_some_and(|(left, right)| by.holds(left.cmp(&right))))
             }
             Some(Shortcut::Verdicts(verdicts)) if verdicts.len() < VERDICTS_MAX => {
-                let value = bytes_at(&page[self.columns[0].2], at).filter(|value| value.len() <= VALUE_BYTES_MAX);
+                let room = &mut [0; 8];
+                let value = page[self.columns[0].2].identity(at, room).filter(|value| value.len() <= VALUE_BYTES_MAX);
                 if let Some(verdict) = value.and_then(|value| verdicts.get(value)) {
                     return Ok(*verdict);
                 }
@@ -123,8 +155,7 @@ fn retain(places: &mut Vec<u32>, mut holds: impl FnMut(usize) -> Result<bool>) -
 
 fn of_integers(expr: &Expr, ids: &[ColumnId], run: &Execution<'_>) -> Option<Shortcut> {
     let (Op::Compare(by), [left, right]) = (&expr.op, &expr.args[..]) else { return None };
-    let (one, other) = (left.ty.base, right.ty.base);
-    if data_type(one) != DataType::Int64 || (one != other && !(one.is_integer() && other.is_integer())) {
+    if !compare_as_integers(left.ty.base, right.ty.base) {
         return None;
     }
     let operand = |side: &Expr| match &side.op {
@@ -133,15 +164,4 @@ fn of_integers(expr: &Expr, ids: &[ColumnId], run: &Execution<'_>) -> Option<Sho
         _ => None,
     };
     Some(Shortcut::Integers(*by, [operand(left)?, operand(right)?]))
-}
-
-/// What tells a value from all others of its column; `None` for NULL and for booleans.
-fn bytes_at(column: &ArrayRef, at: usize) -> Option<&[u8]> {
-    match column.data_type() {
-        _ if column.is_null(at) => None,
-        DataType::Int64 => column.as_primitive::<Int64Type>().values().inner().chunks(size_of::<i64>()).nth(at),
-        DataType::Utf8 => Some(column.as_string::<i32>().value(at).as_bytes()),
-        DataType::Binary => Some(column.as_binary::<i32>().value(at)),
-        _ => None,
-    }
 }

@@ -1,7 +1,8 @@
 //! The pages of a span: from the column cache where its range says that they are unchanged, else read and decoded.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use datafusion::arrow::array::ArrayRef;
 use sql_error::SqlError;
 use sql_storage::RowCodec;
 use sql_types::Datum;
@@ -9,7 +10,7 @@ use txn::{KeyValue, Page, Revalidated, ScanRequest, Span};
 
 use super::condition::Condition;
 use crate::Running;
-use crate::column_cache::{CachedPage, ColumnKey, Found};
+use crate::column_cache::{CachedPage, Column, ColumnKey, Found};
 use crate::columns::BatchBuilder;
 use crate::executor::Result;
 
@@ -20,7 +21,7 @@ const PAGE_BYTES: u64 = 1 << 20;
 #[derive(Default)]
 pub(super) struct ColumnPage {
     pub rows: usize,
-    pub columns: Vec<ArrayRef>,
+    pub columns: Vec<Arc<Column>>,
     pub was_cached: bool,
     /// The places of the rows for which the conditions hold, if all were tested at once.
     pub selected: Option<Vec<u32>>,
@@ -89,10 +90,10 @@ impl Source {
         Ok(Some(ColumnPage { rows: rows.len(), columns, was_cached: false, selected: None }))
     }
 
-    fn decode(&self, rows: &[KeyValue]) -> Result<Vec<ArrayRef>> {
+    fn decode(&self, rows: &[KeyValue]) -> Result<Vec<Arc<Column>>> {
         let mut builder = BatchBuilder::new(self.codec.columns().map(|(column, _)| (column.id.to_string(), column.ty)));
         let places = Vec::from_iter(0..self.codec.width());
         rows.iter().try_for_each(|row| builder.push_stored(&self.codec, &row.value, &places))?;
-        Ok(builder.finish()?.columns().to_vec())
+        Ok(builder.finish()?.columns().iter().map(Column::compress).map(Arc::new).collect())
     }
 }

@@ -12,11 +12,11 @@ use sql_storage::pack;
 use sql_types::{Datum, PgType};
 
 use super::Result;
-use super::decimal::Operands;
 use crate::Running;
 use crate::columns::{ColumnBuilder, data_type, load_datum};
 use crate::engine::{from_datafusion, to_datafusion};
 use crate::executor::buffer::key_of;
+use crate::executor::kernels::Operands;
 
 pub(super) struct Function {
     /// No other of the plan has it.

@@ -1,0 +1,57 @@
+//! Integers as their distances from the least of them, in as few bits each as the greatest distance needs.
+
+/// A wider value that begins at the end of a byte would not lie within eight of them.
+const PACKED_BITS_MAX: u32 = 57;
+
+#[derive(Debug)]
+pub(crate) struct Packed {
+    least: i64,
+    bits: usize,
+    mask: u64,
+    /// The lowest bit first. Eight can be read wherever a value begins.
+    bytes: Box<[u8]>,
+}
+
+impl Packed {
+    /// Where a value is missing, the least one stands.
+    pub fn of(values: impl ExactSizeIterator<Item = Option<i64>> + Clone) -> Self {
+        let (least, greatest) =
+            (values.clone().flatten().min().unwrap_or(0), values.clone().flatten().max().unwrap_or(0));
+        let needed = u64::BITS - greatest.abs_diff(least).leading_zeros();
+        let bits = if needed > PACKED_BITS_MAX { u64::BITS } else { needed };
+        let mut bytes = Vec::with_capacity((values.len() * bits as usize / 64 + 2) * 8);
+        let (mut rest, mut filled) = (0_u128, 0);
+        for value in values {
+            rest |= u128::from(value.map_or(0, |value| value.abs_diff(least))) << filled;
+            filled += bits;
+            if filled >= u64::BITS {
+                bytes.extend_from_slice(&(rest as u64).to_le_bytes());
+                (rest, filled) = (rest >> u64::BITS, filled - u64::BITS);
+            }
+        }
+        bytes.extend_from_slice(&rest.to_le_bytes());
+        Packed { least, bits: bits as usize, mask: u64::MAX.unbounded_shr(u64::BITS - bits), bytes: bytes.into() }
+    }
+
+    #[inline]
+    pub fn get(&self, at: usize) -> i64 {
+        self.least.wrapping_add_unsigned(self.distance(at))
+    }
+
+    /// Of a value from the least one.
+    #[inline]
+    pub fn distance(&self, at: usize) -> u64 {
+        let bit = at * self.bits;
+        let word = self.bytes[bit / 8..].first_chunk().expect("the last value is padded");
+        u64::from_le_bytes(*word) >> (bit % 8) & self.mask
+    }
+
+    /// No distance is greater.
+    pub fn distance_max(&self) -> u64 {
+        self.mask
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+}
