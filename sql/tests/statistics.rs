@@ -34,3 +34,28 @@ fn a_table_that_was_filled_is_analyzed_and_another_node_plans_anew() {
         assert_eq!(counted.expect("read"), [[Datum::Float4(-1.0)], [Datum::Float4(1_000.0)]]);
     });
 }
+
+#[test]
+fn a_disjunction_over_two_tables_restricts_each_by_what_cannot_fail() {
+    in_runtime(async {
+        let nodes = support::nodes(1, 32, SqlSettings::default()).await;
+        let mut a = session(&nodes[0]).await;
+        let tables = "CREATE TABLE p (id int PRIMARY KEY, kind int); CREATE INDEX by_kind ON p (kind); CREATE TABLE l (p int, n int);
+            INSERT INTO p SELECT g, g FROM generate_series(1, 2000) g; INSERT INTO l VALUES (1, 5), (2, 6), (3, 0); ANALYZE";
+        run(&mut a, tables).await.expect("made");
+        let restricted = "SELECT count(*) FROM p, l WHERE (kind = 1 AND n = 5) OR (kind = 2 AND n > 0)";
+        let plan = format!("{:?}", run(&mut a, &format!("EXPLAIN {restricted}")).await.expect("explained"));
+        assert!(plan.contains("by_kind"), "{plan}");
+        for (query, count) in [
+            (restricted, 3),
+            ("SELECT count(*) FROM p JOIN l ON id = l.p WHERE (kind = 1 AND 5 / n = 1) OR (kind = 2 AND n = 6)", 2),
+            ("SELECT count(*) FROM p JOIN l ON id = l.p WHERE (kind = 1 AND n = 5) OR n = 0", 2),
+            (
+                "SELECT count(*) FROM p LEFT JOIN l ON id = l.p WHERE (kind < 5 AND n IS NULL) OR (kind = 1 AND n = 5)",
+                2,
+            ),
+        ] {
+            assert_eq!(run(&mut a, query).await.expect(query), [[Datum::Int8(count)]], "{query}");
+        }
+    });
+}

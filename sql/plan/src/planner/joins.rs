@@ -11,7 +11,7 @@ use sql_error::stack::level;
 
 use super::access;
 use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, LOOKUP_COST, estimate, rows_read};
-use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
+use super::pushdown::{conjuncts, filtered, hashed, implied, probe, push, scan_below};
 use super::selectivity::{Analyzed, OTHER};
 
 /// For up to so many rows, an index is likely to be faster than reading all of a table whose size is not known.
@@ -77,7 +77,11 @@ pub(super) fn plan(rel: Rel, mut above: Vec<Expr>) -> Rel {
         written.extend(on.into_iter().flatten());
     }
     let all: Columns = items.iter().flat_map(|item| &item.defined).copied().collect();
-    let (volatile, conditions) = conjuncts(written);
+    let (volatile, mut conditions) = conjuncts(written);
+    let inner = items.iter().take(CANDIDATES_MAX).filter(|item| item.on.is_none());
+    let restrictions =
+        inner.flat_map(|item| conditions.iter().filter_map(|condition| implied(condition, &item.defined)));
+    conditions.extend(conjuncts(restrictions.collect()).1);
     let waiting = conditions.into_iter().map(|condition| Waiting { needed: &condition.columns() & &all, condition });
     let (mut late, mut waiting): (Vec<_>, Vec<_>) = waiting.partition(|waiting| is_costly(&waiting.condition));
     let analyzed = Analyzed::of(items.iter().map(|item| &item.rel));

@@ -230,6 +230,21 @@ fn factored(condition: Expr) -> Vec<Expr> {
     common
 }
 
+/// What a disjunction over several tables demands of the columns of one: `(a AND x) OR (b AND y)` implies `a OR b`. It is tested before
+/// the rest, and so takes only parts that cannot fail for a row.
+pub(super) fn implied(condition: &Expr, columns: &Columns) -> Option<Expr> {
+    let is_foreign = |expr: &Expr| expr.uses(|id| !columns.contains(&id));
+    if condition.op != Op::Or || condition.traits.has(Traits::SUBQUERY) || !is_foreign(condition) {
+        return None;
+    }
+    let of_arm = |arm: &Expr| {
+        let mut parts = arm.clone().split(&Op::And);
+        parts.retain(|part| part.uses(|_| true) && !is_foreign(part) && is_leakproof(part, columns));
+        (!parts.is_empty()).then(|| Expr::connect(Op::And, parts))
+    };
+    Some(Expr::connect(Op::Or, condition.args.iter().map(of_arm).collect::<Option<_>>()?))
+}
+
 fn take(conditions: &mut Vec<Expr>, is_wanted: impl Fn(&Expr) -> bool) -> Vec<Expr> {
     conditions.extract_if(.., |condition| is_wanted(condition)).collect()
 }
