@@ -49,6 +49,9 @@ pub struct BenchArguments {
     /// How long each measurement takes.
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     time: Duration,
+    /// How long its load runs before, on every system alike: caches fill, and ranges wake.
+    #[arg(long, default_value = "2s", value_parser = parse_duration)]
+    warmup: Duration,
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
     clients: Vec<usize>,
@@ -150,9 +153,10 @@ impl BenchArguments {
 pub async fn run(arguments: &BenchArguments) -> Result<()> {
     let directory = tempfile::TempDir::with_prefix("meridian-bench-")?;
     let conditions = format!(
-        "closed loop over loopback, {:?} rows, {:?} a line, {} processors, {}; the load runs on the same machine",
+        "closed loop over loopback, {:?} rows, {:?} a line after {:?} to warm up, {} processors, {}; the load runs on the same machine",
         arguments.rows,
         arguments.time,
+        arguments.warmup,
         std::thread::available_parallelism().map_or(0, usize::from),
         find_binary()?.display(),
     );
@@ -294,9 +298,9 @@ impl Bench<'_> {
                 let random =
                     |number: usize| Random::from_seed(number as u64).fork(&format!("{name} {clients} {system:?}"));
                 let operations = (0..clients).map(|number| client(number, random(number))).collect();
+                let times = [self.arguments.warmup, self.arguments.time];
                 let figures =
-                    closed_loop::run(&target, prelude, operations, self.arguments.time, self.arguments.system_calls)
-                        .await?;
+                    closed_loop::run(&target, prelude, operations, times, self.arguments.system_calls).await?;
                 println!("  {}: {name}, {clients} clients: {figures}", system.name());
                 self.report.add(name, clients, system, figures);
             }

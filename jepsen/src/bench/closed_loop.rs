@@ -67,7 +67,7 @@ pub(super) trait Operation: Send + 'static {
     fn once(&mut self, connection: &mut Connection) -> impl Future<Output = Result<(), Error>> + Send;
 }
 
-/// Runs each on a connection of its own, in which `prelude` is executed first.
+/// Runs each on a connection of its own, in which `prelude` is executed first. Nothing is measured while they warm up.
 ///
 /// # Errors
 /// Any of an operation's but a serialization failure and a deadlock.
@@ -75,7 +75,7 @@ pub(super) async fn run<O: Operation>(
     target: &Target,
     prelude: &str,
     operations: Vec<O>,
-    time: Duration,
+    [warmup, time]: [Duration; 2],
     counts_calls: bool,
 ) -> Result<Figures> {
     let mut clients = Vec::new();
@@ -84,18 +84,16 @@ pub(super) async fn run<O: Operation>(
         client.batch_execute(prelude).await?;
         clients.push((operation, Connection { client, prepared: BTreeMap::new() }));
     }
+    let warmed = repeat_all(clients, Instant::now() + warmup).await?;
+    let clients = warmed.into_iter().map(|(_, _, client)| client).collect();
     let log_before = counters::log_writes(&target.http_ports).await;
     let (before, start) = (Usage::of(&target.processes), Instant::now());
-    // Each client is a task of its own, so that the load uses all processors.
-    let tasks =
-        clients.into_iter().map(|(operation, connection)| tokio::spawn(repeat(operation, connection, start + time)));
-    let load = async { (try_join_all(tasks).await, start.elapsed(), Usage::of(&target.processes)) };
+    let load = async { (repeat_all(clients, start + time).await, start.elapsed(), Usage::of(&target.processes)) };
     let calls = OptionFuture::from(counts_calls.then(|| counters::system_calls(&target.processes, time)));
     let (calls, (results, elapsed, after)) = tokio::join!(calls, load);
     let log = log_before.zip(counters::log_writes(&target.http_ports).await).filter(|(then, now)| then[0] < now[0]);
     let (mut latencies, mut errors) = (Histogram::<u64>::new(3)?, 0);
-    for result in results? {
-        let (own, failed, _) = result?;
+    for (own, failed, _) in results? {
         latencies.add(own)?;
         errors += failed;
     }
@@ -110,12 +108,15 @@ pub(super) async fn run<O: Operation>(
     })
 }
 
-/// Answers latencies and errors, and the connection: PostgreSQL's process for it must still be there when it is looked at.
-async fn repeat(
-    mut operation: impl Operation,
-    mut connection: Connection,
-    end: Instant,
-) -> Result<(Histogram<u64>, u64, Connection)> {
+/// Latencies and errors, and the client: PostgreSQL's process for it must still be there when it is looked at.
+type Repeated<O> = (Histogram<u64>, u64, (O, Connection));
+
+/// Each client is a task of its own, so that the load uses all processors.
+async fn repeat_all<O: Operation>(clients: Vec<(O, Connection)>, end: Instant) -> Result<Vec<Repeated<O>>> {
+    try_join_all(clients.into_iter().map(|client| tokio::spawn(repeat(client, end)))).await?.into_iter().collect()
+}
+
+async fn repeat<O: Operation>((mut operation, mut connection): (O, Connection), end: Instant) -> Result<Repeated<O>> {
     const CONFLICTS: [SqlState; 2] = [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::T_R_DEADLOCK_DETECTED];
     let (mut latencies, mut errors) = (Histogram::<u64>::new(3)?, 0);
     while Instant::now() < end {
@@ -129,7 +130,7 @@ async fn repeat(
         }
         latencies.record(begun.elapsed().as_micros() as u64)?;
     }
-    Ok((latencies, errors, connection))
+    Ok((latencies, errors, (operation, connection)))
 }
 
 impl fmt::Display for Figures {
