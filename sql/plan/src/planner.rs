@@ -4,6 +4,7 @@ mod access;
 mod estimate;
 mod index_only;
 mod joins;
+mod leakproof;
 mod order;
 mod prune;
 mod pushdown;

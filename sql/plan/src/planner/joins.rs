@@ -11,7 +11,8 @@ use sql_error::stack::level;
 
 use super::access;
 use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, LOOKUP_COST, estimate, rows_read};
-use super::pushdown::{conjuncts, filtered, hashed, implied, probe, push, scan_below};
+use super::leakproof::implied;
+use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
 use super::selectivity::{Analyzed, OTHER};
 
 /// For up to so many rows, an index is likely to be faster than reading all of a table whose size is not known.

@@ -4,6 +4,7 @@ use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Node, Op, Pr
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
+use super::leakproof::is_leakproof;
 use super::{access, joins};
 
 /// Plans the rows of `rel` that satisfy the conditions, none of which is volatile.
@@ -81,29 +82,6 @@ fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
         }
         _ => Vec::new(),
     }
-}
-
-/// Whether nothing but its value tells of these columns: it has no effect, and does not fail for some of their values.
-fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
-    let is_harmless = match &expr.op {
-        Op::Column(_)
-        | Op::Compare(_)
-        | Op::Distinct
-        | Op::And
-        | Op::Or
-        | Op::Not
-        | Op::IsNull
-        | Op::Is(_)
-        | Op::In { .. } => true,
-        Op::Cast(_) => {
-            let (from, to) = (expr.args[0].ty.base, expr.ty.base);
-            expr.ty.typmod < 0
-                && ((from.is_integer() && to == PgType::Int8) || (from == PgType::Varchar && to == PgType::Text))
-        }
-        _ => false,
-    };
-    !expr.uses(|id| columns.contains(&id))
-        || (is_harmless && expr.args.iter().all(|arg| level(|| is_leakproof(arg, columns))))
 }
 
 /// Once all conditions are in their places.
@@ -228,21 +206,6 @@ fn factored(condition: Expr) -> Vec<Expr> {
     arms.iter_mut().for_each(|arm| arm.retain(|part| !common.contains(part)));
     common.push(Expr::connect(Op::Or, arms.into_iter().map(|arm| Expr::connect(Op::And, arm)).collect()));
     common
-}
-
-/// What a disjunction over several tables demands of the columns of one: `(a AND x) OR (b AND y)` implies `a OR b`. It is tested before
-/// the rest, and so takes only parts that cannot fail for a row.
-pub(super) fn implied(condition: &Expr, columns: &Columns) -> Option<Expr> {
-    let is_foreign = |expr: &Expr| expr.uses(|id| !columns.contains(&id));
-    if condition.op != Op::Or || condition.traits.has(Traits::SUBQUERY) || !is_foreign(condition) {
-        return None;
-    }
-    let of_arm = |arm: &Expr| {
-        let mut parts = arm.clone().split(&Op::And);
-        parts.retain(|part| part.uses(|_| true) && !is_foreign(part) && is_leakproof(part, columns));
-        (!parts.is_empty()).then(|| Expr::connect(Op::And, parts))
-    };
-    Some(Expr::connect(Op::Or, condition.args.iter().map(of_arm).collect::<Option<_>>()?))
 }
 
 fn take(conditions: &mut Vec<Expr>, is_wanted: impl Fn(&Expr) -> bool) -> Vec<Expr> {

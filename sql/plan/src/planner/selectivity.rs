@@ -14,6 +14,8 @@ use sql_catalog::ColumnStatistics;
 use sql_error::stack::level;
 use sql_types::{Datum, compare};
 
+use super::leakproof::implied;
+
 /// The fractions that are guessed for an equality, for two bounds of one column, for a pattern, and for any other condition.
 pub(super) const EQUAL: f64 = 0.01;
 const BETWEEN: f64 = 0.005;
@@ -134,11 +136,25 @@ impl<'a> Analyzed<'a> {
         fraction * extended::all_equal(self.scans.values().copied(), fixed) * joins.values().product::<f64>()
     }
 
+    /// The fraction that is left by what a disjunction over several tables implies for each. That was tested, and counted, before it.
+    fn implied_by(&self, condition: &Expr) -> f64 {
+        let mut by_scan = BTreeMap::<_, Columns>::new();
+        for column in condition.columns().into_iter().filter_map(|id| self.column_by_id(id)) {
+            by_scan.entry(column.scan).or_default().insert(column.id);
+        }
+        let restrictions =
+            by_scan.values().filter(|_| by_scan.len() > 1).filter_map(|columns| implied(condition, columns));
+        restrictions.map(|restriction| self.all([&restriction])).product::<f64>().max(f64::MIN_POSITIVE)
+    }
+
     fn other(&self, condition: &Expr) -> Option<f64> {
         Some(match (&condition.op, &condition.args[..]) {
             _ if self.is_empty() => return None,
             (Op::And, parts) => self.all(parts),
-            (Op::Or, parts) => 1.0 - parts.iter().map(|part| 1.0 - self.all([part])).product::<f64>(),
+            (Op::Or, parts) => {
+                let any = 1.0 - parts.iter().map(|part| 1.0 - self.all([part])).product::<f64>();
+                (any / self.implied_by(condition)).min(1.0)
+            }
             (Op::Not, [inner]) => 1.0 - self.all([inner]),
             (Op::IsNull, [value]) => self.column(value)?.statistics.null_fraction,
             (Op::In { .. }, [value, array]) => self.column(value)?.among(array),
