@@ -34,11 +34,10 @@ const LICENCES: [&str; 17] = [
 
 /// Crates that are built in more than one version, with who holds on to the old one. Each costs build time and code; none is added
 /// unless both sides are beyond our reach.
-const DUPLICATES: [(&str, &str); 22] = [
+const DUPLICATES: [(&str, &str); 21] = [
     ("base64", "tonic and postgres-protocol are behind arrow and pgwire"),
     ("bitflags", "ClockBound's client holds on to an old nix"),
     ("block-buffer", "by way of digest"),
-    ("chrono-tz", "openraft's display-more is behind arrow"),
     ("const-oid", "by way of digest"),
     ("cpufeatures", "by way of sha2"),
     ("crypto-common", "by way of digest"),
