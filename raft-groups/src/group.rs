@@ -394,7 +394,7 @@ impl Group {
     /// Stops the group on this node; returns once nothing of it touches its log or its state machine any more
     /// (`stopped_is_still`). Its log stays.
     pub(crate) async fn shutdown(&self) {
-        if let Err(error) = self.inner.raft.shutdown().await {
+        if let Err(error) = self.inner.raft.try_shutdown().await {
             tracing::error!(group = %self.inner.group, %error, "the group did not stop cleanly");
         }
         if let Some(watcher) = self.inner.watcher.lock().take() {
