@@ -328,12 +328,18 @@ impl MultiRaft {
 
     async fn serve_call(&self, from: NodeId, request: RaftRequest) -> Result<RaftAnswer, String> {
         let call = request.call.ok_or("the request is empty")?;
+        let started =
+            || self.once_started(GroupId(request.group), ReplicaId(request.to_replica), self.config.heartbeat_ms);
         if matches!(call, RaftCall::Vote(_)) {
             // The first replica of a new group asks before the others have learnt that they are to start. Refused, it would ask again only
             // after an election timeout.
-            self.once_started(GroupId(request.group), ReplicaId(request.to_replica), self.config.heartbeat_ms).await;
+            started().await;
         }
-        let group = self.find(request.group, request.to_replica, from).await?;
+        let group = match self.find(request.group, request.to_replica, from).await {
+            // The same for a new group that starts only when it is asked for, as it has just been.
+            Err(absent) if matches!(call, RaftCall::PreVote(_)) => started().await.ok_or(absent)?,
+            found => found?,
+        };
         let outcome = group.serve(call).await?;
         Ok(RaftAnswer { outcome: Some(outcome), ..RaftAnswer::default() })
     }
