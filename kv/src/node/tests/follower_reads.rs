@@ -75,8 +75,10 @@ fn an_intent_sends_a_read_to_the_leaseholder_or_further_back() {
 fn timestamps_are_closed_over_the_loss_of_the_leaseholder_and_only_while_they_are_read() {
     simulate(22, async {
         let (mut cluster, holder, follower) = followed(22).await;
+        // Taken first: a node that is halted here waits out the appends that it has on their way.
+        let at = ago(&cluster, 4);
         cluster.kill(holder).await;
-        assert_eq!(read(&cluster, follower, ago(&cluster, 4), None).await, Ok(("0".to_owned(), true)));
+        assert_eq!(read(&cluster, follower, at, None).await, Ok(("0".to_owned(), true)));
         pass(12).await;
         let follower = 6 - holder - cluster.leaseholder("a").unwrap_or(follower);
         read(&cluster, follower, ago(&cluster, 4), None).await.expect("somebody serves it");
