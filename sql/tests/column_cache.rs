@@ -231,6 +231,6 @@ fn kernels_answer_and_fail_as_one_row_after_the_other_does() {
                 codes.extend(expected.err());
             }
         }
-        assert_eq!(Vec::from_iter(codes), ["22003", "22012"]);
+        assert_eq!(Vec::from_iter(codes), ["22003", "22008", "22012"]);
     });
 }
