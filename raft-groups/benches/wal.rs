@@ -1,17 +1,23 @@
 //! How fast the shared log is on this machine's disk, beside the disk itself: `cargo bench -p raft-groups`.
 //!
 //! Each group appends one entry, waits until it is synced, and appends the next. The bare rate is that of one
-//! thread that writes one sector into preallocated space and syncs it, over and over. `MERIDIAN_BENCH_DIR` names
+//! thread that writes one page into preallocated space and makes it durable, over and over, in each way that Linux has. `MERIDIAN_BENCH_DIR` names
 //! the directory to measure in; without it, one is made in the system's temporary directory.
+#![allow(clippy::disallowed_types, reason = "it measures what lies behind the seam of the disk")]
 
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clock::Tasks;
-use raft_groups::disk::{Dir, OsDir, SECTOR_BYTES};
+use io_uring::{IoUring, opcode, squeue, types};
+use raft_groups::disk::{Dir, OsDir};
 use raft_groups::{GroupId, LogEntry, LogPosition, Wal, WalOptions};
 
 const RUN: Duration = Duration::from_secs(1);
@@ -27,10 +33,10 @@ fn main() {
     let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
     println!("{cores} cores, {profile} build, {PAYLOAD_BYTES}-byte payloads, {RUN:?} a line, in {}", home.display());
     println!(
-        "{:>22} {:>12} {:>10} {:>10} {:>10} {:>12}",
-        "", "appends/s", "fsyncs/s", "p50 µs", "p99 µs", "bytes/append"
+        "{:>22} {:>12} {:>10} {:>10} {:>10} {:>12} {:>14}",
+        "", "appends/s", "fsyncs/s", "p50 µs", "p99 µs", "bytes/append", "CPU µs/append"
     );
-    bare(&home.join("bare"));
+    bare_ways(&home.join("bare"));
     for groups in GROUPS {
         shared_log(&home.join(format!("wal-{groups}")), groups);
     }
@@ -41,27 +47,74 @@ fn micros(sorted: &[Duration], quantile: f64) -> u128 {
     sorted.get(place).map_or(0, Duration::as_micros)
 }
 
+/// The processor time of this process, with that of the kernel's threads that serve its ring.
+fn processor_time() -> Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the answer outlives the call.
+    unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+/// What one bare write takes to the disk, aligned as O_DIRECT wants it.
+#[repr(align(4096))]
+struct Page([u8; 4096]);
+
+/// Writes a page at an offset, and returns once it is durable.
+type DurableWrite<'a> = &'a mut dyn FnMut(&File, u64, &Page) -> io::Result<()>;
+
+/// The ways in which the log could make a batch durable. It takes the first.
+fn bare_ways(path: &Path) {
+    let mut write = |file: &File, offset, page: &Page| file.write_all_at(&page.0, offset);
+    let mut write_and_sync =
+        |file: &File, offset, page: &Page| write(file, offset, page).and_then(|()| file.sync_data());
+    bare(path, "pwrite, fdatasync", 0, &mut write_and_sync);
+    bare(path, "O_DSYNC", libc::O_DSYNC, &mut write);
+    bare(path, "O_DSYNC, O_DIRECT", libc::O_DSYNC | libc::O_DIRECT, &mut write);
+    match IoUring::new(2) {
+        Ok(mut ring) => bare(path, "io_uring", 0, &mut |file, offset, page| by_ring(&mut ring, file, offset, page)),
+        Err(error) => println!("{:>22} is not to be had here: {error}", "io_uring"),
+    }
+}
+
+/// A write and a sync that is linked to it, in one system call.
+fn by_ring(ring: &mut IoUring, file: &File, offset: u64, Page(bytes): &Page) -> io::Result<()> {
+    let file = types::Fd(file.as_raw_fd());
+    let write = opcode::Write::new(file, bytes.as_ptr(), bytes.len() as u32).offset(offset).build();
+    let sync = opcode::Fsync::new(file).flags(types::FsyncFlags::DATASYNC).build();
+    // SAFETY: the file and the bytes outlive both operations, which are waited for below.
+    unsafe { ring.submission().push_multiple(&[write.flags(squeue::Flags::IO_LINK), sync]) }
+        .map_err(io::Error::other)?;
+    ring.submit_and_wait(2)?;
+    let failure = ring.completion().map(|done| done.result()).min().filter(|result| *result < 0);
+    failure.map_or(Ok(()), |result| Err(io::Error::from_raw_os_error(-result)))
+}
+
 #[allow(clippy::disallowed_methods, reason = "a benchmark measures")]
-fn bare(path: &Path) {
-    const FILE_BYTES: u64 = 16 << 20;
-    let dir = OsDir::open(path).expect("the directory can be made");
-    let file = dir.create("bare").expect("the file can be made");
-    file.allocate(FILE_BYTES).expect("there is room");
+fn bare(path: &Path, label: &str, flags: i32, write: DurableWrite<'_>) {
+    const FILE_BYTES: usize = 16 << 20;
+    std::fs::write(path, vec![0; FILE_BYTES]).expect("there is room");
+    let file = match File::options().write(true).custom_flags(flags).open(path) {
+        Ok(file) => file,
+        Err(error) => return println!("{label:>22} is not to be had here: {error}"),
+    };
     file.sync_all().expect("the disk works");
-    let sector = vec![7; SECTOR_BYTES];
-    let mut times = Vec::new();
-    let start = Instant::now();
+    let (page, mut times) = (Page([7; _]), Vec::new());
+    let (start, used) = (Instant::now(), processor_time());
     while start.elapsed() < RUN {
         let begin = Instant::now();
-        let offset = times.len() as u64 * SECTOR_BYTES as u64 % FILE_BYTES;
-        file.write_at(offset, &sector).expect("the disk works");
-        file.sync_data().expect("the disk works");
+        write(&file, (times.len() * page.0.len() % FILE_BYTES) as u64, &page).expect("the disk works");
         times.push(begin.elapsed());
     }
     let rate = times.len() as f64 / start.elapsed().as_secs_f64();
+    print_line(label, rate, page.0.len() as u64, processor_time() - used, times);
+}
+
+/// Of appends that took these times, and so much processor time together.
+fn print_line(label: &str, syncs_a_second: f64, bytes: u64, used: Duration, mut times: Vec<Duration>) {
     times.sort_unstable();
+    let (rate, used) = (times.len() as f64 / RUN.as_secs_f64(), used.as_micros() / times.len().max(1) as u128);
     let (p50, p99) = (micros(&times, 0.5), micros(&times, 0.99));
-    println!("{:>22} {:>12} {rate:>10.0} {p50:>10} {p99:>10} {SECTOR_BYTES:>12}", "bare fdatasync", "");
+    println!("{label:>22} {rate:>12.0} {syncs_a_second:>10.0} {p50:>10} {p99:>10} {bytes:>12} {used:>14}");
 }
 
 #[allow(clippy::disallowed_methods, reason = "a benchmark measures")]
@@ -73,30 +126,23 @@ fn shared_log(path: &Path, groups: u64) {
     // The first spare segments are made now, as on a node that has run for a while.
     std::thread::sleep(Duration::from_millis(300));
     let stop = Arc::new(AtomicBool::new(false));
-    let appends = Arc::new(AtomicU64::new(0));
     let before = wal.stats();
-    let start = Instant::now();
-    let writers: Vec<_> = (1..=groups)
-        .map(|id| runtime.spawn(append_until(wal.group(GroupId(id)), stop.clone(), appends.clone())))
-        .collect();
+    let (start, used) = (Instant::now(), processor_time());
+    let writers: Vec<_> =
+        (1..=groups).map(|id| runtime.spawn(append_until(wal.group(GroupId(id)), stop.clone()))).collect();
     std::thread::sleep(RUN);
     stop.store(true, Ordering::Relaxed);
-    let mut times: Vec<Duration> =
-        writers.into_iter().flat_map(|w| runtime.block_on(w).expect("a writer ends")).collect();
+    let times: Vec<Duration> = writers.into_iter().flat_map(|w| runtime.block_on(w).expect("a writer ends")).collect();
     let seconds = start.elapsed().as_secs_f64();
     let after = wal.stats();
-    let appended = appends.load(Ordering::Relaxed).max(1);
     let fsyncs = (after.batches - before.batches) as f64 / seconds;
-    let bytes = (after.bytes - before.bytes) / appended;
-    times.sort_unstable();
-    let (p50, p99) = (micros(&times, 0.5), micros(&times, 0.99));
-    let label = format!("log, {groups} groups");
-    println!("{label:>22} {:>12.0} {fsyncs:>10.0} {p50:>10} {p99:>10} {bytes:>12}", appended as f64 / seconds);
+    let bytes = (after.bytes - before.bytes) / times.len().max(1) as u64;
+    print_line(&format!("log, {groups} groups"), fsyncs, bytes, processor_time() - used, times);
     runtime.block_on(wal.close());
 }
 
 #[allow(clippy::disallowed_methods, reason = "a benchmark measures")]
-async fn append_until(log: raft_groups::GroupLog, stop: Arc<AtomicBool>, appends: Arc<AtomicU64>) -> Vec<Duration> {
+async fn append_until(log: raft_groups::GroupLog, stop: Arc<AtomicBool>) -> Vec<Duration> {
     let payload = Bytes::from(vec![7; PAYLOAD_BYTES]);
     let mut times = Vec::new();
     let mut index = 0;
@@ -107,7 +153,6 @@ async fn append_until(log: raft_groups::GroupLog, stop: Arc<AtomicBool>, appends
         log.append(vec![entry], Box::new(move |outcome| drop(told.send(outcome))));
         synced.await.expect("an answer comes").expect("the disk works");
         times.push(begin.elapsed());
-        appends.fetch_add(1, Ordering::Relaxed);
         if index % LOG_ENTRIES == LOG_ENTRIES - 1 {
             log.purge(LogPosition::new(1, 0, index - LOG_ENTRIES / 2));
         }
