@@ -41,28 +41,30 @@ impl<'a> Overlay<'a> {
     }
 
     /// Reads `[start, end)` ahead, up to the first key that it is not worth going on to after so many entries. Gets and heads there cost
-    /// no seek afterwards.
+    /// no seek afterwards. Answers whether it has come to the end.
     ///
     /// # Errors
     /// [`EngineError`] when the store cannot be read.
     pub fn prefetch(
         &mut self,
         start: Bytes,
-        mut end: Bytes,
+        end: Bytes,
         is_worth: impl Fn(&[u8], usize) -> bool,
-    ) -> Result<(), EngineError> {
+    ) -> Result<bool, EngineError> {
         let (mut cursor, mut entries, mut bytes) = (self.reader.cursor(&start, &end, false), Vec::new(), 0);
+        let mut stopped_at = None;
         while cursor.advance()? {
             let key = Bytes::copy_from_slice(cursor.key());
             bytes += key.len() + cursor.value().len();
             if bytes > PREFETCHED_BYTES_MAX || !is_worth(&key, entries.len()) {
-                end = key;
+                stopped_at = Some(key);
                 break;
             }
             entries.push((key, cursor.value_bytes()));
         }
-        self.prefetched.push(Prefetched { start, end, entries });
-        Ok(())
+        let is_whole = stopped_at.is_none();
+        self.prefetched.push(Prefetched { start, end: stopped_at.unwrap_or(end), entries });
+        Ok(is_whole)
     }
 
     /// The reader's entries from a key on, if all that begin with it were prefetched.

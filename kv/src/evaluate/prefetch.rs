@@ -1,4 +1,4 @@
-//! A batch of many keys that lie close together, as those of a load do, is served by one pass over their span instead of a seek for each.
+//! A batch of many keys that lie close together, as those of a load or of a large UPDATE do, is served by one pass over their span instead of a seek for each.
 
 use super::{Evaluation, Refusal};
 use crate::api::*;
@@ -8,6 +8,9 @@ use crate::{keys, mvcc};
 /// scattered, or in the row cache.
 const WRITES_MIN: usize = 16;
 const OTHERS_MIN: usize = 512;
+
+/// The same of keys that are known to lie side by side: for the rows that a scan locks, and for replicated locks.
+const NEIGHBOURS_MIN: usize = 128;
 
 /// The pass is given up once it has read more entries than these for each of the batch's keys that it has come to.
 const ENTRIES_A_KEY: usize = 4;
@@ -21,7 +24,18 @@ impl Evaluation<'_> {
         if requests.len() < if is_write { WRITES_MIN } else { OTHERS_MIN } {
             return Ok(());
         }
-        let mut wanted: Vec<&[u8]> = requests.iter().filter_map(key_of).collect();
+        self.prefetch_keys(requests.iter().filter_map(key_of).collect())
+    }
+
+    /// Before the rows of a scan are locked, each of which is asked for its intent, its newest version and its replicated locks.
+    pub(super) fn prefetch_rows(&mut self, rows: &[KeyValue]) -> Result<(), Refusal> {
+        if rows.len() < NEIGHBOURS_MIN {
+            return Ok(());
+        }
+        self.prefetch_keys(rows.iter().map(|row| &row.key[..]).collect())
+    }
+
+    fn prefetch_keys(&mut self, mut wanted: Vec<&[u8]>) -> Result<(), Refusal> {
         wanted.sort_unstable();
         let (Some(first), Some(end)) = (wanted.first(), wanted.last().map(|last| keys::next(last))) else {
             return Ok(());
@@ -30,9 +44,9 @@ impl Evaluation<'_> {
             wanted.get(read / ENTRIES_A_KEY).is_some_and(|due| mvcc::key::prefix(due)[..] <= *engine_key)
         };
         let (from, to) = mvcc::key::span(first, &end);
-        self.overlay.prefetch(from.into(), to.into(), is_dense)?;
+        let are_neighbours = self.overlay.prefetch(from.into(), to.into(), is_dense)?;
         // Their locks, of which there are mostly none.
-        if wanted.len() >= OTHERS_MIN {
+        if wanted.len() >= if are_neighbours { NEIGHBOURS_MIN } else { OTHERS_MIN } {
             let (from, to) = keys::key_local_span(first, &end);
             self.overlay.prefetch(from, to, |_, read| read < wanted.len())?;
         }

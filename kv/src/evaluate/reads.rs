@@ -80,6 +80,7 @@ impl Evaluation<'_> {
             return Err(Refusal::Later { key, at, cause: LaterCause::Uncertain });
         }
         if scan.lock() != LockStrength::None {
+            self.prefetch_rows(&found.rows)?;
             found.rows.iter().try_for_each(|row| self.lock(&row.key, scan.lock()))?;
         }
         self.observed = self.observed.max(found.observed);
