@@ -118,3 +118,68 @@ fn a_load_of_a_new_table_keeps_its_keys_unique() {
         }
     });
 }
+
+/// Six megabytes, more than a transaction buffers.
+const MANY_ROWS: &str = "SELECT g AS id, repeat('x', 2000) AS s FROM generate_series(1, 3000) g";
+
+#[test]
+fn a_large_insert_into_a_new_table_leaves_no_intents_unless_it_needs_them() {
+    in_runtime(async {
+        let node = node().await;
+        let mut a = session(&node).await;
+        let (keyed, plain) = ("CREATE TABLE t (id int PRIMARY KEY, s text)", "CREATE TABLE t (id int, s text)");
+        let weaker = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
+        for (before, condition, is_loaded) in [
+            (keyed.to_owned(), "", true),
+            (format!("{keyed}; COMMIT; BEGIN; TRUNCATE t"), "", true),
+            (format!("{weaker}; {plain}"), "", true),
+            (format!("{weaker}; {keyed}"), "", false),
+            (format!("{keyed}; COMMIT; BEGIN"), "", false),
+            (format!("{keyed}; SAVEPOINT s"), "", false),
+            (format!("{keyed}; INSERT INTO t VALUES (7); DELETE FROM t"), "", false),
+            // It would see its own rows.
+            (keyed.to_owned(), "WHERE NOT EXISTS (SELECT FROM t WHERE id = g - 2000)", false),
+            (keyed.to_owned(), "ON CONFLICT DO NOTHING", false),
+        ] {
+            run(&mut a, &format!("BEGIN; {before}")).await.expect(&before);
+            let insert = format!("EXPLAIN ANALYZE INSERT INTO t {MANY_ROWS} {condition}");
+            let report = run(&mut a, &insert).await.expect(&insert);
+            let has_no_rounds = format!("{report:?}").contains("Consensus Rounds: 0");
+            assert_eq!(has_no_rounds, is_loaded, "{before}; {insert}: {report:?}");
+            let later = "UPDATE t SET s = 'y' WHERE id = 1; DELETE FROM t WHERE id = 2; COMMIT";
+            run(&mut a, later).await.expect(later);
+            let rows = run(&mut a, "SELECT count(*), sum(length(s)) FROM t").await.expect("read");
+            assert_eq!(rows, [[Datum::Int8(2_999), Datum::Int8(2_998 * 2_000 + 1)]], "{before}; {insert}");
+            run(&mut a, "DROP TABLE t").await.expect("dropped");
+        }
+    });
+}
+
+#[test]
+fn what_a_query_loads_is_checked_and_taken_back_like_other_rows() {
+    in_runtime(async {
+        let node = node().await;
+        let mut a = session(&node).await;
+        let tables = format!(
+            "CREATE TABLE t AS {MANY_ROWS}; CREATE UNIQUE INDEX ON t (id); CREATE MATERIALIZED VIEW v AS TABLE t;
+            CREATE TABLE u (id int PRIMARY KEY, parent int REFERENCES t (id)); INSERT INTO u VALUES (0, 1)"
+        );
+        run(&mut a, &tables).await.expect("made");
+        let undone = "TRUNCATE u;
+            DO $$ BEGIN INSERT INTO u SELECT id, 1 FROM t; RAISE 'no'; EXCEPTION WHEN others THEN NULL; END $$";
+        for (statements, error, counts) in [
+            ("TRUNCATE u; INSERT INTO u SELECT id % 2999, 1 FROM t", Some("23505"), [1, 3_000]),
+            ("TRUNCATE u; INSERT INTO u SELECT id, id + 1 FROM t", Some("23503"), [1, 3_000]),
+            ("TRUNCATE u; INSERT INTO u SELECT id, 1 FROM t; ROLLBACK", None, [1, 3_000]),
+            (undone, None, [0, 3_000]),
+            ("TRUNCATE u; INSERT INTO u SELECT -id, 1 FROM t", None, [3_000, 3_000]),
+            ("DELETE FROM t WHERE id > 2000; REFRESH MATERIALIZED VIEW v", None, [3_000, 2_000]),
+        ] {
+            let block = format!("BEGIN; {statements}; COMMIT");
+            assert_eq!(run(&mut a, &block).await.err().map(|error| error.code), error, "{statements}");
+            run(&mut a, "ROLLBACK").await.expect("ended");
+            let rows = run(&mut a, "SELECT (SELECT count(*) FROM u), (SELECT count(*) FROM v)").await.expect("read");
+            assert_eq!(rows, [counts.map(Datum::Int8)], "{statements}");
+        }
+    });
+}

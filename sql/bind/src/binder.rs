@@ -73,6 +73,8 @@ pub struct Binder<'a> {
     pub columns: Vec<ColumnInfo>,
     /// The tables that were named, by ID.
     pub tables: BTreeSet<u32>,
+    /// Those of them whose rows it may read.
+    pub scanned: BTreeSet<u32>,
     /// The sequences that were named in calls, by ID.
     pub sequences: BTreeSet<u32>,
     /// A locking clause of one of its queries, as it is written.
@@ -115,6 +117,7 @@ impl<'a> Binder<'a> {
             params: ParamTypes::given(given),
             columns: Vec::new(),
             tables: BTreeSet::new(),
+            scanned: BTreeSet::new(),
             sequences: BTreeSet::new(),
             locks_rows: None,
             uses_advisory_locks: false,

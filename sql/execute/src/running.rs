@@ -95,6 +95,8 @@ pub struct Running {
     pub is_read_only: bool,
     /// It is no statement of a routine.
     pub is_outermost: bool,
+    /// It inserts into a table that nobody else can see, and does not read it: see [`crate::dml::bulk_load`].
+    pub may_load: bool,
     /// The rows of its WITH queries that were executed before it.
     pub steps: Vec<Arc<KeptRows>>,
     /// Who executes the routines that it calls; none unless it calls any.

@@ -50,6 +50,7 @@ impl Binder<'_> {
         let (first, columns) = (self.columns.len(), self.row_of(table));
         let mut item = self.item_of(table, &columns);
         self.tables.insert(table.id);
+        self.scanned.insert(table.id);
         item.key = table.primary_positions.iter().map(|position| first + position).collect();
         item.lockable = Lockable::Table(table.clone());
         let virtual_columns = self.virtual_columns(table, &item)?;

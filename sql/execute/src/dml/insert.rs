@@ -13,6 +13,7 @@ use sql_plan::QueryPlan;
 use sql_types::Datum;
 use sqlparser::ast::{self, SetExpr, TableObject};
 
+use super::bulk_load::BulkLoad;
 use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written};
 use super::pending::Pending;
 use super::policies::select_if;
@@ -155,8 +156,11 @@ impl InsertPlan {
         for rules in std::iter::once(rules).chain(self.conflict.as_ref().and_then(OnConflict::rules_of_update)) {
             rules.begin(running, pending).await?;
         }
-        let mut stream = execute(&self.source, running).await?;
+        let (mut stream, mut load) = (execute(&self.source, running).await?, None);
         while let Some(mut given) = stream.next().await? {
+            if running.may_load && changed.rows == 0 && self.conflict.is_none() {
+                load = Box::pin(BulkLoad::for_query(&self.table, &running.transaction, &given)).await?;
+            }
             for given in given.chunks_mut(self.new_rows.batch_rows()) {
                 let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
@@ -167,7 +171,9 @@ impl InsertPlan {
                         for row in rows.iter().filter(|_| !running.steps.is_empty()) {
                             pending.touch(&row_key(&self.table, row)?)?;
                         }
-                        Writer::new(running, rules, pending).insert(&rows).await?
+                        let mut writer = Writer::new(running, rules, pending);
+                        writer.load = load.as_mut();
+                        writer.insert(&rows).await?
                     }
                     Some(conflict) => rows = Box::pin(conflict.upsert_all(running, rules, rows, pending)).await?,
                 }

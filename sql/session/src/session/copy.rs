@@ -55,10 +55,7 @@ impl Session {
         check_may_copy(&running, &table, &targets)?;
         let calls_routines =
             used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
-        let indexes: Vec<u32> = table.all_indexes().map(|index| index.index_id).collect();
-        let fresh = indexes.into_iter().all(|index| self.is_fresh(table.id, index));
-        // A cursor that was opened before would see loaded rows.
-        let may_load = fresh && !calls_routines && !running.transaction.is_reading_on();
+        let may_load = !calls_routines && self.may_load(&table);
         let load = if may_load { BulkLoad::begin(&table, &running.transaction).await? } else { None };
         self.note_copy(table.id);
         let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };

@@ -414,6 +414,8 @@ impl Session {
 
     pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> Running {
         Running {
+            may_load: planned.only_inserts
+                && matches!(&planned.plan, Plan::Modify(insert) if self.may_load(insert.parts().0)),
             levels: planned.levels,
             routines: planned.calls_routines.then(Arc::default),
             ..self.running(params.clone())

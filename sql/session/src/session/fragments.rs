@@ -40,6 +40,7 @@ fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
         cursors: Vec::new(),
         is_read_only: true,
         is_outermost: true,
+        may_load: false,
         steps: Vec::new(),
         routines: None,
         resources: shared.resources.clone(),

@@ -43,6 +43,8 @@ pub(crate) struct Planned {
     pub writes_only_temporary: bool,
     /// Of a query: it is executed to its end before the first row is handed out.
     pub is_eager: bool,
+    /// It is an INSERT that does not read its table, and neither locks nor changes anything else.
+    pub only_inserts: bool,
     /// It may call functions that users have made, or fire triggers; or it is DO.
     pub calls_routines: bool,
     /// Of CALL: see [`ProcedureCall::targets`].
@@ -131,17 +133,17 @@ impl Planned {
             let calls_routines = binder.calls_routines
                 || (!changed.is_empty() && binder.tables.iter().any(fires))
                 || matches!(**statement.kind, StatementKind::Do { .. });
+            let is_eager =
+                binder.has_steps || binder.locks_rows.is_some() || binder.uses_advisory_locks || calls_routines;
             Ok(Planned {
                 row_modes: row_modes(&changed, &binder),
+                only_inserts: !is_eager && inserts_unread(&plan, &binder),
                 plan,
                 with,
                 query_writes,
                 changed,
                 writes_only_temporary,
-                is_eager: binder.has_steps
-                    || binder.locks_rows.is_some()
-                    || binder.uses_advisory_locks
-                    || calls_routines,
+                is_eager,
                 calls_routines,
                 call_targets,
                 used_variables: binder.used_variables,
@@ -155,6 +157,12 @@ impl Planned {
             })
         })
     }
+}
+
+/// Whether a plan inserts into a table of which its statement reads nothing.
+fn inserts_unread(plan: &Plan, binder: &Binder<'_>) -> bool {
+    let Plan::Modify(modification) = plan else { return false };
+    matches!(&**modification, Modification::Insert(insert) if !binder.scanned.contains(&insert.table.id))
 }
 
 /// See [`Planned::row_modes`].

@@ -11,6 +11,7 @@
 //! conflict good: after 40001 the whole transaction must be tried again.
 
 use sql_bind::normalize;
+use sql_catalog::Table;
 use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
 use sql_execute::AdvisoryMark;
@@ -145,8 +146,16 @@ impl Session {
         Ok(())
     }
 
+    /// Whether rows may go straight into a table's ranges, where nothing takes them back and every reader finds them: no block of a
+    /// routine may be undone, and no cursor that was opened before reads on.
+    pub(super) fn may_load(&self, table: &Table) -> bool {
+        table.all_indexes().all(|index| self.is_fresh(table.id, index.index_id))
+            && !self.calls.is_within()
+            && self.open.handle.as_ref().is_some_and(|handle| !handle.transaction.is_reading_on())
+    }
+
     /// Whether nobody but this transaction can see an index, nor this transaction itself at a savepoint it may go back to.
-    pub(crate) fn is_fresh(&self, table_id: u32, index_id: u32) -> bool {
+    fn is_fresh(&self, table_id: u32, index_id: u32) -> bool {
         let made = |ddl: &DdlState| ddl.fresh.contains(&(table_id, index_id));
         let now = self.open.handle.as_ref().and_then(|handle| handle.ddl.as_ref());
         now.is_some_and(made)

@@ -186,6 +186,7 @@ impl Session {
             cursors: self.cursor_positions(),
             is_read_only: self.modes().is_read_only,
             is_outermost: !self.calls.is_within(),
+            may_load: false,
             steps: Vec::new(),
             routines: None,
             resources: self.shared.resources.clone(),

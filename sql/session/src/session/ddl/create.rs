@@ -53,7 +53,8 @@ impl Session {
         add_columns_of_query(&mut builder, &new.columns, columns)?;
         let table = self.put_new_table(builder).await?;
         let Some(params) = params else { return done("CREATE TABLE AS") };
-        let running = self.running_plan(&planned, params);
+        let mut running = self.running_plan(&planned, params);
+        running.may_load = !planned.is_eager && self.may_load(&table);
         let tables = [&planned.tables[..], &[table.id]].concat();
         let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
         let (routines, inserted) = (running.routines.clone(), Box::pin(planned.with.modify(running, &insert)));
