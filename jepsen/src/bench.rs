@@ -117,7 +117,7 @@ enum Piece {
     Ycsb,
     /// TPC-C's transactions, and then its conditions of consistency.
     TpcC,
-    /// One COPY of CSV into a table with a primary key.
+    /// One COPY of CSV into a table with a primary key; then CREATE TABLE AS, INSERT … SELECT and UPDATE of all its rows.
     Copy,
     /// What queries read of a million rows, where an index should serve them.
     AccessPaths,

@@ -1,10 +1,11 @@
-//! Work on many rows at once: queries over pgbench's million accounts, an index on them, and a large COPY.
+//! Work on many rows at once: queries over pgbench's million accounts, an index on them, a large COPY, and statements that write all of its rows.
 
 use std::time::Instant;
 
 use anyhow::Result;
 use bytes::Bytes;
 use futures::SinkExt;
+use tokio_postgres::Client;
 
 use super::queries::{Answer, ask};
 use crate::cluster::connect;
@@ -19,6 +20,13 @@ const QUERIES: [(&str, &str); 7] = [
     ("first ten of an order", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid LIMIT 10"),
     ("sort by three keys", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid OFFSET 999999"),
     ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
+];
+
+/// Each with the table that it writes.
+const WRITES: [(&str, &str); 3] = [
+    ("made", "CREATE TABLE made AS SELECT * FROM copied"),
+    ("keyed", "CREATE TABLE keyed (LIKE copied, PRIMARY KEY (id)); INSERT INTO keyed SELECT * FROM copied"),
+    ("copied", "UPDATE copied SET amount = amount + 1"),
 ];
 
 /// Asks the queries at the leaseholder and at another gateway, and then makes an index. REQUIRES: pgbench has made its tables.
@@ -40,7 +48,7 @@ pub(super) async fn on_accounts(port: u16, other_port: u16) -> Result<Vec<Answer
     Ok(answers)
 }
 
-/// Copies so much CSV, in one statement, into a table that exists and has a primary key.
+/// Copies so much CSV, in one statement, into a table that exists and has a primary key; then has the server copy and change those rows.
 pub(super) async fn copy_csv(port: u16, mebibytes: usize) -> Result<()> {
     let client = connect(port).await?;
     client
@@ -59,8 +67,20 @@ pub(super) async fn copy_csv(port: u16, mebibytes: usize) -> Result<()> {
     }
     let rows = sink.finish().await?;
     println!("  COPY of {mebibytes} MiB of CSV, {rows} rows, took {:.2?}", begun.elapsed());
+    count_afterwards(&client, "copied").await?;
+    for (table, statement) in WRITES {
+        let begun = Instant::now();
+        client.batch_execute(statement).await?;
+        println!("  {statement} took {:.2?}", begun.elapsed());
+        count_afterwards(&client, table).await?;
+    }
+    Ok(())
+}
+
+/// The first reader pays for what a writer has left to be done.
+async fn count_afterwards(client: &Client, table: &str) -> Result<()> {
     let begun = Instant::now();
-    client.batch_execute("SELECT count(*) FROM copied").await?;
+    client.batch_execute(&format!("SELECT count(*) FROM {table}")).await?;
     println!("  to count them right afterwards took {:.2?}", begun.elapsed());
     Ok(())
 }
