@@ -132,8 +132,8 @@ fn a_large_insert_into_a_new_table_leaves_no_intents_unless_it_needs_them() {
         for (before, condition, is_loaded) in [
             (keyed.to_owned(), "", true),
             (format!("{keyed}; COMMIT; BEGIN; TRUNCATE t"), "", true),
-            (format!("{weaker}; {plain}"), "", true),
-            (format!("{weaker}; {keyed}"), "", false),
+            (plain.to_owned(), "", true),
+            (format!("{weaker}; {keyed}"), "", true),
             (format!("{keyed}; COMMIT; BEGIN"), "", false),
             (format!("{keyed}; SAVEPOINT s"), "", false),
             (format!("{keyed}; INSERT INTO t VALUES (7); DELETE FROM t"), "", false),

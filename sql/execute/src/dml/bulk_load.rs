@@ -10,7 +10,7 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::row_bytes;
-use txn::{Isolation, ReadKind, ScanRequest, Transaction};
+use txn::{ReadKind, ScanRequest, Transaction};
 
 /// A query whose first batch is smaller has mostly no second, and its rows go with the commit.
 const LOADED_BYTES_MIN: usize = 64 << 10;
@@ -33,7 +33,9 @@ impl BulkLoad {
             return Ok(None);
         }
         let mut greatest = BTreeMap::new();
-        for index in table.all_indexes().filter(|_| has_unique_keys(table)) {
+        for index in
+            table.all_indexes().filter(|_| table.has_primary_key || table.indexes.iter().any(|index| index.unique))
+        {
             let (start, end) = table.index_span(index);
             if transaction.may_have_written(&start, &end) {
                 return Ok(None);
@@ -44,17 +46,13 @@ impl BulkLoad {
     }
 
     /// The same for the rows of a query, of which these are the first; `None` also if they are few.
-    ///
-    /// To look a key up among what is loaded may move the snapshot, and a statement that has loaded cannot be executed again. Below
-    /// SERIALIZABLE that would end the transaction for a change to what the query has read, which it is promised to bear.
     pub(super) async fn for_query(
         table: &Table,
         transaction: &Transaction,
         first: &[Row],
     ) -> Result<Option<Self>, SqlError> {
         let is_large = first.iter().map(|row| row_bytes(row)).sum::<usize>() >= LOADED_BYTES_MIN;
-        let may_look_up = transaction.isolation() == Isolation::Serializable || !has_unique_keys(table);
-        if is_large && may_look_up { BulkLoad::begin(table, transaction).await } else { Ok(None) }
+        if is_large { BulkLoad::begin(table, transaction).await } else { Ok(None) }
     }
 
     /// Notes a key that is about to be loaded. Answers whether it lies above all before it.
@@ -62,10 +60,6 @@ impl BulkLoad {
         let below = self.greatest.get_mut(&index.index_id).filter(|greatest| **greatest < *key);
         below.map(|greatest| greatest.clone_from(key)).is_some()
     }
-}
-
-fn has_unique_keys(table: &Table) -> bool {
-    table.has_primary_key || table.indexes.iter().any(|index| index.unique)
 }
 
 async fn last_key(transaction: &Transaction, span: ScanRequest) -> Result<Bytes, SqlError> {
