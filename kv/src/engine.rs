@@ -61,6 +61,7 @@ pub trait Engine: Send + Sync + 'static {
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError>;
 
     /// Writes a large batch as [`Engine::write`] does, as a sorted run of its own where the engine can: past its journal and its memory.
+    /// For that it must hold nothing but the rows of tables.
     ///
     /// # Errors
     /// As [`Engine::write`].

@@ -22,6 +22,8 @@ const LIVES: u64 = 5;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Small enough to be kept with their keys, and large enough to be kept apart.
 const VALUE_BYTES: [usize; 2] = [256 << 10, 1 << 20];
+/// Among the keys that are no rows: how many values there are, written in one batch with each.
+const COUNT_KEY: &[u8] = b"\x01count";
 
 fn key(count: u64) -> Vec<u8> {
     [b"k".as_slice(), &count.to_be_bytes()].concat()
@@ -41,6 +43,8 @@ fn count(engine: &dyn Engine) -> u64 {
     let found = newest.map_or(0, |newest| u64::from_be_bytes(newest[1..].try_into().expect("a number")) + 1);
     let missing = (0..found).find(|count| reader.get(&key(*count)).expect("reads").is_none());
     assert_eq!(missing, None, "of {found}");
+    let counted = reader.get(COUNT_KEY).expect("reads").map(|count| count.to_vec());
+    assert_eq!(counted, (found > 0).then(|| found.to_be_bytes().to_vec()), "batch_atomic");
     found
 }
 
@@ -52,6 +56,7 @@ fn live(path: &Path) {
     for count in count(&engine).. {
         let mut batch = WriteBatch::new();
         batch.put(key(count), values[usize::from(count % 4 == 0)].clone());
+        batch.put(COUNT_KEY, (count + 1).to_be_bytes().to_vec());
         engine.write(batch).expect("writes");
         writeln!(out, "\nwrote {count}").expect("somebody reads");
         out.flush().expect("somebody reads");

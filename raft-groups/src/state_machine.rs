@@ -5,8 +5,8 @@
 //!   peer too far behind: open_snapshot ─▶ chunks ─▶ network ─▶ begin_install ─▶ write_chunk… ─▶ finish
 //! ```
 //!
-//! Invariants: `applied_with_effects` (the applied state is in the batch of the effects it speaks of, so
-//! that neither is found without the other after a crash); `purged_is_durable` (the log loses an entry only
+//! Invariants: `applied_with_effects` (after a crash the applied state is never found without the effects it speaks of, and those
+//! only without it where they can be applied twice); `purged_is_durable` (the log loses an entry only
 //! after [`StateMachine::make_durable`] has returned for it); `install_rolls_forward` (an interrupted
 //! [`SnapshotSink::finish`] is completed by the next start, or has no effect).
 //!

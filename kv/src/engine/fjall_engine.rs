@@ -1,7 +1,19 @@
 //! The engine of production: fjall, a log-structured merge tree in Rust.
 //!
-//! One fjall keyspace holds everything. Each write is flushed to the operating system, none is synced by itself:
-//! the Raft log is what makes writes durable, and it is purged only below what [`Engine::sync`] has persisted.
+//! Each write is flushed to the operating system, none is synced by itself: the Raft log is what makes writes durable, and it is purged
+//! only below what [`Engine::sync`] has persisted.
+//!
+//! The rows of tables have a fjall keyspace, that is a tree, to themselves, and all lower keys another; the two share a journal. In one
+//! tree, each flush would reach from some range's applied position up to the newest rows, and a load would have all that lies between
+//! rewritten every few mebibytes. Apart, the sorted runs of a load go to the last level as they are.
+//!
+//! fjall flushes each tree by itself, and replays to it what the journal has beyond the newest write in its tables. Two rules keep
+//! `batch_atomic` and `prefix_survives` over that:
+//!
+//! - The journal is synced before a memtable is sealed, with no write in between. Otherwise a loss of power could spare an applied
+//!   position, and take the rows that it speaks of. So memtables are sealed here, never by fjall.
+//! - Each sealed memtable ends with a write to [`SENTINEL_KEY`], which is never deleted. Otherwise a tree's newest writes could be
+//!   compacted away or dropped, and the journal would bring back keys that a run has deleted.
 //!
 //! Commits are serialised by fjall's journal lock, which fjall holds over a sync, too. [`Engine::sync`] therefore syncs the
 //! journal by itself before it asks fjall to, and leaves next to nothing to be written under the lock:
@@ -19,23 +31,26 @@
 //! An I/O error, even in a background flush or compaction, poisons the database for good: each later write fails until it is opened
 //! anew, and one that finds four sealed memtables waits for a flush that never comes. Hence [`Engine::probe`].
 
+mod reader;
+#[cfg(test)]
+mod tests;
+
 use std::fs::File;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use bytes::Bytes;
 use fjall::compaction::Leveled;
-use fjall::{
-    AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Readable, Snapshot,
-    UserKey, UserValue,
-};
+use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Snapshot};
+use parking_lot::{Mutex, MutexGuard};
 
-use super::{Cursor, Engine, EngineError, Reader, WriteBatch};
+use self::reader::{FjallReader, SENTINEL_KEY, Trees, is_row, storage};
+use super::{Engine, EngineError, Reader, WriteBatch, WriteOp};
 
-/// Values of at least this many bytes are shared with fjall's block or memtable instead of copied.
-const SHARE_FROM_BYTES: usize = 4096;
+/// What fjall calls the trees. A store that was made with only the first keeps everything there.
+const SYSTEM_TREE: &str = "meridian";
+const ROWS_TREE: &str = "rows";
 
 /// Values of at least this many bytes are kept apart from their keys. Elsewhere an entry's block is read whole by whoever looks for
 /// a key next to it, each time where it is too large for the cache. A store keeps what it was made with.
@@ -47,8 +62,12 @@ const SEALED_MEMTABLES_MAX: usize = 4;
 /// How large a table grows: so small that most of a range lies in tables of its own. A store keeps what it was made with.
 const TABLE_BYTES: u64 = 16 << 20;
 
-/// A smaller batch is not worth a file, and the flush that comes with it.
+/// A smaller batch is not worth a file.
 const INGESTED_BYTES_MIN: usize = 1 << 20;
+
+/// A smaller one is worth a file only where no key lies yet, and not each time at the price of a flush: every fourth table has all that
+/// the four overlap rewritten.
+const LARGE_RUN_BYTES: usize = 5 << 20;
 
 /// With so many runs that wait for compaction none is added: from 20 on, fjall slows all writers down.
 const WAITING_RUNS_MAX: usize = 12;
@@ -59,16 +78,13 @@ const COMPACTED_RUNS_MIN: usize = 4;
 /// A batch of more writes keeps the next writer waiting for a millisecond and longer.
 const PROMPT_WRITES_MAX: usize = 1_000;
 
-/// A key below all that are used, written to make fjall flush.
-const FLUSH_KEY: &[u8] = b"\x00";
-
 /// How much fjall may use.
 #[derive(Clone, Copy, Debug)]
 pub struct FjallOptions {
     /// Block cache, in bytes. Blocks are not compressed, so one that it lacks is only copied from the operating system's.
     pub cache_bytes: u64,
-    /// Memtable size at which it is written out, in bytes. Five may be in memory at once: one being written to, and four that wait.
-    /// A store keeps what it was made with.
+    /// The size of the memtables of both trees together at which they are written out, in bytes. Five times as much may be in memory at
+    /// once: what is being written to, and four that wait.
     pub memtable_bytes: u64,
     /// Threads for flushes and compactions; at least 1. The first of several only flushes, and spins for as long as a compaction waits
     /// for one of the others: so there should be more of those than compactions run at once.
@@ -83,14 +99,28 @@ impl Default for FjallOptions {
 
 /// See the module.
 pub struct FjallEngine {
-    // Fields drop in order: the keyspace before its database.
-    keyspace: Keyspace,
+    // Fields drop in order: the trees before their database.
+    trees: Arc<Trees>,
     database: Database,
     path: PathBuf,
+    memtable_bytes: u64,
+    /// Held by whoever writes to a memtable or seals one.
+    writing: Mutex<Sealing>,
+    /// What readers get while a batch goes into the memtables. Whenever a flush or a compaction ends, fjall takes all that has begun
+    /// for visible, and its own snapshot would show half of that batch.
+    before_write: Mutex<Option<Snapshot>>,
     /// How many are at something that holds the journal's lock for long.
     long_writers: AtomicUsize,
     /// Tables were dropped whose files a reader of that moment may have kept.
     has_dropped: AtomicBool,
+    /// The memtable of rows was last sealed to make way for a run.
+    was_sealed_early: AtomicBool,
+}
+
+#[derive(Default)]
+struct Sealing {
+    /// A sentinel was written to each tree since the store was opened: the memtables that fjall recovers and seals have none.
+    has_begun: bool,
 }
 
 impl FjallEngine {
@@ -102,17 +132,30 @@ impl FjallEngine {
         let database = Database::builder(path)
             .cache_size(options.cache_bytes)
             .worker_threads(options.worker_threads.max(1))
+            .max_journaling_size(u64::MAX)
             .open()
             .map_err(storage)?;
-        let apart = KvSeparationOptions::default().separation_threshold(APART_FROM_BYTES);
         let settings = || {
-            let settings = KeyspaceCreateOptions::default().max_memtable_size(options.memtable_bytes);
-            let settings =
-                settings.compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)));
-            settings.with_kv_separation(Some(apart.clone()))
+            KeyspaceCreateOptions::default()
+                .max_memtable_size(u64::MAX)
+                .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)))
+                .with_kv_separation(Some(KvSeparationOptions::default().separation_threshold(APART_FROM_BYTES)))
         };
-        let keyspace = database.keyspace("meridian", settings).map_err(storage)?;
-        Ok(FjallEngine { keyspace, database, path: path.to_owned(), long_writers: 0.into(), has_dropped: false.into() })
+        let has_one_tree = database.keyspace_exists(SYSTEM_TREE) && !database.keyspace_exists(ROWS_TREE);
+        // First, so that a store whose making was cut short is not taken for such a one.
+        let rows = database.keyspace(if has_one_tree { SYSTEM_TREE } else { ROWS_TREE }, settings).map_err(storage)?;
+        let system = database.keyspace(SYSTEM_TREE, settings).map_err(storage)?;
+        Ok(FjallEngine {
+            trees: Arc::new(Trees { system, rows }),
+            database,
+            path: path.to_owned(),
+            memtable_bytes: options.memtable_bytes,
+            writing: Mutex::default(),
+            before_write: Mutex::default(),
+            long_writers: 0.into(),
+            has_dropped: false.into(),
+            was_sealed_early: false.into(),
+        })
     }
 
     /// Does what has writers wait.
@@ -123,26 +166,94 @@ impl FjallEngine {
         done
     }
 
-    /// Writes a batch into tables of its own. All that was written before is flushed first, and writers wait for that.
-    fn write_run(&self, batch: &WriteBatch) -> fjall::Result<()> {
-        // A poisoned database would take it.
-        self.database.persist(PersistMode::Buffer)?;
+    /// Keeps writers out, once the journal has little left to sync.
+    fn exclude_writers(&self) -> MutexGuard<'_, Sealing> {
+        self.sync_ahead();
+        self.writing.lock()
+    }
+
+    /// Leaves the memtables of some trees fit to be sealed: see the module.
+    fn before_sealing(&self, sealing: &mut Sealing, is_meant: impl Fn(&Keyspace) -> bool) -> fjall::Result<()> {
+        for tree in self.trees.each().filter(|tree| is_meant(tree) || !sealing.has_begun) {
+            tree.insert(SENTINEL_KEY, [])?;
+        }
+        sealing.has_begun = true;
+        self.database.persist(PersistMode::SyncData)
+    }
+
+    /// If they hold so many bytes, seals the memtables that hold anything, and the empty ones of some trees. They are written out in the
+    /// background.
+    fn seal(&self, from_bytes: u64, even_if_empty: impl Fn(&Keyspace) -> bool) -> Result<(), EngineError> {
+        let is_due = || self.trees.each().map(memtable_bytes).sum::<u64>() >= from_bytes;
+        if !is_due() {
+            return Ok(());
+        }
         self.at_length(|| {
-            let mut run = self.keyspace.start_ingestion()?;
-            for op in last_of_each(batch) {
-                match &op.value {
-                    Some(value) => run.write(&op.key[..], &value[..])?,
-                    None => run.write_tombstone(&op.key[..])?,
-                }
+            let mut sealing = self.exclude_writers();
+            if !is_due() {
+                return Ok(());
             }
+            self.before_sealing(&mut sealing, |tree| memtable_bytes(tree) > 0 || even_if_empty(tree))?;
+            self.was_sealed_early.store(false, Ordering::Relaxed);
+            self.trees.each().try_for_each(|tree| tree.rotate_memtable().map(drop))
+        })
+        .map_err(storage)
+    }
+
+    /// Writes sorted keys into tables of their own. All that was written to the tree before is flushed first, and writers wait for that.
+    fn write_run(&self, tree: &Keyspace, ops: &[&WriteOp]) -> fjall::Result<()> {
+        let mut run = tree.start_ingestion()?;
+        for op in ops {
+            match &op.value {
+                Some(value) => run.write(&op.key[..], &value[..])?,
+                None => run.write_tombstone(&op.key[..])?,
+            }
+        }
+        self.at_length(|| {
+            let mut sealing = self.exclude_writers();
+            self.before_sealing(&mut sealing, |other| other == tree && memtable_bytes(tree) > 0)?;
             run.finish()
         })
     }
 
-    /// Seals the memtable, even an empty one, to be written out in the background.
-    fn flush(&self) -> Result<(), EngineError> {
-        self.keyspace.insert(FLUSH_KEY, []).map_err(storage)?;
-        self.keyspace.rotate_memtable().map(drop).map_err(storage)
+    /// Whether a batch is to become a run; and if so, takes it that it does.
+    fn admits_run(&self, batch: &WriteBatch) -> Result<bool, EngineError> {
+        let (rows, bytes, keys) = (&self.trees.rows, batch.size_bytes(), batch.ops.iter().map(|op| &op.key[..]));
+        let (Some(first), Some(last)) = (keys.clone().min(), keys.max()) else { return Ok(false) };
+        // Runs in two trees would not be one batch.
+        if !is_row(first) || bytes < INGESTED_BYTES_MIN || rows.tree.l0_run_count() >= WAITING_RUNS_MAX {
+            return Ok(false);
+        }
+        let is_amid_writes = memtable_bytes(rows) > 0;
+        let seals_early_again = is_amid_writes && self.was_sealed_early.load(Ordering::Relaxed);
+        let overlaps = || self.snapshot().cursor(first, &[last, &[0]].concat(), false).advance();
+        if bytes < LARGE_RUN_BYTES && (seals_early_again || overlaps()?) {
+            return Ok(false);
+        }
+        self.was_sealed_early.store(is_amid_writes, Ordering::Relaxed);
+        Ok(true)
+    }
+
+    fn drop_tables_of(&self, tree: &Keyspace, span: (Bound<&[u8]>, Bound<&[u8]>)) -> Result<(), EngineError> {
+        let is_inside = |key: &[u8]| RangeBounds::<[u8]>::contains(&span, key);
+        let is_any_inside = tree.tree.current_version().iter_tables().any(|table| {
+            let keys = &table.metadata.key_range;
+            is_inside(keys.min()) && is_inside(keys.max())
+        });
+        if !is_any_inside {
+            return Ok(());
+        }
+        // The sentinel must be in a table before any is dropped: one that is only sealed is not.
+        let sentinel = WriteOp { key: SENTINEL_KEY.into(), value: Some(Default::default()) };
+        self.write_run(tree, &[&sentinel]).map_err(storage)?;
+        tree.tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
+        // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
+        self.has_dropped.store(true, Ordering::SeqCst);
+        self.seal(0, |other| *other == self.trees.system)
+    }
+
+    fn sealed_memtables(&self) -> usize {
+        self.trees.each().map(Keyspace::sealed_memtable_count).max().unwrap_or(0)
     }
 
     /// Syncs what the journal holds so far, without fjall's lock. Only a head start: what fails here is found again by
@@ -162,77 +273,70 @@ impl FjallEngine {
     }
 }
 
-fn storage(error: fjall::Error) -> EngineError {
-    EngineError::Storage(Box::new(error))
+fn memtable_bytes(tree: &Keyspace) -> u64 {
+    tree.tree.active_memtable().size()
 }
 
 impl Engine for FjallEngine {
     fn snapshot(&self) -> Box<dyn Reader> {
-        Box::new(FjallReader { snapshot: self.database.snapshot(), keyspace: self.keyspace.clone() })
+        let before_write = self.before_write.lock();
+        let snapshot = before_write.clone().unwrap_or_else(|| self.database.snapshot());
+        Box::new(FjallReader { snapshot, trees: self.trees.clone() })
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
         let mut writes = self.database.batch().durability(Some(PersistMode::Buffer));
         for op in &last_of_each(&batch) {
             match &op.value {
-                Some(value) => writes.insert(&self.keyspace, &op.key[..], &value[..]),
-                None => writes.remove(&self.keyspace, &op.key[..]),
+                Some(value) => writes.insert(self.trees.of(&op.key), &op.key[..], &value[..]),
+                None => writes.remove(self.trees.of(&op.key), &op.key[..]),
             }
         }
-        match batch.len() > PROMPT_WRITES_MAX {
-            true => self.at_length(|| writes.commit()),
-            false => writes.commit(),
-        }
-        .map_err(storage)
+        let commit = || {
+            let _writing = self.writing.lock();
+            *self.before_write.lock() = Some(self.database.snapshot());
+            let committed = writes.commit();
+            *self.before_write.lock() = None;
+            committed
+        };
+        if batch.len() > PROMPT_WRITES_MAX { self.at_length(commit) } else { commit() }.map_err(storage)?;
+        self.seal(self.memtable_bytes, |_| false)
     }
 
     fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        if batch.size_bytes() < INGESTED_BYTES_MIN || self.keyspace.tree.l0_run_count() >= WAITING_RUNS_MAX {
+        if !self.admits_run(&batch)? {
             return self.write(batch);
         }
-        self.write_run(&batch).map_err(storage)
+        self.write_run(&self.trees.rows, &last_of_each(&batch)).map_err(storage)
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
-        let span = (Bound::Included(start), if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) });
-        let (tree, is_inside) = (&self.keyspace.tree, |key: &[u8]| RangeBounds::<[u8]>::contains(&span, key));
-        let is_any_inside = tree.current_version().iter_tables().any(|table| {
-            let keys = &table.metadata.key_range;
-            is_inside(keys.min()) && is_inside(keys.max())
-        });
-        if !is_any_inside {
-            return Ok(());
-        }
-        // At its start fjall replays the journal from the newest write that a table has. Were that table dropped, its keys would return.
-        let mut newest = WriteBatch::new();
-        newest.put(FLUSH_KEY, Bytes::new());
-        self.write_run(&newest).map_err(storage)?;
-        tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
-        // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
-        self.has_dropped.store(true, Ordering::SeqCst);
-        self.flush()
+        let end = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) };
+        let start = if start > SENTINEL_KEY { Bound::Included(start) } else { Bound::Excluded(SENTINEL_KEY) };
+        self.trees.each().try_for_each(|tree| self.drop_tables_of(tree, (start, end)))
     }
 
     fn is_behind(&self) -> bool {
-        let waits = self.keyspace.sealed_memtable_count() >= SEALED_MEMTABLES_MAX;
         // Once poisoned, nothing is flushed any more: the write itself says so.
-        waits && self.probe().is_ok()
+        self.sealed_memtables() >= SEALED_MEMTABLES_MAX && self.probe().is_ok()
     }
 
     fn is_prompt(&self) -> bool {
         // fjall syncs under its lock when it begins another journal, which it does as it flushes a memtable.
-        self.long_writers.load(Ordering::SeqCst) == 0
-            && self.keyspace.sealed_memtable_count() == 0
-            && self.keyspace.tree.l0_run_count() < WAITING_RUNS_MAX
+        let is_at_rest =
+            |tree: &Keyspace| tree.sealed_memtable_count() == 0 && tree.tree.l0_run_count() < WAITING_RUNS_MAX;
+        self.long_writers.load(Ordering::SeqCst) == 0 && self.trees.each().all(is_at_rest)
     }
 
     fn compact_if_due(&self) -> Result<(), EngineError> {
-        let is_idle = self.database.active_compactions() == 0 && self.keyspace.sealed_memtable_count() == 0;
+        let is_idle = self.database.active_compactions() == 0 && self.sealed_memtables() == 0;
         // fjall looks for work only after a flush: what came in during the last compaction of a load would stay as it is.
-        let is_due = || {
-            self.has_dropped.swap(false, Ordering::SeqCst) || self.keyspace.tree.l0_run_count() >= COMPACTED_RUNS_MIN
-        };
-        if is_idle && is_due() { self.flush() } else { Ok(()) }
+        let is_due = |tree: &Keyspace| tree.tree.l0_run_count() >= COMPACTED_RUNS_MIN;
+        if is_idle && (self.has_dropped.swap(false, Ordering::SeqCst) || self.trees.each().any(is_due)) {
+            return self.seal(0, |tree| is_due(tree) || *tree == self.trees.system);
+        }
+        // Ahead of the writer who would have to wait for the sync.
+        self.seal(self.memtable_bytes / 4 * 3, |_| false)
     }
 
     fn sync(&self) -> Result<(), EngineError> {
@@ -254,72 +358,10 @@ impl Engine for FjallEngine {
 
 /// The last write to each key. All writes of a batch share one sequence number in fjall, where the order of
 /// two writes to one key would be lost.
-fn last_of_each(batch: &WriteBatch) -> Vec<&super::WriteOp> {
+fn last_of_each(batch: &WriteBatch) -> Vec<&WriteOp> {
     // The sort is stable, and quick where most is in order already.
     let mut ops: Vec<_> = batch.ops.iter().rev().collect();
     ops.sort_by(|one, other| one.key.cmp(&other.key));
     ops.dedup_by(|one, other| one.key == other.key);
     ops
-}
-
-struct FjallReader {
-    snapshot: Snapshot,
-    keyspace: Keyspace,
-}
-
-impl Reader for FjallReader {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.snapshot.get(&self.keyspace, key).map_err(storage)?.map(|value| to_bytes(&value)))
-    }
-
-    fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
-        let entries = if end.is_empty() {
-            Some(self.snapshot.range(&self.keyspace, start..))
-        } else if start < end {
-            Some(self.snapshot.range(&self.keyspace, start..end))
-        } else {
-            None
-        };
-        Box::new(FjallCursor { entries, reverse, entry: None })
-    }
-}
-
-struct FjallCursor {
-    entries: Option<fjall::Iter>,
-    reverse: bool,
-    entry: Option<(UserKey, UserValue)>,
-}
-
-impl FjallCursor {
-    fn entry(&self) -> &(UserKey, UserValue) {
-        self.entry.as_ref().expect("a cursor is read only where it stands on an entry")
-    }
-}
-
-impl Cursor for FjallCursor {
-    fn advance(&mut self) -> Result<bool, EngineError> {
-        let next = match (&mut self.entries, self.reverse) {
-            (Some(entries), false) => entries.next(),
-            (Some(entries), true) => entries.next_back(),
-            (None, _) => None,
-        };
-        self.entry = next.map(fjall::Guard::into_inner).transpose().map_err(storage)?;
-        Ok(self.entry.is_some())
-    }
-
-    fn key(&self) -> &[u8] {
-        &self.entry().0
-    }
-
-    fn value(&self) -> &[u8] {
-        &self.entry().1
-    }
-
-    fn value_bytes(&self) -> Bytes {
-        to_bytes(&self.entry().1)
-    }
-}
-
-fn to_bytes(value: &UserValue) -> Bytes {
-    if value.len() < SHARE_FROM_BYTES { Bytes::copy_from_slice(value) } else { Bytes::from_owner(value.clone()) }
 }

@@ -9,7 +9,7 @@ use super::*;
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn collect(reader: &dyn Reader, start: &[u8], end: &[u8], reverse: bool) -> Vec<(Vec<u8>, Vec<u8>)> {
+pub(super) fn collect(reader: &dyn Reader, start: &[u8], end: &[u8], reverse: bool) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut cursor = reader.cursor(start, end, reverse);
     let mut entries = Vec::new();
     while cursor.advance().expect("reads") {
@@ -40,11 +40,10 @@ fn apply(model: &mut Model, batch: &WriteBatch) {
     }
 }
 
+/// On both sides of where rows begin.
 fn key() -> impl Strategy<Value = Vec<u8>> {
-    prop::collection::vec(prop_oneof![Just(0u8), Just(7), Just(255)], 0..4).prop_map(|mut key| {
-        key.insert(0, 1);
-        key
-    })
+    let rest = prop::collection::vec(prop_oneof![Just(0u8), Just(7), Just(255)], 0..3);
+    (crate::keys::SYSTEM..=crate::keys::TABLE, rest).prop_map(|(first, rest)| [vec![first], rest].concat())
 }
 
 fn batch() -> impl Strategy<Value = WriteBatch> {
@@ -151,7 +150,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 8, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
     fn fjall_conforms(batches in prop::collection::vec(batch(), 0..12), start in key(), end in key()) {
@@ -278,7 +277,7 @@ fn copy_tree(from: &std::path::Path, to: &std::path::Path) {
 }
 
 /// So many mebibytes of keys that begin with a byte.
-fn run_of(prefix: u8, mebibytes: u32, filling: u8) -> WriteBatch {
+pub(super) fn run_of(prefix: u8, mebibytes: u32, filling: u8) -> WriteBatch {
     let mut batch = WriteBatch::new();
     (0..mebibytes << 10).for_each(|at| batch.put([&[prefix][..], &at.to_be_bytes()].concat(), vec![filling; 1 << 10]));
     batch
@@ -290,7 +289,7 @@ fn ingested_runs_keep_their_place_among_writes_over_a_restart() {
     let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
     let (mut engine, mut model) = (open(), Model::new());
     for (filling, is_ingested) in (1..).zip([false, true, true, false]) {
-        let (batch, reader) = (run_of(4, 5 - u32::from(filling), filling), engine.snapshot());
+        let (batch, reader) = (run_of(4, 8 - u32::from(filling), filling), engine.snapshot());
         if is_ingested { engine.ingest(batch.clone()) } else { engine.write(batch.clone()) }.expect("written");
         check(&*reader, &model, &[4, 0, 0, 0, 0], b"");
         apply(&mut model, &batch);
@@ -308,12 +307,12 @@ fn dropped_tables_are_gone_for_good_and_take_nothing_else_along() {
     let count = |reader: &dyn Reader| [4, 5].map(|prefix| collect(reader, &[prefix], &[prefix + 1], false).len());
     let engine = open();
     engine.ingest(run_of(5, 1, 0)).expect("written");
-    // In the journal, and then in a table.
+    // In the journal, and then in a table that stays for its sentinel.
     engine.write(run_of(4, 1, 0)).expect("written");
-    engine.ingest(run_of(4, 2, 1)).expect("written");
+    engine.ingest(run_of(4, 5, 1)).expect("written");
     let before = engine.snapshot();
     engine.drop_tables(&[4], &[5]).expect("dropped");
-    assert_eq!((count(&*before), count(&*engine.snapshot())), ([2_048, 1_024], [0, 1_024]));
+    assert_eq!((count(&*before), count(&*engine.snapshot())), ([5_120, 1_024], [1_024, 1_024]));
     drop((before, engine));
-    assert_eq!(count(&*open().snapshot()), [0, 1_024]);
+    assert_eq!(count(&*open().snapshot()), [1_024, 1_024]);
 }

@@ -8,6 +8,11 @@
 //! Several entries share an engine batch; a split ends one, so that the right side begins with what the left had then, and so does a
 //! check, so that every replica looks at what it had at that entry. The engine may block, so none of this is done on the thread that
 //! runs it: see [`crate::engine::EngineWriter`].
+//!
+//! A large command stands alone, and takes two steps: its rows are ingested, and then the rest is written with the applied record. After a
+//! crash between the two it is applied again, which writes the same rows. Until then nobody can tell: its rows lie above the closed
+//! timestamp or in an index that nobody sees yet, and a lease of this replica's would lie behind it in the log.
+//!
 //! Invariants: `applied_with_effects`, `deterministic_application`, `log_order` (entries apply in the order of their
 //! positions, each once).
 
@@ -29,6 +34,7 @@ use crate::api::FrozenRange;
 use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
+use crate::keys;
 use crate::lease::LeaseChange;
 use crate::mvcc::MvccStats;
 
@@ -38,9 +44,9 @@ const ROOM_PAUSE: Duration = Duration::from_millis(100);
 /// How long a replica waits for an engine that is behind before it looks again.
 const BEHIND_PAUSE: Duration = Duration::from_millis(20);
 
-/// From so many writes and bytes on, a command becomes a table of the engine's at once, past its journal and its memtable.
+/// From so many writes and bytes on, the rows of a command may become a table of the engine's at once, past its journal and its memtable.
 const INGESTED_WRITES_MIN: usize = 1_000;
-const INGESTED_BYTES_MIN: usize = 4 << 20;
+const INGESTED_BYTES_MIN: usize = 3 << 19;
 
 /// What applying a command means for this process, once the engine has the effects.
 enum After {
@@ -59,7 +65,7 @@ struct Staged {
     state: RangeState,
     batch: WriteBatch,
     view_changes: bool,
-    /// One of its commands is large enough to be ingested.
+    /// It is of one command, which is large enough to be ingested.
     has_run: bool,
     after: Vec<After>,
 }
@@ -87,7 +93,7 @@ impl StateMachine for Replica {
                 EntryKind::Membership(membership) => staged.state.applied.membership = membership,
                 EntryKind::Command(bytes) => {
                     let command = self.command_of(bytes).map_err(StateMachineError::new)?;
-                    if matches!(command.trigger, Some(Trigger::Clear(_))) {
+                    if matches!(command.trigger, Some(Trigger::Clear(_))) || is_run(&command) {
                         staged.state.applied.last_applied = before;
                         self.flush(staged).await?;
                         staged = self.begin_staging();
@@ -198,8 +204,7 @@ impl Replica {
             }
             _ => self.history.note(&command.batch, staged.state.applied_index()),
         }
-        staged.has_run |=
-            command.batch.len() >= INGESTED_WRITES_MIN && command.batch.size_bytes() >= INGESTED_BYTES_MIN;
+        staged.has_run = is_run(&command);
         staged.batch.append(command.batch);
         if let Some(delta) = &command.stats_delta {
             staged.state.stats.add(delta);
@@ -292,6 +297,11 @@ impl Replica {
     /// Hands the batch to the engine, where that may block, and then tells everyone.
     async fn flush(&self, staged: Staged) -> Result<(), StateMachineError> {
         let Staged { state, mut batch, view_changes, has_run, after } = staged;
+        if has_run {
+            let rest = batch.ops.extract_if(.., |op| !op.key.starts_with(&[keys::TABLE])).collect();
+            let (rows, engine) = (std::mem::replace(&mut batch, WriteBatch { ops: rest }), self.engine.clone());
+            self.tasks.blocking(move || engine.ingest(rows)).await.map_err(StateMachineError::new)?;
+        }
         state.write_applied(&mut batch);
         assert!(!batch.is_empty(), "applied_with_effects: a batch carries what it applied");
         if view_changes {
@@ -304,10 +314,6 @@ impl Replica {
             self.until_caught_up().await;
             let write = move || replica.write_with_view(batch, descriptor, gc_threshold, rights);
             self.tasks.blocking(write).await.map_err(StateMachineError::new)?;
-        } else if has_run {
-            // The applied record is part of the run, which the engine takes whole or not at all.
-            let engine = self.engine.clone();
-            self.tasks.blocking(move || engine.ingest(batch)).await.map_err(StateMachineError::new)?;
         } else {
             self.writer.write(batch).await.map_err(StateMachineError::new)?;
         }
@@ -390,6 +396,11 @@ impl Replica {
         }
         self.changed.notify_waiters();
     }
+}
+
+/// Whether the rows of a command are to be ingested.
+fn is_run(Command { batch, trigger, .. }: &Command) -> bool {
+    trigger.is_none() && batch.len() >= INGESTED_WRITES_MIN && batch.size_bytes() >= INGESTED_BYTES_MIN
 }
 
 /// Whether a command was made for the range as it is now.

@@ -7,7 +7,7 @@
 //!   \x01 k <start> d    the descriptor, as the range replicates it
 //! ```
 //!
-//! Invariant: `applied_with_effects` (the applied record is written in the batch of the effects it speaks of).
+//! Invariant: `applied_with_effects` (the applied record is written in the batch of the effects it speaks of, or after the run that has them).
 
 use bytes::Bytes;
 use clock::Timestamp;

@@ -29,7 +29,7 @@ pub struct MemoryBudget {
     pub block_cache: usize,
     /// The rows that were read by key lately.
     pub row_cache: usize,
-    /// One memtable of a new store, and as much of the log's newest entries.
+    /// The memtables that are being written to, and as much of the log's newest entries.
     pub memtable: usize,
     /// One batch of a bulk load.
     pub bulk_batch: usize,

@@ -1,0 +1,120 @@
+//! The two trees of a store, read as one keyspace.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use fjall::{Keyspace, Readable, Snapshot, UserKey, UserValue};
+
+use crate::engine::{Cursor, EngineError, Reader};
+use crate::keys;
+
+/// Values of at least this many bytes are shared with fjall's block or memtable instead of copied.
+const SHARE_FROM_BYTES: usize = 4096;
+
+/// A key of each tree that is the engine's own: below all that are used, and met by no cursor.
+pub(super) const SENTINEL_KEY: &[u8] = b"\x00";
+const AFTER_SENTINEL: &[u8] = b"\x00\x00";
+
+/// Where the tree of rows begins.
+const ROWS_START: &[u8] = &[keys::TABLE];
+
+/// Both may be the same.
+pub(super) struct Trees {
+    pub system: Keyspace,
+    pub rows: Keyspace,
+}
+
+pub(super) fn is_row(key: &[u8]) -> bool {
+    key.first().is_some_and(|first| *first >= ROWS_START[0])
+}
+
+pub(super) fn storage(error: fjall::Error) -> EngineError {
+    EngineError::Storage(Box::new(error))
+}
+
+impl Trees {
+    pub fn of(&self, key: &[u8]) -> &Keyspace {
+        if is_row(key) { &self.rows } else { &self.system }
+    }
+
+    pub fn each(&self) -> impl Iterator<Item = &Keyspace> {
+        std::iter::once(&self.system).chain(Some(&self.rows).filter(|rows| **rows != self.system))
+    }
+}
+
+pub(super) struct FjallReader {
+    pub snapshot: Snapshot,
+    pub trees: Arc<Trees>,
+}
+
+impl FjallReader {
+    /// REQUIRES: the span lies in one tree.
+    fn range(&self, start: &[u8], end: &[u8]) -> Option<fjall::Iter> {
+        let tree = self.trees.of(start);
+        match end.is_empty() {
+            true => Some(self.snapshot.range(tree, start..)),
+            false => (start < end).then(|| self.snapshot.range(tree, start..end)),
+        }
+    }
+}
+
+impl Reader for FjallReader {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        Ok(self.snapshot.get(self.trees.of(key), key).map_err(storage)?.map(|value| to_bytes(&value)))
+    }
+
+    fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
+        let start = start.max(AFTER_SENTINEL);
+        let (mut entries, mut rest) = match !is_row(start) && (end.is_empty() || end > ROWS_START) {
+            true => (self.range(start, ROWS_START), self.range(ROWS_START, end)),
+            false => (self.range(start, end), None),
+        };
+        if reverse && rest.is_some() {
+            std::mem::swap(&mut entries, &mut rest);
+        }
+        Box::new(FjallCursor { entries, rest, reverse, entry: None })
+    }
+}
+
+struct FjallCursor {
+    entries: Option<fjall::Iter>,
+    /// What follows in the other tree.
+    rest: Option<fjall::Iter>,
+    reverse: bool,
+    entry: Option<(UserKey, UserValue)>,
+}
+
+impl FjallCursor {
+    fn entry(&self) -> &(UserKey, UserValue) {
+        self.entry.as_ref().expect("a cursor is read only where it stands on an entry")
+    }
+}
+
+impl Cursor for FjallCursor {
+    fn advance(&mut self) -> Result<bool, EngineError> {
+        while let Some(entries) = &mut self.entries {
+            if let Some(next) = if self.reverse { entries.next_back() } else { entries.next() } {
+                self.entry = Some(next.into_inner().map_err(storage)?);
+                return Ok(true);
+            }
+            self.entries = self.rest.take();
+        }
+        Ok(false)
+    }
+
+    fn key(&self) -> &[u8] {
+        &self.entry().0
+    }
+
+    fn value(&self) -> &[u8] {
+        &self.entry().1
+    }
+
+    fn value_bytes(&self) -> Bytes {
+        to_bytes(&self.entry().1)
+    }
+}
+
+fn to_bytes(value: &UserValue) -> Bytes {
+    if value.len() < SHARE_FROM_BYTES { Bytes::copy_from_slice(value) } else { Bytes::from_owner(value.clone()) }
+}

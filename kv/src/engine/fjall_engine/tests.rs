@@ -1,0 +1,110 @@
+//! What the two trees are for, and what they must not cost.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::engine::tests::{collect, run_of};
+
+fn open(path: &Path) -> FjallEngine {
+    FjallEngine::open(path, FjallOptions::default()).expect("it opens")
+}
+
+fn table_ids(tree: &Keyspace) -> BTreeSet<u64> {
+    tree.tree.current_version().iter_tables().map(|table| table.id()).collect()
+}
+
+fn applied(index: u8) -> WriteBatch {
+    let mut batch = WriteBatch::new();
+    batch.put(&b"\x01applied"[..], vec![index]);
+    batch
+}
+
+#[test]
+fn the_runs_of_a_load_are_written_once() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (engine, mut written) = (open(directory.path()), BTreeSet::new());
+    for run in 0..16 {
+        engine.ingest(run_of(4 + run, 1, run)).expect("ingested");
+        written.extend(table_ids(&engine.trees.rows));
+        engine.write(applied(run)).expect("written");
+    }
+    let strategy = Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES));
+    engine.trees.rows.tree.compact(strategy, 0).expect("compacted");
+    assert!(written.len() >= 16 && engine.trees.rows.l0_table_count() < COMPACTED_RUNS_MIN);
+    assert_eq!(table_ids(&engine.trees.rows), written);
+}
+
+#[test]
+fn what_a_run_has_deleted_does_not_come_back_from_the_journal() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path());
+    engine.seal(0, |_| true).expect("sealed");
+    let mut batch = WriteBatch::new();
+    (0..5_120u32).for_each(|at| batch.put([&[4][..], &at.to_be_bytes(), &[7; 1 << 10]].concat(), "x"));
+    engine.write(batch.clone()).expect("written");
+    batch.ops.iter_mut().for_each(|op| op.value = None);
+    engine.ingest(batch).expect("ingested");
+    let rows = &engine.trees.rows;
+    assert_eq!(memtable_bytes(rows), 0);
+    rows.tree.major_compact(TABLE_BYTES, u64::MAX).expect("compacted");
+    assert_eq!(rows.tree.tombstone_count(), 0);
+    drop(engine);
+    assert_eq!(collect(&*open(directory.path()).snapshot(), b"", b"", false).len(), 0);
+}
+
+#[test]
+fn small_runs_go_through_the_memtable_where_they_overlap_or_would_have_it_flushed_again() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path());
+    let is_ingested = |(is_amid_writes, prefix, mebibytes)| {
+        if is_amid_writes {
+            let mut row = WriteBatch::new();
+            row.put(&b"\x04row"[..], "x");
+            engine.write(row).expect("written");
+        }
+        engine.ingest(run_of(prefix, mebibytes, 0)).expect("written");
+        memtable_bytes(&engine.trees.rows) == 0
+    };
+    let runs = [(true, 5, 1), (true, 6, 1), (true, 6, 5), (false, 7, 1), (false, 7, 1)];
+    assert_eq!(runs.map(is_ingested), [true, false, true, true, false]);
+}
+
+#[test]
+fn a_store_that_was_made_with_one_tree_keeps_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    {
+        let database = Database::builder(directory.path()).open().expect("it opens");
+        let tree = database.keyspace(SYSTEM_TREE, KeyspaceCreateOptions::default).expect("it is made");
+        [b"\x03old", b"\x04old"].into_iter().try_for_each(|key| tree.insert(key, "x")).expect("written");
+    }
+    let engine = open(directory.path());
+    engine.ingest(run_of(5, 1, 0)).expect("ingested");
+    engine.write(applied(1)).expect("written");
+    drop(engine);
+    let engine = open(directory.path());
+    assert_eq!([false, true].map(|reverse| collect(&*engine.snapshot(), b"", b"", reverse).len()), [1_027; 2]);
+    assert!(!engine.database.keyspace_exists(ROWS_TREE));
+}
+
+#[test]
+fn a_flush_that_ends_during_a_write_shows_nothing_of_that() {
+    const KEYS: u32 = 20_000;
+    let directory = tempfile::tempdir().expect("a directory");
+    let options = FjallOptions { memtable_bytes: 1, ..FjallOptions::default() };
+    let engine = FjallEngine::open(directory.path(), options).expect("it opens");
+    let key = |at: u32| [&[4][..], &at.to_be_bytes()].concat();
+    std::thread::scope(|threads| {
+        let writer = threads.spawn(|| {
+            for round in 0..20 {
+                let mut batch = WriteBatch::new();
+                (0..KEYS).for_each(|at| batch.put(key(at), vec![round]));
+                engine.write(batch).expect("written");
+            }
+        });
+        while !writer.is_finished() {
+            let reader = engine.snapshot();
+            let [first, last] = [0, KEYS - 1].map(|at| reader.get(&key(at)).expect("read"));
+            assert_eq!(first, last, "batch_atomic");
+        }
+    });
+}
