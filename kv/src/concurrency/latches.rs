@@ -9,6 +9,8 @@
 //! read at a timestamp below a write's does not conflict with it: whichever runs first, the read
 //! does not see the write, and the write stays above the read.
 //!
+//! The keys of a large batch stay together in a sorted list, which is entered and left as a whole.
+//!
 //! Invariant: `latch_isolation` (no two conflicting guards are held at once). The module knows nothing of
 //! transactions or locks.
 
@@ -21,6 +23,9 @@ use bytes::Bytes;
 use clock::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+/// From so many latches on, those on single keys are kept as a list.
+const LISTED_MIN: usize = 64;
 
 /// What is done under a latch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,11 +119,30 @@ struct HeldSpan {
     released: Arc<Released>,
 }
 
+/// Latches on single keys, in their order.
+#[derive(Debug)]
+struct HeldList {
+    sequence: u64,
+    keys: Arc<Vec<LatchSpan>>,
+    released: Arc<Released>,
+}
+
+impl HeldList {
+    fn conflicts(&self, span: &LatchSpan) -> bool {
+        let from = self.keys.partition_point(|key| key.start < span.start);
+        self.keys[from..]
+            .iter()
+            .take_while(|key| span.contains(&key.start))
+            .any(|key| key.access.conflicts(span.access))
+    }
+}
+
 #[derive(Debug, Default)]
 struct Inner {
     last_sequence: u64,
     points: BTreeMap<Bytes, Vec<Held>>,
     spans: Vec<HeldSpan>,
+    lists: Vec<HeldList>,
 }
 
 /// The latches of one range.
@@ -132,27 +156,36 @@ pub struct Latches {
 pub struct LatchGuard {
     latches: Arc<Latches>,
     sequence: u64,
+    /// Those that are not in a list.
     spans: Vec<LatchSpan>,
+    list: Option<Arc<Vec<LatchSpan>>>,
     released: Arc<Released>,
     before: Vec<Arc<Released>>,
 }
 
 impl Latches {
     /// Enters all spans at once. They are held only once the guard is [ready](LatchGuard::ready).
-    pub fn enter(self: &Arc<Self>, spans: Vec<LatchSpan>) -> LatchGuard {
+    pub fn enter(self: &Arc<Self>, mut spans: Vec<LatchSpan>) -> LatchGuard {
+        let list = (spans.len() >= LISTED_MIN).then(|| {
+            let wide = spans.extract_if(.., |span| span.end.is_some()).collect();
+            spans.sort_by(|one, other| one.start.cmp(&other.start));
+            Arc::new(std::mem::replace(&mut spans, wide))
+        });
+        let list = list.filter(|keys| !keys.is_empty());
         let released = Arc::new(Released::default());
         let mut before = Vec::new();
         let mut inner = self.inner.lock();
         inner.last_sequence += 1;
         let sequence = inner.last_sequence;
-        for span in &spans {
+        for span in spans.iter().chain(listed(list.as_ref())) {
             inner.collect_conflicts(span, &mut before);
         }
+        inner.lists.extend(list.clone().map(|keys| HeldList { sequence, keys, released: released.clone() }));
         for span in &spans {
             inner.insert(sequence, span, &released);
         }
         drop(inner);
-        LatchGuard { latches: self.clone(), sequence, spans, released, before }
+        LatchGuard { latches: self.clone(), sequence, spans, list, released, before }
     }
 
     /// Returns once all who write now have left. Nobody waits for it.
@@ -168,8 +201,12 @@ impl Latches {
     /// Whether no guard is entered.
     pub fn is_idle(&self) -> bool {
         let inner = self.inner.lock();
-        inner.points.is_empty() && inner.spans.is_empty()
+        inner.points.is_empty() && inner.spans.is_empty() && inner.lists.is_empty()
     }
+}
+
+fn listed(list: Option<&Arc<Vec<LatchSpan>>>) -> &[LatchSpan] {
+    list.map_or(&[], |keys| keys)
 }
 
 impl Inner {
@@ -194,6 +231,7 @@ impl Inner {
                 before.push(held.released.clone());
             }
         }
+        before.extend(self.lists.iter().filter(|list| list.conflicts(span)).map(|list| list.released.clone()));
     }
 
     fn insert(&mut self, sequence: u64, span: &LatchSpan, released: &Arc<Released>) {
@@ -207,6 +245,7 @@ impl Inner {
     }
 
     fn remove(&mut self, sequence: u64, spans: &[LatchSpan]) {
+        self.lists.retain(|list| list.sequence != sequence);
         if spans.iter().any(|span| span.end.is_some()) {
             self.spans.retain(|held| held.sequence != sequence);
         }
@@ -229,6 +268,7 @@ impl Inner {
                 .iter()
                 .filter(|held| held.sequence < sequence)
                 .any(|held| held.span.access.conflicts(span.access) && held.span.overlaps(span))
+            || self.lists.iter().any(|list| list.sequence < sequence && list.conflicts(span))
     }
 }
 
@@ -240,7 +280,8 @@ impl LatchGuard {
         }
         if cfg!(debug_assertions) {
             let inner = self.latches.inner.lock();
-            let conflict = self.spans.iter().any(|span| inner.has_earlier_conflict(self.sequence, span));
+            let mut spans = self.spans.iter().chain(listed(self.list.as_ref()));
+            let conflict = spans.any(|span| inner.has_earlier_conflict(self.sequence, span));
             assert!(!conflict, "latch_isolation: a conflicting guard entered before is still held");
         }
     }

@@ -20,6 +20,15 @@ fn span() -> impl Strategy<Value = LatchSpan> {
     })
 }
 
+/// A few; or so many that they are listed, which meet those of others only where the few do.
+fn spans() -> impl Strategy<Value = Vec<LatchSpan>> {
+    (prop::collection::vec(span(), 1..3), any::<bool>()).prop_map(|(mut spans, is_listed)| {
+        let filling = |key| LatchSpan::key(vec![b'A', key].into(), LatchAccess::Read(at(1)));
+        spans.extend((0..LISTED_MIN as u8).rev().filter(|_| is_listed).map(filling));
+        spans
+    })
+}
+
 #[test]
 fn a_read_below_a_write_does_not_wait() {
     let latches = Arc::new(Latches::default());
@@ -31,7 +40,7 @@ fn a_read_below_a_write_does_not_wait() {
 proptest! {
     /// A guard is ready exactly when no conflicting one entered before it is left.
     #[test]
-    fn latch_isolation(steps in prop::collection::vec((prop::collection::vec(span(), 1..3), any::<prop::sample::Index>(), any::<bool>()), 1..40)) {
+    fn latch_isolation(steps in prop::collection::vec((spans(), any::<prop::sample::Index>(), any::<bool>()), 1..40)) {
         let latches = Arc::new(Latches::default());
         let mut entered: Vec<(Vec<LatchSpan>, LatchGuard)> = Vec::new();
         for (spans, index, leave) in steps {
@@ -42,6 +51,7 @@ proptest! {
             let guard = latches.enter(spans.clone());
             entered.push((spans, guard));
             let conflicts = |a: &[LatchSpan], b: &[LatchSpan]| {
+                let (a, b) = (&a[..a.len().min(2)], &b[..b.len().min(2)]);
                 a.iter().any(|a| b.iter().any(|b| a.access.conflicts(b.access) && a.overlaps(b)))
             };
             for at in 0..entered.len() {
