@@ -160,7 +160,10 @@ impl Router {
 
     /// The range that contains the key.
     async fn range_of(&self, key: &[u8], state: &RequestState) -> Result<CachedRange, KvError> {
-        self.find(|cache| cache.get(key), keys::meta_scan_start(key), key, state).await
+        if let Some(range) = self.cache.lock().get(key).filter(|_| key >= keys::MIN) {
+            return Ok(range);
+        }
+        Box::pin(self.find(|cache| cache.get(key), keys::meta_scan_start(key), key, state)).await
     }
 
     /// The range that contains the keys just below `end`, which is not empty.

@@ -225,13 +225,12 @@ impl WriteBuffer {
     /// Forgets every write at or below a sequence number: it became an intent.
     pub fn forget_through(&mut self, sequence: u32) {
         let entries = &mut self.entries;
-        entries.retain(|_, write| write.sequence > sequence);
+        // Mostly nothing is left, and a map is sooner made anew than emptied key by key.
+        *entries = std::mem::take(entries).into_iter().filter(|(_, write)| write.sequence > sequence).collect();
         self.bytes = entries.iter().map(|(key, write)| cost(key, write)).sum();
         for layer in self.savepoints.iter_mut().chain(&mut self.enclosing).chain([&mut self.undo]) {
-            layer.retain(|key, former| {
-                former.take_if(|write| write.sequence <= sequence);
-                entries.contains_key(key)
-            });
+            let left = std::mem::take(layer).into_iter().filter(|(key, _)| entries.contains_key(key));
+            *layer = left.map(|(key, former)| (key, former.filter(|write| write.sequence > sequence))).collect();
         }
         self.layer_bytes = self.savepoints.iter().map(layer_cost).sum();
     }

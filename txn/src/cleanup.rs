@@ -73,7 +73,9 @@ const ATTEMPTS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Requests in one batch of resolutions.
 const BATCH_REQUESTS: usize = 1_000;
-/// How many are under way together. A large transaction leaves up to some thousand spans, each of which takes a round of consensus.
+/// The same of spans: all that a large transaction leaves, so that they are resolved in the order of their keys.
+const BATCH_SPANS: usize = 4_000;
+/// How many are under way together.
 const BATCHES_AT_ONCE: usize = 8;
 
 /// Cleans up beside the caller. Nothing is started when nothing was left, and nothing is answered unless there are locks to wait for.
@@ -124,8 +126,8 @@ async fn clean_up(gateway: &Gateway, leftovers: Leftovers, ending: Ending, holdi
     let request = |resolve| Request::from(RequestKind::ResolveIntents(resolve));
     let points: Vec<Request> = points.into_iter().map(request).chain(releases(&meta, locks)).collect();
     let spans: Vec<Request> = spans.into_iter().map(request).collect();
-    // What a span holds may be too much for one command. The range cuts it into pieces then, if it stands alone.
-    let batches = Vec::from_iter(points.chunks(BATCH_REQUESTS).chain(spans.chunks(1)));
+    // What spans hold may be too much for one command. The range cuts it into steps then, if they stand apart from all else.
+    let batches = Vec::from_iter(points.chunks(BATCH_REQUESTS).chain(spans.chunks(BATCH_SPANS)));
     let lane = |first| send_batches(gateway, batches.iter().copied().skip(first).step_by(BATCHES_AT_ONCE).collect());
     let lanes = Vec::from_iter((0..BATCHES_AT_ONCE.min(batches.len())).map(lane));
     if let Some(error) = join_all(lanes).await.into_iter().find_map(Result::err) {
@@ -188,13 +190,18 @@ fn releases(txn: &TxnMeta, locks: Vec<Span>) -> impl Iterator<Item = Request> {
     locks.into_iter().map(|span| RequestKind::ReleaseLocks(ReleaseLocks { txn: txn.id, span }).into())
 }
 
-/// Sends batches one after the other, until one fails; one that is too large, in halves.
+/// Sends batches one after the other, until one fails; one that is too large, or has spans that take too long, in halves.
 async fn send_batches(gateway: &Gateway, mut batches: Vec<&[Request]>) -> Result<(), KvError> {
     batches.reverse();
     while let Some(batch) = batches.pop() {
-        match send_with_patience(gateway, None, batch).await {
+        let has_spans = batch.len() > 1 && batch.iter().all(Request::resolves_span);
+        let sent = match has_spans {
+            true => gateway.send(gateway.header(None), batch.to_vec()).await,
+            false => send_with_patience(gateway, None, batch).await,
+        };
+        match sent {
             Ok(_) => {}
-            Err(KvError::TooLarge(_)) if batch.len() > 1 => {
+            Err(error) if has_spans || (batch.len() > 1 && matches!(error, KvError::TooLarge(_))) => {
                 let (first, second) = batch.split_at(batch.len() / 2);
                 batches.extend([second, first]);
             }

@@ -159,6 +159,13 @@ impl From<RequestKind> for Request {
     }
 }
 
+impl Request {
+    /// Whether it resolves the intents of a span, which may be any number.
+    pub fn resolves_span(&self) -> bool {
+        matches!(&self.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty())
+    }
+}
+
 /// See [`RequestKind::Get`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Get {

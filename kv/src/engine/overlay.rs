@@ -16,7 +16,7 @@ use bytes::Bytes;
 use super::merged::merged;
 use super::{Cursor, EngineError, Head, Reader, WriteBatch, WriteOp};
 
-const PREFETCHED_BYTES_MAX: usize = 4 << 20;
+const PREFETCHED_BYTES_MAX: usize = 8 << 20;
 
 /// A reader with writes on top of it.
 pub struct Overlay<'a> {
@@ -24,7 +24,9 @@ pub struct Overlay<'a> {
     writes: BTreeMap<Bytes, Option<Bytes>>,
     /// Bytes of all values that were put, those that were replaced among them.
     put_bytes: usize,
+    /// In the order of their starts.
     prefetched: Vec<Prefetched>,
+    prefetched_bytes: usize,
 }
 
 /// All that the reader holds in `[start, end)`, in order.
@@ -37,7 +39,7 @@ struct Prefetched {
 impl<'a> Overlay<'a> {
     /// The reader with no writes yet.
     pub fn new(reader: &'a dyn Reader) -> Self {
-        Overlay { reader, writes: BTreeMap::new(), put_bytes: 0, prefetched: Vec::new() }
+        Overlay { reader, writes: BTreeMap::new(), put_bytes: 0, prefetched: Vec::new(), prefetched_bytes: 0 }
     }
 
     /// Reads `[start, end)` ahead, up to the first key that it is not worth going on to after so many entries. Gets and heads there cost
@@ -51,26 +53,27 @@ impl<'a> Overlay<'a> {
         end: Bytes,
         is_worth: impl Fn(&[u8], usize) -> bool,
     ) -> Result<bool, EngineError> {
-        let (mut cursor, mut entries, mut bytes) = (self.reader.cursor(&start, &end, false), Vec::new(), 0);
+        let (mut cursor, mut entries) = (self.reader.cursor(&start, &end, false), Vec::new());
         let mut stopped_at = None;
         while cursor.advance()? {
             let key = Bytes::copy_from_slice(cursor.key());
-            bytes += key.len() + cursor.value().len();
-            if bytes > PREFETCHED_BYTES_MAX || !is_worth(&key, entries.len()) {
+            self.prefetched_bytes += key.len() + cursor.value().len();
+            if self.prefetched_bytes > PREFETCHED_BYTES_MAX || !is_worth(&key, entries.len()) {
                 stopped_at = Some(key);
                 break;
             }
             entries.push((key, cursor.value_bytes()));
         }
         let is_whole = stopped_at.is_none();
-        self.prefetched.push(Prefetched { start, end: stopped_at.unwrap_or(end), entries });
+        let at = self.prefetched.partition_point(|span| span.start <= start);
+        self.prefetched.insert(at, Prefetched { start, end: stopped_at.unwrap_or(end), entries });
         Ok(is_whole)
     }
 
     /// The reader's entries from a key on, if all that begin with it were prefetched.
     fn prefetched_from(&self, key: &[u8]) -> Option<&[(Bytes, Bytes)]> {
-        let covers = |span: &&Prefetched| span.start <= key && key < span.end && !span.end.starts_with(key);
-        let entries = &self.prefetched.iter().find(covers)?.entries;
+        let before = &self.prefetched[..self.prefetched.partition_point(|span| span.start <= key)];
+        let entries = &before.last().filter(|span| key < span.end && !span.end.starts_with(key))?.entries;
         Some(&entries[entries.partition_point(|(other, _)| other < key)..])
     }
 
@@ -132,6 +135,10 @@ impl Reader for Overlay<'_> {
     }
 
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
+        // The keys of a large batch ascend.
+        if self.writes.last_key_value().is_none_or(|(last, _)| last < prefix) {
+            return self.head_below(prefix);
+        }
         let longer = self.writes.range::<[u8], _>((Bound::Excluded(prefix), Bound::Unbounded)).next();
         let longer = longer.filter(|(key, _)| key.starts_with(prefix));
         // What follows a deletion takes a cursor to find.

@@ -15,6 +15,9 @@ const NEIGHBOURS_MIN: usize = 128;
 /// The pass is given up once it has read more entries than these for each of the batch's keys that it has come to.
 const ENTRIES_A_KEY: usize = 4;
 
+/// Keys of one pass. A larger batch may have parts that lie far apart, such as rows and their index entries.
+const KEYS_A_PASS: usize = 1_024;
+
 impl Evaluation<'_> {
     pub(super) fn prefetch(&mut self) -> Result<(), Refusal> {
         let requests = &self.input.batch.requests;
@@ -37,6 +40,10 @@ impl Evaluation<'_> {
 
     fn prefetch_keys(&mut self, mut wanted: Vec<&[u8]>) -> Result<(), Refusal> {
         wanted.sort_unstable();
+        wanted.chunks(KEYS_A_PASS).try_for_each(|wanted| self.prefetch_pass(wanted))
+    }
+
+    fn prefetch_pass(&mut self, wanted: &[&[u8]]) -> Result<(), Refusal> {
         let (Some(first), Some(end)) = (wanted.first(), wanted.last().map(|last| keys::next(last))) else {
             return Ok(());
         };

@@ -8,8 +8,8 @@ use crate::concurrency::lock_table::Holding;
 use crate::keys;
 use crate::mvcc::{self, Resolution};
 
-/// Intents resolved in one command.
-const INTENTS_A_PIECE: u64 = 10_000;
+/// Intents resolved in one command: more than a step of a span's resolution can find.
+const INTENTS_A_PIECE: u64 = 100_000;
 /// Bytes of values after which such a command ends.
 const PIECE_BYTES: usize = 4 << 20;
 /// Keys cleared in one command.

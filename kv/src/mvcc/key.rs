@@ -102,6 +102,12 @@ pub(super) fn unescaped(prefix: &[u8]) -> Bytes {
     out.into()
 }
 
+/// The length of the key whose prefix this is.
+pub(super) fn unescaped_len(prefix: &[u8]) -> usize {
+    let escaped = &prefix[..prefix.len() - TERMINATOR.len()];
+    escaped.len() - escaped.iter().filter(|byte| **byte == 0).count()
+}
+
 /// The timestamp in what follows the prefix; `None` for the intent.
 pub(super) fn suffix_timestamp(engine_key: &[u8], prefix_len: usize) -> Result<Option<Timestamp>, EngineError> {
     let suffix = &engine_key[prefix_len..];

@@ -64,9 +64,10 @@ pub fn refresh(
     let mut changed = None;
     walk(reader, start, end, |entry| {
         match entry.timestamp {
+            None if Some(Intent::owner_of(entry.value)?) == txn => {}
             None => {
                 let intent = Intent::decode_from(entry.value)?;
-                if Some(intent.txn.id) != txn && intent.write_timestamp() <= to {
+                if intent.write_timestamp() <= to {
                     blocked.push(FoundIntent { key: key::unescaped(entry.prefix), txn: intent.txn });
                 }
             }

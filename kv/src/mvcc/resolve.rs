@@ -55,11 +55,19 @@ pub fn resolve_key(
     key: &[u8],
     resolution: &Resolution,
 ) -> Result<bool, EngineError> {
-    let mut state = KeyState::load(overlay, key)?;
+    let state = KeyState::load(overlay, key)?;
+    resolve(overlay, stats, state, resolution)
+}
+
+fn resolve(
+    overlay: &mut Overlay<'_>,
+    stats: &mut MvccStats,
+    mut state: KeyState,
+    resolution: &Resolution,
+) -> Result<bool, EngineError> {
     let Some((intent, _)) = state.intent.as_ref().filter(|(intent, _)| intent.txn.id == resolution.txn) else {
         return Ok(false);
     };
-    let mut intent = intent.clone();
     match resolution.status {
         TxnStatus::Committed if intent.txn.epoch == resolution.epoch => {
             if resolution.timestamp <= state.newest_timestamp() {
@@ -72,8 +80,8 @@ pub fn resolve_key(
             }
             match intent.newest(u32::MAX, &resolution.ignored) {
                 Some(value) => {
-                    let value = value.cloned();
-                    state.put_version(overlay, stats, resolution.timestamp, value.as_deref(), intent.txn.relaxed);
+                    let (value, relaxed) = (value.cloned(), intent.txn.relaxed);
+                    state.put_version(overlay, stats, resolution.timestamp, value.as_deref(), relaxed);
                 }
                 None => state.remove_intent(overlay, stats),
             }
@@ -90,6 +98,7 @@ pub fn resolve_key(
         }
         TxnStatus::Pending | TxnStatus::Staging => {
             if resolution.timestamp > intent.write_timestamp() {
+                let mut intent = intent.clone();
                 intent.txn.write_timestamp = resolution.timestamp;
                 state.put_intent(overlay, stats, intent);
             }
@@ -98,37 +107,62 @@ pub fn resolve_key(
     Ok(true)
 }
 
-/// The keys in `[start, end)` on which the transaction has intents, at most so many, found among at most so many entries; and
-/// where to go on, `None` at the end.
+/// What a search for intents may still spend.
+#[derive(Clone, Copy, Debug)]
+pub struct Search {
+    /// Bytes of the intents that it finds, with their keys. The first is found whatever its size.
+    pub bytes: usize,
+    /// Entries that it looks at.
+    pub entries: usize,
+    /// From so many intents on that have no other key between them, they are told as one span.
+    pub neighbours_min: usize,
+}
+
+/// Adds to `found` where in `[start, end)` the transaction has intents, as single keys and as spans that hold no other key. Answers where
+/// to go on once the search is spent, `None` at the end.
 ///
 /// # Errors
 /// [`EngineError`] when the store cannot be read.
 pub fn find_intents(
     reader: &dyn Reader,
-    start: &[u8],
-    end: &[u8],
+    (start, end): (&[u8], &[u8]),
     txn: TxnId,
-    max_intents: usize,
-    max_entries: usize,
-) -> Result<(Vec<Bytes>, Option<Bytes>), EngineError> {
-    let mut found: Vec<Bytes> = Vec::new();
-    let (mut entries, mut resume) = (0, None);
+    search: &mut Search,
+    found: &mut Vec<Span>,
+) -> Result<Option<Bytes>, EngineError> {
+    // How many keys in a row have had one, and the prefix of the last.
+    let (mut neighbours, mut last, mut resume) = (0, Vec::new(), None);
+    let end_neighbours = |found: &mut Vec<Span>, neighbours: &mut usize, last: &[u8]| {
+        if std::mem::take(neighbours) >= search.neighbours_min {
+            found.truncate(found.len() + 1 - search.neighbours_min);
+            found.last_mut().expect("the first of them is left").end = keys::next(&key::unescaped(last));
+        }
+    };
     walk(reader, start, end, |entry| {
-        entries += 1;
-        if entry.first_of_key && (found.len() >= max_intents || entries > max_entries) {
+        let is_own = entry.timestamp.is_none() && Intent::owner_of(entry.value)? == txn;
+        let bytes = if is_own { entry.prefix.len() + entry.value.len() } else { 0 };
+        if entry.first_of_key && (search.entries == 0 || (bytes > search.bytes && !found.is_empty())) {
             resume = Some(key::unescaped(entry.prefix));
             return Ok(false);
         }
-        if entry.timestamp.is_none() && Intent::decode_from(entry.value)?.txn.id == txn {
-            found.push(key::unescaped(entry.prefix));
+        (search.entries, search.bytes) = (search.entries.saturating_sub(1), search.bytes.saturating_sub(bytes));
+        if is_own {
+            if neighbours < search.neighbours_min {
+                found.push(Span { start: key::unescaped(entry.prefix), end: Bytes::new() });
+            }
+            neighbours += 1;
+            entry.prefix.clone_into(&mut last);
+        } else if entry.first_of_key {
+            end_neighbours(found, &mut neighbours, &last);
         }
         Ok(true)
     })?;
-    Ok((found, resume))
+    end_neighbours(found, &mut neighbours, &last);
+    Ok(resume)
 }
 
-/// Resolves the transaction's intents in `[start, end)`, at most `max_intents` of them (0 for no limit), and none once the overlay
-/// holds `max_bytes` of values. Reads the span.
+/// Resolves the transaction's intents in `[start, end)`, at most `max_intents` of them (0 for no limit), and none once they and the
+/// values in the overlay take `max_bytes`. Reads the span in one pass.
 ///
 /// # Errors
 /// As [`resolve_key`].
@@ -145,25 +179,35 @@ pub fn resolve_span(
         let end = if end.is_empty() { keys::MAX } else { end };
         Some(Span { start: key, end: Bytes::copy_from_slice(end) })
     };
-    let mut found: Vec<Bytes> = Vec::new();
-    let mut outcome = ResolveOutcome::default();
+    let mut found: Vec<KeyState> = Vec::new();
+    let (mut outcome, mut bytes) = (ResolveOutcome::default(), overlay.put_bytes());
     walk(overlay, start, end, |entry| {
-        if entry.timestamp.is_none() && Intent::decode_from(entry.value)?.txn.id == resolution.txn {
-            let key = key::unescaped(entry.prefix);
-            if max_intents > 0 && found.len() as u64 >= max_intents {
-                outcome.resume = rest_from(key);
-                return Ok(false);
+        match entry.timestamp {
+            None => {
+                let intent = Intent::decode_from(entry.value)?;
+                if intent.txn.id != resolution.txn {
+                    return Ok(true);
+                }
+                if !found.is_empty() && (found.len() as u64 == max_intents || bytes >= max_bytes) {
+                    outcome.resume = rest_from(key::unescaped(entry.prefix));
+                    return Ok(false);
+                }
+                bytes += entry.value.len();
+                let (prefix, key_len) = (entry.prefix.to_vec(), key::unescaped_len(entry.prefix));
+                found.push(KeyState { prefix, key_len, intent: Some((intent, entry.value.len())), newest: None });
             }
-            found.push(key);
+            Some(timestamp) => {
+                if let Some(state) =
+                    found.last_mut().filter(|state| state.newest.is_none() && state.prefix == entry.prefix)
+                {
+                    state.note_newest(timestamp, entry.value)?;
+                }
+            }
         }
         Ok(true)
     })?;
-    for key in found {
-        if outcome.resolved > 0 && overlay.put_bytes() >= max_bytes {
-            outcome.resume = rest_from(key);
-            break;
-        }
-        outcome.resolved += u64::from(resolve_key(overlay, stats, &key, resolution)?);
+    for state in found {
+        outcome.resolved += u64::from(resolve(overlay, stats, state, resolution)?);
     }
     Ok(outcome)
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 use prost::Message;
 
-use crate::api::{SequenceSpan, TxnMeta};
+use crate::api::{SequenceSpan, TxnId, TxnMeta};
 use crate::engine::EngineError;
 
 const TOMBSTONE: u8 = 1;
@@ -84,9 +84,31 @@ pub struct PastValue {
     pub value: Option<Bytes>,
 }
 
+/// An [`Intent`] of which only its transaction's identity is decoded.
+#[derive(Clone, PartialEq, prost::Message)]
+struct OnlyTxn {
+    #[prost(message, required, tag = "1")]
+    txn: OnlyId,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct OnlyId {
+    #[prost(message, required, tag = "1")]
+    id: TxnId,
+}
+
+fn corrupt_intent(error: prost::DecodeError) -> EngineError {
+    EngineError::Corrupt(format!("an intent does not decode: {error}"))
+}
+
 impl Intent {
     pub(super) fn decode_from(bytes: &[u8]) -> Result<Self, EngineError> {
-        Intent::decode(bytes).map_err(|error| EngineError::Corrupt(format!("an intent does not decode: {error}")))
+        Intent::decode(bytes).map_err(corrupt_intent)
+    }
+
+    /// Whose an encoded intent is.
+    pub(super) fn owner_of(bytes: &[u8]) -> Result<TxnId, EngineError> {
+        Ok(OnlyTxn::decode(bytes).map_err(corrupt_intent)?.txn.id)
     }
 
     pub(super) fn write_timestamp(&self) -> Timestamp {

@@ -72,10 +72,14 @@ impl KeyState {
             state.intent = Some((Intent::decode_from(&encoded)?, encoded.len()));
         }
         if let Some((suffix, encoded)) = newest {
-            let is_live = !VersionRef::decode(&encoded)?.is_tombstone();
-            state.newest = Some((key::timestamp_of(&suffix)?, is_live, encoded.len()));
+            state.note_newest(key::timestamp_of(&suffix)?, &encoded)?;
         }
         Ok(state)
+    }
+
+    pub(super) fn note_newest(&mut self, timestamp: Timestamp, encoded: &[u8]) -> Result<(), EngineError> {
+        self.newest = Some((timestamp, !VersionRef::decode(encoded)?.is_tombstone(), encoded.len()));
+        Ok(())
     }
 
     pub(super) fn newest_timestamp(&self) -> Timestamp {
@@ -128,7 +132,8 @@ impl KeyState {
             stats.live(1, self.key_len, encoded.len());
         }
         self.newest = Some((commit_timestamp, value.is_some(), encoded.len()));
-        let mut engine_key = self.prefix.clone();
+        let mut engine_key = Vec::with_capacity(self.prefix.len() + key::VERSION_SUFFIX_LEN);
+        engine_key.extend_from_slice(&self.prefix);
         key::put_timestamp(&mut engine_key, commit_timestamp);
         overlay.put(engine_key, encoded);
     }

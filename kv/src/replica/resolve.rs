@@ -1,12 +1,16 @@
-//! Resolution of the intents and replicated locks in a span, of a transaction that no longer knows each of its keys.
+//! Resolution of the intents and replicated locks in spans, of a transaction that no longer knows each of its keys.
 //!
 //! ```text
-//!   span ─▶ walk a snapshot, step by step, on a thread that may block, under no latch ─▶ keys with its intents
-//!             └▶ each step's keys resolved like any others, latched one by one
+//!   spans ─▶ walk a snapshot, step by step, on a thread that may block, under no latch ─▶ where its intents are
+//!              └▶ each step is one command, while the next is looked for
 //! ```
+//!
+//! Only what was found is latched: single keys, or a span where nothing else lies between them.
 //!
 //! The snapshot has every intent there is to find: a transaction's end comes after its writes were answered. One that arrives later,
 //! having been sent twice, would not be found under latches either; whoever meets it asks the record.
+
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -16,73 +20,118 @@ use super::send::Phase;
 use crate::api::*;
 use crate::engine::{EngineError, Reader};
 use crate::keys;
-use crate::mvcc;
+use crate::mvcc::{self, Search};
 
-/// Intents found in one step, and resolved in one command.
-const INTENTS_A_STEP: usize = 1_000;
-/// Entries walked over in one step.
-const ENTRIES_A_STEP: usize = 200_000;
+/// One step. Larger ones save little, and keep the range's other commands waiting behind theirs.
+const STEP: Search = Search { bytes: 1 << 20, entries: 200_000, neighbours_min: 128 };
+/// Keys with replicated locks found in one step.
+const LOCKS_A_STEP: usize = 1_000;
 
 /// [`mvcc::find_intents`], or its like.
-type Find = fn(&dyn Reader, &[u8], &[u8], TxnId, usize, usize) -> Result<(Vec<Bytes>, Option<Bytes>), EngineError>;
+type Find = fn(&dyn Reader, (&[u8], &[u8]), TxnId, &mut Search, &mut Vec<Span>) -> Result<Option<Bytes>, EngineError>;
+
+/// The bounds of the spans that are yet to be walked.
+type Rest = VecDeque<(Bytes, Bytes)>;
+
+/// The resolution that a batch asks for, if that is all it does, and in nothing but spans.
+pub(super) fn of_spans(batch: &BatchRequest) -> Option<&ResolveIntents> {
+    let mut resolutions = batch.requests.iter().map(|request| match &request.kind {
+        Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty() => Some(resolve),
+        _ => None,
+    });
+    let first = resolutions.next()??;
+    let is_alike = |other: &ResolveIntents| ResolveIntents { span: first.span.clone(), ..other.clone() } == *first;
+    resolutions.all(|other| other.is_some_and(is_alike)).then_some(first)
+}
+
+fn find_locks(
+    reader: &dyn Reader,
+    (start, end): (&[u8], &[u8]),
+    txn: TxnId,
+    search: &mut Search,
+    found: &mut Vec<Span>,
+) -> Result<Option<Bytes>, EngineError> {
+    let max_keys = LOCKS_A_STEP.saturating_sub(found.len());
+    let (keys, resume) = mvcc::find_locked_keys(reader, start, end, txn, max_keys, search.entries)?;
+    found.extend(keys.into_iter().map(|start| Span { start, end: Bytes::new() }));
+    Ok(resume)
+}
 
 impl Replica {
-    /// Resolves what the transaction has left in the span.
-    pub(super) async fn resolve_span(
+    /// Resolves what a transaction has left in spans, and answers what that took. REQUIRES: the batch is [`of_spans`].
+    pub(super) async fn resolve_spans(
         &self,
-        header: &BatchHeader,
+        batch: &BatchRequest,
         resolve: &ResolveIntents,
         phase: &Mutex<Phase>,
-    ) -> Result<(), KvError> {
-        self.resolve_found(mvcc::find_intents, header, resolve, phase).await?;
-        self.resolve_found(mvcc::find_locked_keys, header, resolve, phase).await
+    ) -> Result<Cost, KvError> {
+        let spans = batch.requests.iter().filter_map(|request| match &request.kind {
+            Some(RequestKind::ResolveIntents(resolve)) => Some(keys::bounds(&resolve.span)),
+            _ => None,
+        });
+        let mut cost = Cost::default();
+        for find in [mvcc::find_intents as Find, find_locks] {
+            let (mut found, mut rest) = (Vec::new(), Rest::from_iter(spans.clone()));
+            while !found.is_empty() || !rest.is_empty() {
+                let resolved = self.resolve_found(&batch.header, resolve, found, phase, &mut cost);
+                ((), (found, rest)) = futures::try_join!(resolved, self.find_step(find, resolve, rest))?;
+            }
+        }
+        Ok(cost)
+    }
+
+    async fn find_step(
+        &self,
+        find: Find,
+        resolve: &ResolveIntents,
+        mut rest: Rest,
+    ) -> Result<(Vec<Span>, Rest), KvError> {
+        if rest.is_empty() {
+            return Ok((Vec::new(), rest));
+        }
+        self.lease_for(self.clock_now()?).await?;
+        // Of a transaction that goes on, the lock table is told key by key what is left.
+        let has_ended = matches!(resolve.status(), TxnStatus::Committed | TxnStatus::Aborted);
+        let mut search = if has_ended { STEP } else { Search { neighbours_min: usize::MAX, ..STEP } };
+        let (replica, txn) = (self.handle(), resolve.txn);
+        let walk = move || {
+            let ((view, reader), mut found) = (replica.read_view()?, Vec::new());
+            while let Some((start, end)) = rest.pop_front() {
+                let bounds = &view.descriptor;
+                if !bounds.contains(&start) || !(bounds.end.is_empty() || end <= bounds.end) {
+                    return Err(replica.mismatch());
+                }
+                let resume = find(&*reader, (&start, &end), txn, &mut search, &mut found);
+                if let Some(resume) = resume.map_err(|error| replica.engine_failed(&error))? {
+                    rest.push_front((resume, end));
+                    break;
+                }
+            }
+            Ok((found, rest))
+        };
+        self.tasks.blocking(walk).await
     }
 
     async fn resolve_found(
         &self,
-        find: Find,
         header: &BatchHeader,
         resolve: &ResolveIntents,
+        found: Vec<Span>,
         phase: &Mutex<Phase>,
+        cost: &mut Cost,
     ) -> Result<(), KvError> {
-        let (start, end) = keys::bounds(&resolve.span);
-        let mut from = Some(start);
-        while let Some(start) = from {
-            self.lease_for(self.clock_now()?).await?;
-            let (replica, rest, txn) = (self.handle(), (start, end.clone()), resolve.txn);
-            let walk = move || {
-                let (view, reader) = replica.read_view()?;
-                let (start, end) = &rest;
-                let bounds = &view.descriptor;
-                if !bounds.contains(start) || !(bounds.end.is_empty() || *end <= bounds.end) {
-                    return Ok(None);
+        let request = |span| Request::from(RequestKind::ResolveIntents(ResolveIntents { span, ..resolve.clone() }));
+        let mut pieces = vec![Vec::from_iter(found.into_iter().map(request))];
+        while let Some(requests) = pieces.pop().filter(|requests| !requests.is_empty()) {
+            let mut batch = BatchRequest { header: header.clone(), requests };
+            // What was split off meanwhile is refused there, and routed anew.
+            match self.run_rounds(&batch, phase).await {
+                Ok(response) => cost.add(*cost, response.cost),
+                Err(KvError::TooLarge(_)) if batch.requests.len() > 1 => {
+                    let rest = batch.requests.split_off(batch.requests.len() / 2);
+                    pieces.extend([rest, batch.requests]);
                 }
-                find(&*reader, start, end, txn, INTENTS_A_STEP, ENTRIES_A_STEP)
-                    .map(Some)
-                    .map_err(|error| replica.engine_failed(&error))
-            };
-            let found = self.tasks.blocking(walk).await?;
-            let Some((keys, resume)) = found else { return Err(self.mismatch()) };
-            from = resume;
-            if keys.is_empty() {
-                continue;
-            }
-            let point = |key| {
-                let span = Span { start: key, end: Bytes::new() };
-                Request::from(RequestKind::ResolveIntents(ResolveIntents { span, ..resolve.clone() }))
-            };
-            let mut pieces = vec![keys];
-            while let Some(mut keys) = pieces.pop() {
-                let requests = keys.iter().cloned().map(point).collect();
-                // What was split off meanwhile is refused there, and routed anew.
-                match self.run_rounds(&BatchRequest { header: header.clone(), requests }, phase).await {
-                    Ok(_) => {}
-                    Err(KvError::TooLarge(_)) if keys.len() > 1 => {
-                        let rest = keys.split_off(keys.len() / 2);
-                        pieces.extend([rest, keys]);
-                    }
-                    Err(error) => return Err(error),
-                }
+                Err(error) => return Err(error),
             }
         }
         Ok(())

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use super::lease::HeldLease;
 use super::propose::ProposalOutcome;
-use super::{Replica, merge};
+use super::{Replica, merge, resolve};
 use crate::api::*;
 use crate::concurrency::latches::LatchGuard;
 use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
@@ -157,12 +157,13 @@ impl Replica {
                 RequestKind::ClearSpan(clear) if Box::pin(self.clear_at_once(clear)).await? => {
                     return Ok(self.plain(ResponseKind::Done(Done {})));
                 }
-                RequestKind::ResolveIntents(resolve) if !resolve.span.end.is_empty() => {
-                    Box::pin(self.resolve_span(&batch.header, resolve, phase)).await?;
-                    return Ok(self.plain(ResponseKind::Done(Done {})));
-                }
                 _ => {}
             }
+        }
+        if let Some(resolve) = resolve::of_spans(batch) {
+            let cost = Box::pin(self.resolve_spans(batch, resolve, phase)).await?;
+            let responses = vec![ResponseKind::Done(Done {}).into(); batch.requests.len()];
+            return Ok(BatchResponse { responses, cost, ranges: vec![self.range_id], ..BatchResponse::default() });
         }
         let mut response = self.run_rounds(batch, phase).await?;
         for answer in &mut response.responses {
@@ -340,8 +341,9 @@ impl Replica {
         times: Times,
         pushed: &[TxnId],
     ) -> Result<Evaluated, Refusal> {
-        let ingests = matches!(batch.requests.first(), Some(Request { kind: Some(RequestKind::Ingest(_)) }));
-        if batch.requests.len() <= EVALUATED_INLINE && !ingests {
+        let is_long =
+            |request: &Request| matches!(request.kind, Some(RequestKind::Ingest(_))) || request.resolves_span();
+        if batch.requests.len() <= EVALUATED_INLINE && !batch.requests.iter().any(is_long) {
             return self.evaluate(batch, times, pushed);
         }
         let (replica, batch, pushed) = (self.handle(), batch.clone(), pushed.to_vec());

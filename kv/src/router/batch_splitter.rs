@@ -1,7 +1,7 @@
 //! A batch over several ranges: cut into pieces, sent, and put together again.
 //!
 //! ```text
-//!   without limits   every range gets its pieces as one batch, many ranges at once
+//!   without limits   every range gets its pieces as one batch, many ranges at once; resolutions of spans only while ranges have little to do
 //!   with limits      one piece after the other, in the order of the requests and of each scan's direction,
 //!                    until the rows or bytes are used up; what is left is named in `resume`
 //! ```
@@ -69,7 +69,10 @@ async fn send_unlimited(
     let shares = divide(router, spans, state).await?;
     may_be_split(batch, &shares)?;
     let mut whole = Merge::new(batch);
-    for some in shares.chunks(RANGES_AT_ONCE) {
+    // Where each range has much of a large transaction's, all at once would crowd out the nodes' other work, and run out of time together.
+    let is_heavy = batch.requests.iter().all(Request::resolves_span);
+    let (mut rest, mut at_once) = (&shares[..], if is_heavy { 1 } else { RANGES_AT_ONCE });
+    while let Some(some) = rest.split_off(..at_once.min(rest.len())).filter(|some| !some.is_empty()) {
         let calls = some.iter().map(|Share { range, origins }| {
             let requests = origins.iter().map(|origin| spans::within(&batch.requests[*origin], range)).collect();
             route_again(router, BatchRequest { header: batch.header.clone(), requests }, state)
@@ -78,6 +81,8 @@ async fn send_unlimited(
         for (share, answer) in some.iter().zip(futures::future::join_all(calls).await) {
             whole.add(&share.origins, begun, answer?)?;
         }
+        let had_much = is_heavy && whole.whole.cost.consensus_rounds > begun.consensus_rounds + 1;
+        at_once = if had_much { 1 } else { RANGES_AT_ONCE.min(2 * at_once) };
         state.renew();
     }
     whole.finish()

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use raft_groups::{Class, NodeId};
 
 use super::cluster::{Cluster, pass, row, simulate};
-use crate::api::{BatchHeader, BatchRequest, ClearSpan, Ingest, KvError, RequestKind, Span, TxnMeta};
+use crate::api::*;
 use crate::directory::DATA_RANGE_ID;
+use crate::engine::{CallOutcome, Engine};
 use crate::mvcc::MvccStats;
 
 const MEBIBYTES: usize = 8;
@@ -110,5 +111,85 @@ fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
         let counted =
             crate::mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end).expect("counted");
         assert_eq!((state.stats, counted.version_count), (counted, 200));
+    });
+}
+
+/// Whether the statistics of all ranges of rows are as counted; answers their intents.
+fn intents_left(cluster: &Cluster) -> i64 {
+    let intents = cluster.node(1).store().all().into_iter().map(|(_, held)| {
+        let (state, reader) = held.replica.snapshot().expect("read");
+        let counted = crate::mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end);
+        assert_eq!(state.stats, counted.expect("counted"), "stats_exact");
+        state.stats.intent_count
+    });
+    intents.sum()
+}
+
+#[test]
+fn the_spans_of_a_large_transaction_are_resolved_in_few_commands_and_nothing_else_is() {
+    simulate(603, async {
+        let cluster = Cluster::of(603, 3).await;
+        cluster.replicated(3).await;
+        cluster.node(1).admin().split_at(row("5500")).await.expect("split");
+        let key = |number: usize| format!("{number:04}");
+        for number in (0..6_000).step_by(97) {
+            cluster.put(1, key(number), "old").await.expect("written");
+        }
+        let now = cluster.now(1).max(cluster.now(2)).max(cluster.now(3)).next();
+        let write = async |id, numbers: Vec<usize>| {
+            let (id, anchor) = (TxnId::from_random(id), row(&key(numbers[0])));
+            let txn = TxnMeta { id, anchor, read_timestamp: now, write_timestamp: now, ..TxnMeta::default() };
+            let put = |number| Put { key: row(&key(number)), value: vec![b'x'; 1_000].into(), ..Put::default() };
+            let requests = numbers.into_iter().map(|number| RequestKind::Put(put(number)).into()).collect();
+            let batch = BatchRequest { header: BatchHeader { txn: Some(txn), ..BatchHeader::default() }, requests };
+            cluster.send_batch(2, batch).await.expect("written").write_timestamp
+        };
+        // Long stretches of neighbours, more than a step holds; then single keys among those of another transaction.
+        let (own, others): (Vec<_>, _) =
+            (0..6_000).partition(|number| *number < 5_200 || number % 200 > 3 * (number % 2));
+        let (own_count, others_count) = (own.len(), others.len());
+        let timestamp = write(1, own).await;
+        write(2, others).await;
+        let resolve = |start| {
+            let (span, txn) = (Span { start: row(&key(start)), end: row(&key(start + 200)) }, TxnId::from_random(1));
+            let status = TxnStatus::Committed as i32;
+            RequestKind::ResolveIntents(ResolveIntents { span, txn, status, timestamp, ..ResolveIntents::default() })
+                .into()
+        };
+        let requests = (0..6_000).step_by(200).map(resolve).collect();
+        let resolved = cluster.send_batch(2, BatchRequest { header: BatchHeader::default(), requests }).await;
+        assert_eq!(resolved.expect("resolved").cost.consensus_rounds, 7, "six steps, and one in the other range");
+        cluster.check_replica_equality().await;
+        assert_eq!((own_count + others_count, intents_left(&cluster)), (6_000, others_count as i64));
+        let rows = cluster.scan(3, "0000", "5200", false, 0).await.expect("read").rows;
+        assert_eq!(rows.iter().filter(|row| row.value.len() == 1_000).count(), 5_200);
+    });
+}
+
+#[test]
+fn a_run_whose_applied_record_was_lost_is_applied_again() {
+    simulate(604, async {
+        let mut cluster = Cluster::of(604, 3).await;
+        cluster.replicated(3).await;
+        let follower = if cluster.leaseholder("0000") == Some(3) { 2 } else { 3 };
+        let engine = cluster.engine(follower);
+        let (before, seen) = (engine.disk_bytes(), engine.clone());
+        // The write after the rows fails, and those survive.
+        engine.interfere(Some(Arc::new(move |call| match !call.is_done && seen.disk_bytes() > before + (1 << 20) {
+            true => CallOutcome::Fails { error: std::io::ErrorKind::Other, survives: false },
+            false => CallOutcome::Succeeds,
+        })));
+        let keys = Vec::from_iter((0..2_000).map(|number| row(&format!("{number:04}"))));
+        let run = Ingest::of(keys.iter().map(|key| (&key[..], &[7; 1_000][..]))).expect("it has entries");
+        cluster.send(1, RequestKind::Ingest(run)).await.expect("ingested");
+        pass(1).await;
+        assert!(engine.is_poisoned() && engine.disk_bytes() > before + (1 << 20));
+        let stats =
+            |cluster: &Cluster| cluster.node(follower).store().held(DATA_RANGE_ID).expect("held").replica.stats();
+        assert!(stats(&cluster).version_count < 2_000);
+        cluster.crash_sparing(follower, usize::MAX).await;
+        cluster.start(follower).await;
+        cluster.check_replica_equality().await;
+        assert_eq!((stats(&cluster).version_count, intents_left(&cluster)), (2_000, 0));
     });
 }

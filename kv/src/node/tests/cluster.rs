@@ -250,12 +250,22 @@ impl Cluster {
 
     /// Ends a node's life by power loss: what was not synced is gone.
     pub async fn crash(&mut self, id: u64) {
-        self.network.disconnect(NodeId(id));
         let surviving = self.random.range(0, self.machines[&id].engine.unsynced_batches() as u64 + 1);
+        self.crash_sparing(id, usize::try_from(surviving).expect("few batches")).await;
+    }
+
+    /// The engine of a machine's present life.
+    pub fn engine(&self, id: u64) -> Arc<MemoryEngine> {
+        self.machines[&id].engine.clone()
+    }
+
+    /// A crash that so many of the engine's unsynced batches survive.
+    pub async fn crash_sparing(&mut self, id: u64, surviving: usize) {
+        self.network.disconnect(NodeId(id));
         let ceiling = self.ceiling();
         let machine = self.machine(id);
         machine.log = machine.log.crash();
-        machine.engine = Arc::new(machine.engine.crash(usize::try_from(surviving).expect("few batches")));
+        machine.engine = Arc::new(machine.engine.crash(surviving));
         machine.last_time = ceiling;
         let node = machine.node.take().expect("the node runs");
         node.halt().await;
