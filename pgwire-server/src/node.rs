@@ -139,7 +139,8 @@ impl StartingNode {
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
         let (path, error, memory) = (options.data.clone(), options.time.max_error(), options.memory);
         let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory)).await?;
-        let config = GrpcConfig { tls: options.certificates.clone(), ..GrpcConfig::default() };
+        let (tls, kv_callers) = (options.certificates.clone(), Some(clients.clone()));
+        let config = GrpcConfig { tls, kv_callers, ..GrpcConfig::default() };
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
         let bound = transport.serve(options.rpc_addr).await;
         let bound = bound.with_context(|| format!("cannot listen for other nodes on {}", options.rpc_addr))?;

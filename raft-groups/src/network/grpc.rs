@@ -55,6 +55,9 @@ pub struct GrpcConfig {
     pub keep_alive_ms: u64,
     /// With it, connections are encrypted, and only nodes are called and answered. Without it, whoever reaches the port is a node.
     pub tls: Option<NodeTls>,
+    /// Where the calling ends of [`Class::Kv`] run, if not with the rest: on the threads of their callers, a request and its answer wake
+    /// no other.
+    pub kv_callers: Option<Tasks>,
 }
 
 impl Default for GrpcConfig {
@@ -65,6 +68,7 @@ impl Default for GrpcConfig {
             backoff_ms_max: 1_000,
             keep_alive_ms: 2_000,
             tls: None,
+            kv_callers: None,
         }
     }
 }

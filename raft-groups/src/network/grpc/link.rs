@@ -171,7 +171,8 @@ impl Link {
         });
         if begun {
             let (link, inner_of_task) = (self.clone(), inner.clone());
-            drop(inner.tasks.spawn("node link", async move { link.run(inner_of_task).await }));
+            let tasks = inner.config.kv_callers.as_ref().filter(|_| self.class == Class::Kv).unwrap_or(&inner.tasks);
+            drop(tasks.spawn("node link", async move { link.run(inner_of_task).await }));
         }
     }
 
