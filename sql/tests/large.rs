@@ -119,6 +119,23 @@ fn a_load_of_a_new_table_keeps_its_keys_unique() {
     });
 }
 
+#[test]
+fn csv_may_be_cut_anywhere() {
+    in_runtime(async {
+        let node = node().await;
+        let mut a = session(&node).await;
+        run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, s text)").await.expect("made");
+        let mut copy = copy_in(&mut a, "COPY t FROM STDIN (FORMAT csv, ESCAPE '!')").await;
+        for byte in b"1,\"a!\"\nb,!!\"\n2,c!\n" {
+            copy.write(vec![*byte].into()).await.expect("taken");
+        }
+        copy.finish().await.expect("copied");
+        a.sync().await.expect("committed");
+        let rows = run(&mut a, "SELECT s FROM t ORDER BY id").await.expect("read");
+        assert_eq!(rows, ["a\"\nb,!", "c!"].map(|text| [Datum::Text(text.into())]));
+    });
+}
+
 /// Six megabytes, more than a transaction buffers.
 const MANY_ROWS: &str = "SELECT g AS id, repeat('x', 2000) AS s FROM generate_series(1, 3000) g";
 
@@ -140,6 +157,7 @@ fn a_large_insert_into_a_new_table_leaves_no_intents_unless_it_needs_them() {
             // It would see its own rows.
             (keyed.to_owned(), "WHERE NOT EXISTS (SELECT FROM t WHERE id = g - 2000)", false),
             (keyed.to_owned(), "ON CONFLICT DO NOTHING", false),
+            (keyed.to_owned(), "RETURNING id", true),
         ] {
             run(&mut a, &format!("BEGIN; {before}")).await.expect(&before);
             let insert = format!("EXPLAIN ANALYZE INSERT INTO t {MANY_ROWS} {condition}");

@@ -1,5 +1,6 @@
 //! Bytes cut into lines and fields.
 
+use memchr::{memchr2, memchr3};
 use sql_error::{SqlError, code};
 
 use super::options::{CopyFormat, CopyOptions};
@@ -74,20 +75,27 @@ impl Cutter {
 
     /// The next end of a line at or after `seen`.
     fn line_end(&mut self) -> Option<usize> {
-        let csv = self.options.format == CopyFormat::Csv;
-        while let Some(byte) = self.kept.get(self.seen) {
-            let at = self.seen;
-            self.seen += 1;
-            if csv && *byte == self.options.quote {
+        let CopyOptions { format, quote, escape, .. } = self.options;
+        let csv = format == CopyFormat::Csv;
+        while let Some(skipped) = self.kept.get(self.seen..).and_then(|rest| memchr3(b'\n', quote, escape, rest)) {
+            let at = self.seen + skipped;
+            let byte = self.kept[at];
+            self.seen = at + 1;
+            if csv && byte == quote {
                 // A doubled quote opens and closes in turn, which comes to the same.
                 self.quoted = !self.quoted;
-            } else if csv && self.quoted && *byte == self.options.escape && self.options.escape != self.options.quote {
+            } else if csv && self.quoted && byte == escape {
+                if self.seen == self.kept.len() {
+                    // What it escapes comes with the next chunk.
+                    self.seen = at;
+                    return None;
+                }
                 self.seen += 1;
-            } else if *byte == b'\n' && !self.quoted {
+            } else if byte == b'\n' && !self.quoted {
                 return Some(at);
             }
         }
-        self.seen = self.seen.min(self.kept.len());
+        self.seen = self.kept.len();
         None
     }
 
@@ -128,7 +136,9 @@ impl Cutter {
             match line.get(at) {
                 // A backslash keeps the next byte from ending the field.
                 Some(b'\\') => at += 2,
-                Some(byte) if *byte != self.options.delimiter => at += 1,
+                Some(byte) if *byte != self.options.delimiter => {
+                    at += memchr2(b'\\', self.options.delimiter, &line[at..]).unwrap_or(line.len() - at);
+                }
                 end => {
                     let raw = &line[start..at.min(line.len())];
                     fields.push(if raw == self.options.null.as_bytes() { None } else { Some(unescape(raw)?) });
@@ -148,8 +158,10 @@ impl Cutter {
         let (mut value, mut was_quoted, mut quoted) = (Vec::new(), false, false);
         let mut at = 0;
         loop {
-            let byte = line.get(at).copied();
-            at += 1;
+            let plain = memchr3(delimiter, quote, escape, &line[at..]).unwrap_or(line.len() - at);
+            value.extend_from_slice(&line[at..at + plain]);
+            let byte = line.get(at + plain).copied();
+            at += plain + 1;
             match byte {
                 Some(byte)
                     if quoted
