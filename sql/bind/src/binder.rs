@@ -138,6 +138,11 @@ impl<'a> Binder<'a> {
         }
     }
 
+    /// Whether what was bound may do more than to read: change rows in WITH, take locks, or call routines.
+    pub fn has_effects(&self) -> bool {
+        self.has_steps || self.locks_rows.is_some() || self.uses_advisory_locks || self.calls_routines
+    }
+
     /// The same for the whole tree of a statement, whose annotations belong to it. Its names lead only into schemas that may be used.
     pub fn of_statement(context: FunctionContext<'a>, statement: &'a Statement, given: &[Option<PgType>]) -> Self {
         let mut binder = Binder { annotations: &statement.annotations, ..Binder::new(context, &statement.text, given) };

@@ -90,14 +90,15 @@ impl Transaction {
             Some((low, high)) => *key <= high[..] && end.map_or(*key >= low[..], |end| *end > low[..]),
             None => false,
         };
-        if overlaps { Box::pin(self.finish_bulk()).await } else { Ok(()) }
+        if overlaps { self.finish_bulk().await } else { Ok(()) }
     }
 
     /// Sends what is left and waits for everything, then moves the snapshot above it.
     pub(super) async fn finish_bulk(&self) -> Result<(), Error> {
-        if !self.bulk.busy.load(Ordering::Acquire) {
-            return Ok(());
-        }
+        if self.bulk.busy.load(Ordering::Acquire) { Box::pin(self.await_bulk()).await } else { Ok(()) }
+    }
+
+    async fn await_bulk(&self) -> Result<(), Error> {
         {
             let mut load = self.bulk.load.lock().await;
             self.send_batch(&mut load)?;

@@ -140,7 +140,7 @@ impl Transaction {
             return Ok(self.commit_reads());
         }
         self.rise_above_closed();
-        self.catch_up().await?;
+        Box::pin(self.catch_up()).await?;
         let in_one = if spilled { None } else { Box::pin(self.one_phase()).await? };
         let committed = match in_one {
             Some(committed) => committed,

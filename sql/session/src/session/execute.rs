@@ -65,7 +65,7 @@ impl Session {
             }
             Err(error) => {
                 self.count_conflict(&error);
-                let error = self.in_words(error).await;
+                let error = Box::pin(self.in_words(error)).await;
                 Box::pin(self.fail()).await;
                 Err(error)
             }
@@ -109,7 +109,7 @@ impl Session {
         self.rest();
         let Err(error) = committed else { return Ok(()) };
         self.release_advisory_locks().await;
-        Err(self.in_words(error).await)
+        Err(Box::pin(self.in_words(error)).await)
     }
 
     /// Something of the conversation failed: ends the implicit transaction, or marks the explicit one as failed.

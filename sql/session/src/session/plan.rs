@@ -133,8 +133,7 @@ impl Planned {
             let calls_routines = binder.calls_routines
                 || (!changed.is_empty() && binder.tables.iter().any(fires))
                 || matches!(**statement.kind, StatementKind::Do { .. });
-            let is_eager =
-                binder.has_steps || binder.locks_rows.is_some() || binder.uses_advisory_locks || calls_routines;
+            let is_eager = binder.has_effects() || calls_routines;
             Ok(Planned {
                 row_modes: row_modes(&changed, &binder),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),

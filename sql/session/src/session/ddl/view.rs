@@ -134,18 +134,19 @@ impl Session {
 
     async fn insert_rows_of_query(&mut self, table: Arc<Table>) -> Result<u64, SqlError> {
         let mut running = Running { levels: KEPT_LEVELS_MAX, ..self.running(Arc::from([])) };
-        let (source, mut used, calls_routines, locks_rows) = {
+        let (source, mut used, calls_routines, is_eager) = {
             let mut binder = Binder::new(running.functions(), "", &[]);
             let view = table.view.as_ref().ok_or_else(|| SqlError::internal("a table has no query"))?;
             let Query { rel, outputs } = binder.view_query(table.id, view)?;
             let outputs = outputs.into_iter().map(|output| output.expr).collect();
-            let Binder { columns, tables, calls_routines, locks_rows, .. } = binder;
-            (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, locks_rows.is_some())
+            let is_eager = binder.has_effects();
+            let Binder { columns, tables, calls_routines, .. } = binder;
+            (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, is_eager)
         };
         self.use_tables(&used, &[]).await?;
         used.push(table.id);
         running.routines = calls_routines.then(Arc::default);
-        running.may_load = !calls_routines && !locks_rows && self.may_load(&table);
+        running.may_load = !is_eager && self.may_load(&table);
         let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
         let (routines, with) = (running.routines.clone(), WithSteps::default());
         Ok(self.serve(routines, &used, Box::pin(with.modify(running, &insert))).await?.rows)
