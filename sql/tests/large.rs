@@ -157,7 +157,7 @@ fn a_large_insert_into_a_new_table_leaves_no_intents_unless_it_needs_them() {
             // It would see its own rows.
             (keyed.to_owned(), "WHERE NOT EXISTS (SELECT FROM t WHERE id = g - 2000)", false),
             (keyed.to_owned(), "ON CONFLICT DO NOTHING", false),
-            (keyed.to_owned(), "RETURNING id", true),
+            (keyed.to_owned(), "RETURNING id", false),
         ] {
             run(&mut a, &format!("BEGIN; {before}")).await.expect(&before);
             let insert = format!("EXPLAIN ANALYZE INSERT INTO t {MANY_ROWS} {condition}");
