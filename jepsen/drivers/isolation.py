@@ -72,16 +72,17 @@ def scenarios(text):
 
 
 def main(ours, theirs, path):
-    wrong = count = differing = 0
-    print("outcomes:\n\n| scenario | level | Meridian | PostgreSQL |\n|---|---|---|---|")
+    rows, wrong, differing = [], [], 0
     for name, steps, expected in scenarios(open(path).read()):
         for level in LEVELS:
             got = [run(port, steps, level) for port in (ours, theirs)]
             wanted = [expected.get(level), expected.get(f"{level}, PostgreSQL", expected.get(level))]
-            count, differing, wrong = count + 1, differing + (got[0] != got[1]), wrong + (got != wanted)
-            note = "" if got == wanted else f" NOT AS EXPECTED: {wanted}"
-            print(f"| {name} | {level} | {got[0]} | {'the same' if got[0] == got[1] else got[1]} |{note}")
-    print(f"{count} outcomes, of which {differing} differ from PostgreSQL's, and {wrong} are not as expected")
+            differing += got[0] != got[1]
+            rows.append(f"| {name} | {level} | {got[0]} | {'the same' if got[0] == got[1] else got[1]} |")
+            if got != wanted:
+                wrong.append(f"{rows[-1]} NOT AS EXPECTED: {wanted}")
+    print(f"{len(rows)} outcomes, of which {differing} differ from PostgreSQL's, and {len(wrong)} are not as expected\n")
+    print("| scenario | level | Meridian | PostgreSQL |\n|---|---|---|---|", *(wrong or rows), sep="\n")
     sys.exit(1 if wrong else 0)
 
 

@@ -55,10 +55,19 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
 }
 
 /// Sessions that take turns, at each isolation level.
+///
+/// Their outcomes are exact only while the leases stay: one that moves may cost a running transaction a 40001. After ten seconds they
+/// would follow the sessions to their gateway, in the midst of whichever scenario has its turn.
 pub(super) async fn isolation(cluster: &mut Cluster) -> Result<String> {
-    let postgres = start_postgres(cluster, "isolation").await?;
+    let (postgres, client) = (start_postgres(cluster, "isolation").await?, cluster.connect(1).await?);
+    let let_leases_move = async |value: &str| {
+        client.batch_execute(&format!("SET CLUSTER SETTING kv.allocator.lease_rebalancing.enabled = {value}")).await
+    };
+    let_leases_move("false").await?;
     let scenarios = concat!(env!("CARGO_MANIFEST_DIR"), "/isolation").to_owned();
-    drivers::run("isolation.py", ports(cluster, &postgres).into_iter().chain([scenarios]), BOUND).await
+    let said = drivers::run("isolation.py", ports(cluster, &postgres).into_iter().chain([scenarios]), BOUND).await;
+    let_leases_move("DEFAULT").await?;
+    said
 }
 
 async fn compare_random(cluster: &Cluster, postgres: &Server, seed: u64) -> Result<String> {
