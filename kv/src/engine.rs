@@ -47,6 +47,16 @@ pub enum EngineError {
     /// What is stored is not what was written.
     #[error("stored data is corrupt: {0}")]
     Corrupt(String),
+    /// The store is whole, but not of a format that this program reads.
+    #[error(
+        "the store has format {found}, and this program reads none beyond {newest}: start the node with a newer build"
+    )]
+    NewerFormat {
+        /// The store's.
+        found: u32,
+        /// The program's.
+        newest: u32,
+    },
 }
 
 /// An ordered map from byte strings to byte strings.

@@ -6,7 +6,7 @@
 //!   network ─┘                       └─▶ HTTP port
 //! ```
 //!
-//! Three [runtimes](Runtimes): one for Raft, its log and the network between nodes, one for everything that serves clients, one for
+//! Three [runtimes](Runtimes): one for Raft, its log and its messages, one for everything that serves clients, one for
 //! queries.
 
 pub mod cluster_view;

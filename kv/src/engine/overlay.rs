@@ -16,7 +16,7 @@ use bytes::Bytes;
 use super::merged::merged;
 use super::{Cursor, EngineError, Head, Reader, WriteBatch, WriteOp};
 
-const PREFETCHED_BYTES_MAX: usize = 8 << 20;
+const PREFETCHED_BYTES_MAX: usize = 4 << 20;
 
 /// A reader with writes on top of it.
 pub struct Overlay<'a> {

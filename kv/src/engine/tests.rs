@@ -301,7 +301,7 @@ fn ingested_runs_keep_their_place_among_writes_over_a_restart() {
 }
 
 #[test]
-fn dropped_tables_are_gone_for_good_and_take_nothing_else_along() {
+fn dropped_tables_stay_for_their_readers_and_take_nothing_else_along() {
     let directory = tempfile::tempdir().expect("a directory");
     let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
     let count = |reader: &dyn Reader| [4, 5].map(|prefix| collect(reader, &[prefix], &[prefix + 1], false).len());

@@ -17,12 +17,9 @@ use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
 
-/// The format of what is on disk and on the wire; a node refuses others. Since 2, a new store keeps rows in a tree of their own, where
+/// The format of what is on disk and on the wire; a node refuses a newer store. Since 2, a new store keeps rows in a tree of their own, where
 /// an earlier program would not find them.
 pub const FORMAT_VERSION: u32 = 2;
-
-/// The oldest format of a store that is still opened.
-const OLDEST_FORMAT_VERSION: u32 = 1;
 
 /// Where a store keeps its identity. It sorts outside all ranges, and outside everything kept by range.
 const IDENTITY_KEY: &[u8] = b"\x01si";
@@ -79,13 +76,11 @@ impl StoreIdentity {
     /// The identity of a store; `None` for a new one.
     ///
     /// # Errors
-    /// When the engine fails, or the store is of another format.
+    /// When the engine fails, or the store is of a newer format.
     pub fn load(reader: &dyn Reader) -> Result<Option<Self>, EngineError> {
         let Some(identity) = load::<StoreIdentity>(reader, IDENTITY_KEY)? else { return Ok(None) };
-        if !(OLDEST_FORMAT_VERSION..=FORMAT_VERSION).contains(&identity.format_version) {
-            let found = identity.format_version;
-            let message = format!("the store has format {found}, this program reads format {FORMAT_VERSION}");
-            return Err(EngineError::Corrupt(message));
+        if identity.format_version > FORMAT_VERSION {
+            return Err(EngineError::NewerFormat { found: identity.format_version, newest: FORMAT_VERSION });
         }
         Ok(Some(identity))
     }

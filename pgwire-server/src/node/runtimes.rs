@@ -1,9 +1,9 @@
 //! Where everything of a process runs.
 //!
 //! ```text
-//!   raft     Raft, its log, the network between nodes     a thread a processor
-//!   clients  connections, transactions, everything else   a thread a processor
-//!   queries  planning and DataFusion's operators          a thread a query, of lower priority
+//!   raft     Raft, its log, its messages, the port for other nodes          a thread a processor
+//!   clients  connections, transactions, their calls to other nodes' ranges  a thread a processor
+//!   queries  planning and DataFusion's operators                            a thread a query, of lower priority
 //! ```
 //!
 //! A query computes for long between the places where it waits. With a thread of its own it delays nobody by more than its share of a
@@ -25,7 +25,7 @@ const QUERY_NICENESS: i32 = 10;
 
 /// Where everything of a process runs. The threads are named after what they run.
 pub struct Runtimes {
-    /// Raft, its log, the network between nodes.
+    /// Raft, its log, its messages, the port for other nodes.
     pub raft: Runtime,
     /// Clients.
     pub clients: Runtime,

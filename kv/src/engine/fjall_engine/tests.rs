@@ -53,6 +53,27 @@ fn what_a_run_has_deleted_does_not_come_back_from_the_journal() {
 }
 
 #[test]
+fn what_was_dropped_with_its_table_does_not_come_back_from_the_journal() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path());
+    // Each is larger than a block, so that it gets a table of its own. Those to be dropped are the newest writes.
+    for key in [[4, 0], [5, 0], [5, 1]] {
+        let mut batch = WriteBatch::new();
+        batch.put(key.to_vec(), vec![7; 64 << 10]);
+        engine.write(batch).expect("written");
+    }
+    engine.seal(0, |_| false).expect("sealed");
+    while engine.sealed_memtables() > 0 {
+        std::thread::yield_now();
+    }
+    engine.trees.rows.tree.major_compact(1, u64::MAX).expect("compacted");
+    engine.drop_tables(&[5], &[6]).expect("dropped");
+    let count = |engine: FjallEngine| [4, 5].map(|at| collect(&*engine.snapshot(), &[at], &[at + 1], false).len());
+    assert_eq!(count(engine), [1, 0]);
+    assert_eq!(count(open(directory.path())), [1, 0]);
+}
+
+#[test]
 fn small_runs_go_through_the_memtable_where_they_overlap_or_would_have_it_flushed_again() {
     let directory = tempfile::tempdir().expect("a directory");
     let engine = open(directory.path());
