@@ -13,7 +13,7 @@
 //! - the [`lock_table`] orders those that wait for transactions;
 //! - the [`timestamp_cache`] keeps writes above the reads served;
 //! - the [`wait_for_graph`] remembers who waits for whom;
-//! - [`pushed`] remembers which writers a non-blocking read may pass over;
+//! - the [`txn_status_cache`] remembers which writers a read need not ask about again;
 //! - [`committed`] remembers which intents need not be waited for.
 //!
 //! A blocked request waits in a [`LockWaiter`], which pushes the holder and looks for deadlocks.
@@ -28,8 +28,8 @@ pub mod latches;
 pub mod lock_table;
 mod lock_waiter;
 mod manager;
-mod pushed;
 pub mod timestamp_cache;
+mod txn_status_cache;
 pub mod wait_for_graph;
 
 pub use lock_waiter::LockWaiter;

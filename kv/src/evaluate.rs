@@ -46,7 +46,7 @@ use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader, WriteBatch};
-use crate::mvcc::{FoundIntent, MvccStats, ReadAt, ReplicatedLock, WriteHistory};
+use crate::mvcc::{FoundIntent, MvccStats, ReadAt, ReplicatedLock, Resolution, WriteHistory};
 use crate::settings::Settings;
 
 /// What a batch is evaluated against.
@@ -69,8 +69,8 @@ pub(crate) struct Input<'a> {
     pub chosen: Timestamp,
     /// The uncertainty limit of such a batch.
     pub uncertainty_limit: Timestamp,
-    /// See [`ReadAt::pushed`].
-    pub pushed: &'a [TxnId],
+    /// See [`ReadAt::known`].
+    pub known: &'a [Resolution],
 }
 
 /// Why a batch was not evaluated.
@@ -347,7 +347,7 @@ impl<'a> Evaluation<'a> {
             read_timestamp: self.stand.read,
             uncertainty_limit: uncertainty_limit.max(self.stand.read),
             txn: self.txn,
-            pushed: self.input.pushed,
+            known: self.input.known,
         }
     }
 

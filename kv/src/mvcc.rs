@@ -46,7 +46,7 @@ mod write_history;
 use bytes::Bytes;
 use clock::Timestamp;
 
-use crate::api::{TxnId, TxnMeta};
+use crate::api::TxnMeta;
 
 pub use cache::CachedEngine;
 pub use clear::clear_span;
@@ -84,14 +84,15 @@ pub struct ReadAt<'a> {
     pub uncertainty_limit: Timestamp,
     /// The reader's own transaction, whose intents it sees by sequence instead of being blocked by them.
     pub txn: Option<&'a TxnMeta>,
-    /// Transactions that are known to commit above the read and its uncertainty, if at all, wherever their intents stand.
-    pub pushed: &'a [TxnId],
+    /// Transactions whose intents are read as if they were resolved so, wherever they stand. REQUIRES: one that is pending was pushed above
+    /// the read and its uncertainty.
+    pub known: &'a [Resolution],
 }
 
 impl<'a> ReadAt<'a> {
     /// A read outside any transaction, with nothing uncertain.
     pub fn timestamp(read_timestamp: Timestamp) -> Self {
-        ReadAt { read_timestamp, uncertainty_limit: read_timestamp, txn: None, pushed: &[] }
+        ReadAt { read_timestamp, uncertainty_limit: read_timestamp, txn: None, known: &[] }
     }
 
     /// A read of a transaction, at its read timestamp and with its uncertainty limit.
@@ -100,7 +101,7 @@ impl<'a> ReadAt<'a> {
             read_timestamp: txn.read_timestamp,
             uncertainty_limit: txn.uncertainty_limit,
             txn: Some(txn),
-            pushed: &[],
+            known: &[],
         }
     }
 }

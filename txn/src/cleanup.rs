@@ -194,14 +194,9 @@ fn releases(txn: &TxnMeta, locks: Vec<Span>) -> impl Iterator<Item = Request> {
 async fn send_batches(gateway: &Gateway, mut batches: Vec<&[Request]>) -> Result<(), KvError> {
     batches.reverse();
     while let Some(batch) = batches.pop() {
-        let has_spans = batch.len() > 1 && batch.iter().all(Request::resolves_span);
-        let sent = match has_spans {
-            true => gateway.send(gateway.header(None), batch.to_vec()).await,
-            false => send_with_patience(gateway, None, batch).await,
-        };
-        match sent {
+        match send_with_patience(gateway, None, batch).await {
             Ok(_) => {}
-            Err(error) if has_spans || (batch.len() > 1 && matches!(error, KvError::TooLarge(_))) => {
+            Err(error) if is_too_much(batch, &error) => {
                 let (first, second) = batch.split_at(batch.len() / 2);
                 batches.extend([second, first]);
             }
@@ -209,6 +204,17 @@ async fn send_batches(gateway: &Gateway, mut batches: Vec<&[Request]>) -> Result
         }
     }
     Ok(())
+}
+
+/// Whether half of a batch may succeed where all of it has failed so.
+fn is_too_much(batch: &[Request], error: &KvError) -> bool {
+    let has_spans = || batch.iter().all(|request| request.span_resolution().is_some());
+    match error {
+        _ if batch.len() == 1 => false,
+        KvError::TooLarge(_) => true,
+        KvError::Unavailable(_) | KvError::Ambiguous(_) => has_spans(),
+        _ => false,
+    }
 }
 
 impl Leftovers {
@@ -248,6 +254,7 @@ async fn send_with_patience(
     let mut attempt = 1;
     loop {
         match gateway.send(gateway.header(txn.cloned()), requests.to_vec()).await {
+            Err(error) if is_too_much(requests, &error) => return Err(error),
             Err(
                 KvError::Unavailable(_) | KvError::Ambiguous(_) | KvError::NotLeaseholder(_) | KvError::DiskFull(_),
             ) if attempt < ATTEMPTS => {

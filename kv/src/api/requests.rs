@@ -159,10 +159,25 @@ impl From<RequestKind> for Request {
     }
 }
 
+impl BatchRequest {
+    /// Whether it has nothing but gets and scans that lock nothing.
+    pub fn only_reads(&self) -> bool {
+        self.requests.iter().all(|request| match &request.kind {
+            Some(RequestKind::Get(Get { lock, .. }) | RequestKind::Scan(Scan { lock, .. })) => {
+                *lock == LockStrength::None as i32
+            }
+            _ => false,
+        })
+    }
+}
+
 impl Request {
-    /// Whether it resolves the intents of a span, which may be any number.
-    pub fn resolves_span(&self) -> bool {
-        matches!(&self.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty())
+    /// Itself, if it resolves the intents of a span, which may be any number.
+    pub fn span_resolution(&self) -> Option<&ResolveIntents> {
+        match &self.kind {
+            Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty() => Some(resolve),
+            _ => None,
+        }
     }
 }
 

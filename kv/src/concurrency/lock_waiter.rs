@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   blocked ─▶ bell, or push delay ─▶ head of the queue, and readers: push the holder at its anchor
-//!                                       ├ committed, aborted ─▶ resolve its intents here, go on
+//!                                       ├ committed, aborted ─▶ resolve its intents that were met, or all ahead if many were, go on
 //!                                       ├ moved above the read ─▶ move its intent, or pass over it, go on
 //!                                       └ alive ─▶ wait on, twice as long up to a quarter of a second
 //!                                     transactions that hold something: note whom they wait for, walk the edges
@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clock::mutation::{self, Mutant};
 use clock::{Random, Tasks, Timestamp};
 
@@ -26,6 +27,8 @@ use super::QueuedRequest;
 use super::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
 use super::wait_for_graph::{self, Cycle, Walk};
 use crate::api::*;
+use crate::keys;
+use crate::mvcc::Resolution;
 
 /// The longest pause between two rounds, and so how long a deadlock may go unnoticed.
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);
@@ -35,6 +38,10 @@ const FOLLOWERS_PAUSE: Duration = Duration::from_millis(200);
 const STEP_TIMEOUT_MS: u64 = 3_000;
 /// How many transactions a walk visits.
 const LONGEST_WALK: usize = 64;
+/// How many other keys of an ended holder are resolved along with the one in the way.
+const RESOLVED_KEYS_MAX: usize = 256;
+/// Whoever has met so many intents of an ended holder expects more, and resolves all that lie ahead of it.
+const MANY_INTENTS: usize = 32;
 
 /// What a push found.
 #[derive(Debug, PartialEq)]
@@ -168,52 +175,44 @@ impl LockWaiter<'_> {
         if !ended && !moved {
             return if status == TxnStatus::Staging { Pushed::Committing } else { Pushed::StillThere };
         }
-        if moved && batch.header.non_blocking {
-            self.queued.pushed.note(holder.txn.id, record.txn.write_timestamp);
-            return Pushed::Cleared;
+        let TxnMeta { epoch, write_timestamp: timestamp, ignored, .. } = record.txn;
+        let epoch = if status == TxnStatus::Committed { epoch } else { holder.txn.epoch };
+        let resolution = Resolution { txn: holder.txn.id, epoch, status, timestamp, ignored };
+        let reads_on =
+            if moved { batch.header.non_blocking } else { status == TxnStatus::Committed && batch.only_reads() };
+        if reads_on {
+            self.queued.statuses.note(resolution.clone());
+            if moved {
+                return Pushed::Cleared;
+            }
         }
         if !holder.holding.is_replicated() {
-            self.queued.locks.update(&blocked.key, holder.txn.id, ended, record.txn.write_timestamp);
+            self.queued.locks.update(&blocked.key, holder.txn.id, ended, timestamp);
             return Pushed::Cleared;
         }
-        self.resolve_met_intents(blocked, holder, status, &record.txn).await
+        let mut met = vec![blocked.key.clone()];
+        if ended {
+            let others = self.queued.locks.replicated_keys_of(holder.txn.id).into_iter();
+            met.extend(others.filter(|key| *key != blocked.key).take(RESOLVED_KEYS_MAX));
+        }
+        let ahead = span_ahead(batch, &blocked.key).filter(|_| met.len() >= MANY_INTENTS && !reads_on);
+        let pushed = self.resolve(met.into_iter().map(|start| Span { start, end: Bytes::new() }), &resolution).await;
+        if pushed == Pushed::Cleared && ahead.is_some() {
+            // What is done of it stays done when the time is up.
+            self.resolve(ahead.into_iter(), &resolution).await;
+        }
+        pushed
     }
 
-    /// Resolves the intents and replicated locks of a holder that were met in this range, the one in the way first.
-    async fn resolve_met_intents(
-        &self,
-        blocked: &Blocked,
-        holder: &LockHolder,
-        status: TxnStatus,
-        recorded: &TxnMeta,
-    ) -> Pushed {
-        let epoch = if status == TxnStatus::Committed { recorded.epoch } else { holder.txn.epoch };
-        let mut keys = vec![blocked.key.clone()];
-        let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
-        if ended {
-            keys.extend(
-                self.queued
-                    .locks
-                    .replicated_keys_of(holder.txn.id)
-                    .into_iter()
-                    .filter(|key| *key != blocked.key)
-                    .take(256),
-            );
-        }
-        let resolve = |key| {
-            let span = Span { start: key, end: bytes::Bytes::new() };
-            let resolve = ResolveIntents {
-                span,
-                txn: holder.txn.id,
-                epoch,
-                status: status as i32,
-                timestamp: recorded.write_timestamp,
-                ignored: recorded.ignored.clone(),
-            };
-            RequestKind::ResolveIntents(resolve).into()
+    /// Resolves the intents and replicated locks of a holder in this range.
+    async fn resolve(&self, spans: impl Iterator<Item = Span>, resolution: &Resolution) -> Pushed {
+        let Resolution { txn, epoch, status, timestamp, ref ignored } = *resolution;
+        let resolve = |span| {
+            let (status, ignored) = (status as i32, ignored.clone());
+            RequestKind::ResolveIntents(ResolveIntents { span, txn, epoch, status, timestamp, ignored }).into()
         };
         let header = BatchHeader { timeout_ms: STEP_TIMEOUT_MS, ..BatchHeader::default() };
-        let batch = BatchRequest { header, requests: keys.into_iter().map(resolve).collect() };
+        let batch = BatchRequest { header, requests: spans.map(resolve).collect() };
         match self.own_range.send(batch).await {
             Ok(_) => Pushed::Cleared,
             Err(error) => {
@@ -285,6 +284,19 @@ async fn ask_record(sender: &dyn Sender, range_id: u64, kind: RequestKind) -> Op
             None
         }
     }
+}
+
+/// What a scan or a refresh of the batch has yet to go through, from a key on.
+fn span_ahead(batch: &BatchRequest, key: &Bytes) -> Option<Span> {
+    batch.requests.iter().find_map(|request| {
+        let (start, end, reverse) = match request.kind.as_ref()? {
+            RequestKind::Scan(scan) => (&scan.start, &scan.end, scan.reverse),
+            RequestKind::Refresh(Refresh { span, .. }) => (&span.start, &span.end, false),
+            _ => return None,
+        };
+        let (from, to) = if reverse { (start.clone(), keys::next(key)) } else { (key.clone(), end.clone()) };
+        (start..end).contains(&key).then_some(Span { start: from, end: to })
+    })
 }
 
 /// Whether the batch writes the key as one that its transaction has locked.

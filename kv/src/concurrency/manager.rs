@@ -18,10 +18,11 @@ use clock::Timestamp;
 use super::committed::{Commit, CommittedIntents};
 use super::latches::{LatchGuard, LatchSpan, Latches};
 use super::lock_table::{Blocked, Holding, LockAccess, LockRequest, LockSpan, LockTable};
-use super::pushed::PushedWriters;
 use super::timestamp_cache::{ReadMark, TimestampCache};
+use super::txn_status_cache::TxnStatusCache;
 use super::wait_for_graph::WaitForGraph;
 use crate::api::{LockInfo, TxnId, TxnMeta};
+use crate::mvcc::Resolution;
 
 /// The latches, the lock table, the timestamp cache and the wait-for graph of one replica.
 #[derive(Debug)]
@@ -30,7 +31,7 @@ pub struct ConcurrencyManager {
     locks: LockTable,
     timestamp_cache: TimestampCache,
     wait_for_graph: WaitForGraph,
-    pushed: PushedWriters,
+    statuses: TxnStatusCache,
     committed: CommittedIntents,
 }
 
@@ -39,10 +40,11 @@ pub struct ConcurrencyManager {
 pub struct QueuedRequest<'a> {
     pub(super) locks: &'a LockTable,
     pub(super) request: LockRequest,
-    pub(super) pushed: &'a PushedWriters,
-    /// Of a non-blocking read: the keys whose intents its last evaluation met, and the writers that it passes over.
+    pub(super) statuses: &'a TxnStatusCache,
+    /// Of a non-blocking read: the keys whose intents its last evaluation met.
     met: Vec<Bytes>,
-    passed: Vec<TxnId>,
+    /// Of any read without locks: the writers that it does not wait for.
+    known: Vec<Resolution>,
 }
 
 /// What the lock table is told once a command applied.
@@ -81,7 +83,7 @@ impl ConcurrencyManager {
             locks: LockTable::default(),
             timestamp_cache: TimestampCache::new(low_water),
             wait_for_graph: WaitForGraph::default(),
-            pushed: PushedWriters::default(),
+            statuses: TxnStatusCache::default(),
             committed: CommittedIntents::default(),
         }
     }
@@ -100,9 +102,9 @@ impl ConcurrencyManager {
         QueuedRequest {
             locks: &self.locks,
             request: self.locks.arrive(txn, Vec::new()),
-            pushed: &self.pushed,
+            statuses: &self.statuses,
             met: Vec::new(),
-            passed: Vec::new(),
+            known: Vec::new(),
         }
     }
 
@@ -193,6 +195,11 @@ impl ConcurrencyManager {
         &self.committed
     }
 
+    /// What reads know of writers without asking.
+    pub fn txn_statuses(&self) -> &TxnStatusCache {
+        &self.statuses
+    }
+
     /// The waits of the transactions that are anchored in this range.
     pub fn wait_for_graph(&self) -> &WaitForGraph {
         &self.wait_for_graph
@@ -212,21 +219,28 @@ impl QueuedRequest<'_> {
         self.check(spans)
     }
 
-    /// A non-blocking read has met an intent. Answers whether it is to wait for it; if not, it passes over all of that writer's.
+    /// A non-blocking read has met an intent. Answers whether it is to wait for it; if not, it waits for none of that writer's.
     pub fn meet(&mut self, key: &Bytes, writer: &TxnMeta, read: Timestamp, uncertainty_limit: Timestamp) -> bool {
-        if !self.pushed.is_above(writer, read, uncertainty_limit) {
-            self.met.push(key.clone());
-            return true;
-        }
-        if !self.passed.contains(&writer.id) {
-            self.passed.push(writer.id);
-        }
-        false
+        let until = if writer.relaxed { read.max(uncertainty_limit) } else { read };
+        let is_in_the_way = !self.learns(writer.id, until);
+        self.met.extend(is_in_the_way.then(|| key.clone()));
+        is_in_the_way
     }
 
-    /// The writers that it passes over.
-    pub fn passed(&self) -> &[TxnId] {
-        &self.passed
+    /// The same of any other read without locks. That may yet move to any timestamp, so only a commit spares it the wait.
+    pub fn waits_for(&mut self, writer: TxnId) -> bool {
+        !self.learns(writer, Timestamp::MAX)
+    }
+
+    /// Whether a writer is known to have committed, or to have been pushed above a timestamp.
+    fn learns(&mut self, writer: TxnId, until: Timestamp) -> bool {
+        self.known.iter().any(|known| known.txn == writer)
+            || self.statuses.deciding(writer, until).map(|status| self.known.push(status)).is_some()
+    }
+
+    /// The writers that it does not wait for, and why.
+    pub fn known(&self) -> &[Resolution] {
+        &self.known
     }
 }
 

@@ -105,16 +105,10 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
     if batch.header.historical && (batch.header.txn.is_some() || batch.header.read_timestamp.is_min()) {
         return refuse("a historical read names its timestamp and no transaction");
     }
-    let reads = |request: &Request| match &request.kind {
-        Some(RequestKind::Get(Get { lock, .. }) | RequestKind::Scan(Scan { lock, .. })) => {
-            *lock == LockStrength::None as i32
-        }
-        _ => false,
-    };
-    if batch.header.non_blocking && !batch.requests.iter().all(reads) {
+    if batch.header.non_blocking && !batch.only_reads() {
         return refuse("only reads without locks are non-blocking");
     }
-    if batch.header.follower_read && !(batch.header.historical && batch.requests.iter().all(reads)) {
+    if batch.header.follower_read && !(batch.header.historical && batch.only_reads()) {
         return refuse("a follower serves nothing but historical reads");
     }
     Ok(())
@@ -168,6 +162,12 @@ pub(crate) fn declare(
             RequestKind::QueryIntent(QueryIntent { key, .. })
             | RequestKind::MarkCommitted(MarkCommitted { key, .. }) => {
                 out.latch(key, None, LatchAccess::Write(Timestamp::MIN));
+            }
+            // Readers take those intents for the versions that they become.
+            RequestKind::ResolveIntents(resolve)
+                if resolve.status() == TxnStatus::Committed && !resolve.span.end.is_empty() =>
+            {
+                out.latch(&resolve.span.start, Some(resolve.span.end.clone()), LatchAccess::Write(Timestamp::MAX));
             }
             RequestKind::ResolveIntents(ResolveIntents { span, .. })
             | RequestKind::ClearSpan(ClearSpan { span, .. })

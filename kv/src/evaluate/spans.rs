@@ -6,11 +6,9 @@ use super::{Evaluation, LockUpdate, Refusal};
 use crate::api::*;
 use crate::concurrency::lock_table::Holding;
 use crate::keys;
-use crate::mvcc::{self, Resolution};
+use crate::mvcc::{self, Resolution, Search};
 
-/// Intents resolved in one command: more than a step of a span's resolution can find.
-const INTENTS_A_PIECE: u64 = 100_000;
-/// Bytes of values after which such a command ends.
+/// Bytes of intents and values after which a command that resolves them ends.
 const PIECE_BYTES: usize = 4 << 20;
 /// Keys cleared in one command.
 const KEYS_A_PIECE: u64 = 10_000;
@@ -19,13 +17,7 @@ impl Evaluation<'_> {
     pub(super) fn resolve_intents(&mut self, resolve: &ResolveIntents) -> Result<(), Refusal> {
         let status = TxnStatus::try_from(resolve.status)
             .map_err(|_| KvError::invalid("a resolution names an unknown status: the sender is newer"))?;
-        let resolution = Resolution {
-            txn: resolve.txn,
-            epoch: resolve.epoch,
-            status,
-            timestamp: resolve.timestamp,
-            ignored: resolve.ignored.clone(),
-        };
+        let resolution = Resolution::from(resolve);
         let ended = matches!(status, TxnStatus::Committed | TxnStatus::Aborted);
         let (txn, timestamp) = (resolve.txn, resolve.timestamp);
         if resolve.span.end.is_empty() {
@@ -49,10 +41,12 @@ impl Evaluation<'_> {
         }
         let (start, end) = keys::bounds(&resolve.span);
         let (overlay, stats) = (&mut self.overlay, &mut self.stats);
-        let outcome = mvcc::resolve_span(overlay, stats, &start, &end, &resolution, INTENTS_A_PIECE, PIECE_BYTES)?;
+        let outcome = mvcc::resolve_span(overlay, stats, &start, &end, &resolution, PIECE_BYTES)?;
         let done_to = outcome.resume.as_ref().map_or(end, |rest| rest.start.clone());
-        for key in mvcc::find_locked_keys(&self.overlay, &start, &done_to, txn, usize::MAX, usize::MAX)?.0 {
-            self.resolve_locks(&key, &resolution)?;
+        let (mut search, mut locked) = (Search::UNBOUNDED, Vec::new());
+        mvcc::find_locked_keys(&self.overlay, (&start, &done_to), txn, &mut search, &mut locked)?;
+        for key in locked {
+            self.resolve_locks(&key.start, &resolution)?;
         }
         self.out.lock_updates.push(LockUpdate::Span { start, end: done_to, txn, ended, timestamp });
         self.rest(outcome.resume.map(|span| ResolveIntents { span, ..resolve.clone() }.into_kind()))

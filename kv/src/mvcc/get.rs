@@ -37,10 +37,7 @@ pub fn get(reader: &dyn Reader, key: &[u8], at: &ReadAt<'_>) -> Result<GetOutcom
                 outcome.blocked = Some(FoundIntent { key: Bytes::copy_from_slice(key), txn });
             }
             Verdict::Uncertain(timestamp) => outcome.uncertain = Some(timestamp),
-            Verdict::OwnVisible(value) => {
-                outcome.value = value;
-                return Ok(outcome);
-            }
+            Verdict::Visible { value, observed } => return Ok(GetOutcome { value, observed, ..outcome }),
         }
     }
     let Some((suffix, encoded)) = newest else { return Ok(outcome) };
@@ -77,8 +74,8 @@ fn value_of(mut encoded: Bytes) -> Result<Option<Bytes>, EngineError> {
 pub(super) enum Verdict {
     /// Nothing: it lies above the reader, or belongs to an epoch or sequence of its own that does not count.
     Pass,
-    /// The reader's own write, which stands above everything committed.
-    OwnVisible(Option<Bytes>),
+    /// It stands above all versions: the reader's own write, or one that has committed at `observed`.
+    Visible { value: Option<Bytes>, observed: Timestamp },
     /// In the way.
     Blocked(crate::api::TxnMeta),
     /// Possibly committed before the reader began.
@@ -90,14 +87,20 @@ pub(super) fn judge(encoded: &[u8], at: &ReadAt<'_>) -> Result<Verdict, EngineEr
     let intent = Intent::decode_from(encoded)?;
     if let Some(own) = at.txn.filter(|txn| txn.id == intent.txn.id) {
         return Ok(match intent.own_value(own) {
-            Some(value) => Verdict::OwnVisible(value.cloned()),
+            Some(value) => Verdict::Visible { value: value.cloned(), observed: Timestamp::MIN },
             None => Verdict::Pass,
         });
     }
-    if at.pushed.contains(&intent.txn.id) {
-        return Ok(Verdict::Pass);
-    }
-    let timestamp = intent.write_timestamp();
+    let timestamp = match at.known.iter().find(|known| known.txn == intent.txn.id) {
+        Some(known) => match known.committed_value(&intent) {
+            None => return Ok(Verdict::Pass),
+            Some(value) if known.timestamp <= at.read_timestamp => {
+                return Ok(Verdict::Visible { value: value.cloned(), observed: known.timestamp });
+            }
+            Some(_) => known.timestamp,
+        },
+        None => intent.write_timestamp(),
+    };
     if timestamp <= at.read_timestamp && !mutation::is(Mutant::IntentPassedOver) {
         return Ok(Verdict::Blocked(intent.txn));
     }

@@ -13,8 +13,8 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::Resolution;
-use crate::api::{LockStrength, SequenceSpan, TxnId, TxnMeta, TxnStatus};
+use super::{Resolution, Search};
+use crate::api::{LockStrength, SequenceSpan, Span, TxnId, TxnMeta, TxnStatus};
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::keys;
 
@@ -117,23 +117,24 @@ pub fn resolve_locks(
 /// As [`locks_on`].
 pub fn find_locked_keys(
     reader: &dyn Reader,
-    start: &[u8],
-    end: &[u8],
+    (start, end): (&[u8], &[u8]),
     txn: TxnId,
-    max_keys: usize,
-    max_entries: usize,
-) -> Result<(Vec<Bytes>, Option<Bytes>), EngineError> {
+    search: &mut Search,
+    found: &mut Vec<Span>,
+) -> Result<Option<Bytes>, EngineError> {
     let (from, to) = keys::key_local_span(start, end);
-    let (mut cursor, mut found, mut entries) = (reader.cursor(&from, &to, false), Vec::new(), 0);
+    let mut cursor = reader.cursor(&from, &to, false);
     while cursor.advance()? {
-        entries += 1;
+        let is_spent = search.entries == 0 || search.bytes == 0;
+        search.entries = search.entries.saturating_sub(1);
         let Some(key) = keys::decode_replicated_locks(cursor.key()) else { continue };
-        if key != start && (found.len() >= max_keys || entries > max_entries) {
-            return Ok((found, Some(key.into())));
+        if is_spent {
+            return Ok(Some(key.into()));
         }
         if decode(cursor.value())?.iter().any(|lock| lock.txn.id == txn) {
-            found.push(key.into());
+            search.bytes = search.bytes.saturating_sub(cursor.key().len() + cursor.value().len());
+            found.push(Span { start: key.into(), end: Bytes::new() });
         }
     }
-    Ok((found, None))
+    Ok(None)
 }

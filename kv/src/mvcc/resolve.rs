@@ -8,7 +8,7 @@ use super::key;
 use super::stats::walk;
 use super::value::Intent;
 use super::write::KeyState;
-use crate::api::{SequenceSpan, Span, TxnId, TxnStatus};
+use crate::api::{ResolveIntents, SequenceSpan, Span, TxnId, TxnStatus};
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::keys;
 
@@ -26,6 +26,22 @@ pub struct Resolution {
     pub timestamp: Timestamp,
     /// Writes that do not count, having been rolled back to a savepoint.
     pub ignored: Vec<SequenceSpan>,
+}
+
+impl From<&ResolveIntents> for Resolution {
+    /// REQUIRES: its status is a known one.
+    fn from(resolve: &ResolveIntents) -> Self {
+        let ResolveIntents { txn, epoch, timestamp, .. } = *resolve;
+        Resolution { txn, epoch, status: resolve.status(), timestamp, ignored: resolve.ignored.clone() }
+    }
+}
+
+impl Resolution {
+    /// The version that it makes of an intent of its transaction, if any; that is `None` for a deletion.
+    pub(super) fn committed_value<'a>(&self, intent: &'a Intent) -> Option<Option<&'a Bytes>> {
+        let counts = self.status == TxnStatus::Committed && intent.txn.epoch == self.epoch;
+        intent.newest(u32::MAX, &self.ignored).filter(|_| counts)
+    }
 }
 
 /// What became of a span's intents.
@@ -78,7 +94,7 @@ fn resolve(
                     state.newest_timestamp()
                 )));
             }
-            match intent.newest(u32::MAX, &resolution.ignored) {
+            match resolution.committed_value(intent) {
                 Some(value) => {
                     let (value, relaxed) = (value.cloned(), intent.txn.relaxed);
                     state.put_version(overlay, stats, resolution.timestamp, value.as_deref(), relaxed);
@@ -116,6 +132,11 @@ pub struct Search {
     pub entries: usize,
     /// From so many intents on that have no other key between them, they are told as one span.
     pub neighbours_min: usize,
+}
+
+impl Search {
+    /// One that finds all there is, key by key.
+    pub const UNBOUNDED: Search = Search { bytes: usize::MAX, entries: usize::MAX, neighbours_min: usize::MAX };
 }
 
 /// Adds to `found` where in `[start, end)` the transaction has intents, as single keys and as spans that hold no other key. Answers where
@@ -161,8 +182,8 @@ pub fn find_intents(
     Ok(resume)
 }
 
-/// Resolves the transaction's intents in `[start, end)`, at most `max_intents` of them (0 for no limit), and none once they and the
-/// values in the overlay take `max_bytes`. Reads the span in one pass.
+/// Resolves the transaction's intents in `[start, end)`: at least one, and no more once they and the values in the overlay take
+/// `max_bytes`. Reads the span in one pass.
 ///
 /// # Errors
 /// As [`resolve_key`].
@@ -172,7 +193,6 @@ pub fn resolve_span(
     start: &[u8],
     end: &[u8],
     resolution: &Resolution,
-    max_intents: u64,
     max_bytes: usize,
 ) -> Result<ResolveOutcome, EngineError> {
     let rest_from = |key| {
@@ -188,7 +208,7 @@ pub fn resolve_span(
                 if intent.txn.id != resolution.txn {
                     return Ok(true);
                 }
-                if !found.is_empty() && (found.len() as u64 == max_intents || bytes >= max_bytes) {
+                if !found.is_empty() && bytes >= max_bytes {
                     outcome.resume = rest_from(key::unescaped(entry.prefix));
                     return Ok(false);
                 }

@@ -228,9 +228,9 @@ impl<'a> Gatherer<'a> {
                 self.uncertain(prefix, timestamp);
                 return Ok(false);
             }
-            Verdict::OwnVisible(value) => {
+            Verdict::Visible { value, observed } => {
                 self.set_candidate(prefix, value.as_deref());
-                self.observed_here = Timestamp::MIN;
+                self.observed_here = observed;
             }
             Verdict::Blocked(txn) => {
                 self.set_candidate(prefix, None);

@@ -5,7 +5,8 @@
 //!              └▶ each step is one command, while the next is looked for
 //! ```
 //!
-//! Only what was found is latched: single keys, or a span where nothing else lies between them.
+//! Only what was found is latched: single keys, or a span where nothing else lies between them. Reads go on beside the commit of such
+//! a span: they are told of it, and find the same before and after.
 //!
 //! The snapshot has every intent there is to find: a transaction's end comes after its writes were answered. One that arrives later,
 //! having been sent twice, would not be found under latches either; whoever meets it asks the record.
@@ -19,42 +20,24 @@ use super::Replica;
 use super::send::Phase;
 use crate::api::*;
 use crate::engine::{EngineError, Reader};
-use crate::keys;
+use crate::evaluate;
 use crate::mvcc::{self, Search};
 
 /// One step. Larger ones save little, and keep the range's other commands waiting behind theirs.
 const STEP: Search = Search { bytes: 1 << 20, entries: 200_000, neighbours_min: 128 };
-/// Keys with replicated locks found in one step.
-const LOCKS_A_STEP: usize = 1_000;
 
 /// [`mvcc::find_intents`], or its like.
 type Find = fn(&dyn Reader, (&[u8], &[u8]), TxnId, &mut Search, &mut Vec<Span>) -> Result<Option<Bytes>, EngineError>;
 
-/// The bounds of the spans that are yet to be walked.
-type Rest = VecDeque<(Bytes, Bytes)>;
+/// The spans that are yet to be walked.
+type Rest = VecDeque<Span>;
 
 /// The resolution that a batch asks for, if that is all it does, and in nothing but spans.
 pub(super) fn of_spans(batch: &BatchRequest) -> Option<&ResolveIntents> {
-    let mut resolutions = batch.requests.iter().map(|request| match &request.kind {
-        Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty() => Some(resolve),
-        _ => None,
-    });
+    let mut resolutions = batch.requests.iter().map(Request::span_resolution);
     let first = resolutions.next()??;
     let is_alike = |other: &ResolveIntents| ResolveIntents { span: first.span.clone(), ..other.clone() } == *first;
     resolutions.all(|other| other.is_some_and(is_alike)).then_some(first)
-}
-
-fn find_locks(
-    reader: &dyn Reader,
-    (start, end): (&[u8], &[u8]),
-    txn: TxnId,
-    search: &mut Search,
-    found: &mut Vec<Span>,
-) -> Result<Option<Bytes>, EngineError> {
-    let max_keys = LOCKS_A_STEP.saturating_sub(found.len());
-    let (keys, resume) = mvcc::find_locked_keys(reader, start, end, txn, max_keys, search.entries)?;
-    found.extend(keys.into_iter().map(|start| Span { start, end: Bytes::new() }));
-    Ok(resume)
 }
 
 impl Replica {
@@ -65,12 +48,9 @@ impl Replica {
         resolve: &ResolveIntents,
         phase: &Mutex<Phase>,
     ) -> Result<Cost, KvError> {
-        let spans = batch.requests.iter().filter_map(|request| match &request.kind {
-            Some(RequestKind::ResolveIntents(resolve)) => Some(keys::bounds(&resolve.span)),
-            _ => None,
-        });
+        let spans = batch.requests.iter().filter_map(Request::span_resolution).map(|resolve| resolve.span.clone());
         let mut cost = Cost::default();
-        for find in [mvcc::find_intents as Find, find_locks] {
+        for find in [mvcc::find_intents as Find, mvcc::find_locked_keys] {
             let (mut found, mut rest) = (Vec::new(), Rest::from_iter(spans.clone()));
             while !found.is_empty() || !rest.is_empty() {
                 let resolved = self.resolve_found(&batch.header, resolve, found, phase, &mut cost);
@@ -96,14 +76,13 @@ impl Replica {
         let (replica, txn) = (self.handle(), resolve.txn);
         let walk = move || {
             let ((view, reader), mut found) = (replica.read_view()?, Vec::new());
-            while let Some((start, end)) = rest.pop_front() {
-                let bounds = &view.descriptor;
-                if !bounds.contains(&start) || !(bounds.end.is_empty() || end <= bounds.end) {
+            while let Some(span) = rest.pop_front() {
+                if !evaluate::is_span_within(&span, &view.descriptor) {
                     return Err(replica.mismatch());
                 }
-                let resume = find(&*reader, (&start, &end), txn, &mut search, &mut found);
+                let resume = find(&*reader, (&span.start, &span.end), txn, &mut search, &mut found);
                 if let Some(resume) = resume.map_err(|error| replica.engine_failed(&error))? {
-                    rest.push_front((resume, end));
+                    rest.push_front(Span { start: resume, ..span });
                     break;
                 }
             }
@@ -120,6 +99,9 @@ impl Replica {
         phase: &Mutex<Phase>,
         cost: &mut Cost,
     ) -> Result<(), KvError> {
+        if resolve.status() == TxnStatus::Committed {
+            self.concurrency.txn_statuses().note(resolve.into());
+        }
         let request = |span| Request::from(RequestKind::ResolveIntents(ResolveIntents { span, ..resolve.clone() }));
         let mut pieces = vec![Vec::from_iter(found.into_iter().map(request))];
         while let Some(requests) = pieces.pop().filter(|requests| !requests.is_empty()) {

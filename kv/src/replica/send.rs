@@ -25,7 +25,7 @@ use crate::concurrency::{LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
 use crate::keys;
-use crate::mvcc::FoundIntent;
+use crate::mvcc::{FoundIntent, Resolution};
 
 /// How far a batch has come: what to say when its time is up.
 #[derive(Debug)]
@@ -253,7 +253,7 @@ impl Replica {
             Box::pin(self.wait_for_lock(queued, blocked, batch)).await?;
             return Ok(Round::Again);
         }
-        match self.evaluate_fairly(batch, times, queued.passed()).await {
+        match self.evaluate_fairly(batch, times, queued.known()).await {
             Ok(evaluated) if evaluated.reads.iter().any(|read| read.mark.timestamp > times.read) => {
                 // The reads moved up, past where their latches reach: a write on its way there would have been missed.
                 let moved = evaluated.response.read_timestamp;
@@ -265,6 +265,8 @@ impl Replica {
             Err(Refusal::Intents(mut intents)) => {
                 if batch.header.non_blocking {
                     intents.retain(|intent| queued.meet(&intent.key, &intent.txn, read, uncertainty_limit));
+                } else if batch.only_reads() {
+                    intents.retain(|intent| queued.waits_for(intent.txn.id));
                 }
                 // It may come to wait for the latches of their resolution instead of for them.
                 if let Some(FoundIntent { key, txn }) = intents.first() {
@@ -339,18 +341,19 @@ impl Replica {
         &self,
         batch: &BatchRequest,
         times: Times,
-        pushed: &[TxnId],
+        known: &[Resolution],
     ) -> Result<Evaluated, Refusal> {
-        let is_long =
-            |request: &Request| matches!(request.kind, Some(RequestKind::Ingest(_))) || request.resolves_span();
+        let is_long = |request: &Request| {
+            matches!(request.kind, Some(RequestKind::Ingest(_))) || request.span_resolution().is_some()
+        };
         if batch.requests.len() <= EVALUATED_INLINE && !batch.requests.iter().any(is_long) {
-            return self.evaluate(batch, times, pushed);
+            return self.evaluate(batch, times, known);
         }
-        let (replica, batch, pushed) = (self.handle(), batch.clone(), pushed.to_vec());
-        self.tasks.blocking(move || replica.evaluate(&batch, times, &pushed)).await
+        let (replica, batch, known) = (self.handle(), batch.clone(), known.to_vec());
+        self.tasks.blocking(move || replica.evaluate(&batch, times, &known)).await
     }
 
-    fn evaluate(&self, batch: &BatchRequest, times: Times, pushed: &[TxnId]) -> Result<Evaluated, Refusal> {
+    fn evaluate(&self, batch: &BatchRequest, times: Times, known: &[Resolution]) -> Result<Evaluated, Refusal> {
         let applied_index = self.applied.lock().applied_index();
         let (view, reader) = self.read_view().map_err(Refusal::Error)?;
         if !evaluate::is_within(batch, &view.descriptor) {
@@ -372,7 +375,7 @@ impl Replica {
             now,
             chosen: times.read,
             uncertainty_limit: times.uncertainty_limit,
-            pushed,
+            known,
         });
         self.load.count_time(begun.elapsed());
         evaluated

@@ -81,7 +81,7 @@ impl Touched {
         let keys_of = |request: &Request| match &request.kind {
             Some(RequestKind::Ingest(run)) => run.entries().take(ADMITTED_KEYS_MAX + 1).count(),
             Some(RequestKind::ClearSpan(_)) => ADMITTED_KEYS_MAX + 1,
-            _ if request.resolves_span() => ADMITTED_KEYS_MAX + 1,
+            _ if request.span_resolution().is_some() => ADMITTED_KEYS_MAX + 1,
             _ => 1,
         };
         let keys: usize = batch.requests.iter().map(keys_of).sum();

@@ -70,7 +70,7 @@ async fn send_unlimited(
     may_be_split(batch, &shares)?;
     let mut whole = Merge::new(batch);
     // Where each range has much of a large transaction's, all at once would crowd out the nodes' other work, and run out of time together.
-    let is_heavy = batch.requests.iter().all(Request::resolves_span);
+    let is_heavy = batch.requests.iter().all(|request| request.span_resolution().is_some());
     let (mut rest, mut at_once) = (&shares[..], if is_heavy { 1 } else { RANGES_AT_ONCE });
     while let Some(some) = rest.split_off(..at_once.min(rest.len())).filter(|some| !some.is_empty()) {
         let calls = some.iter().map(|Share { range, origins }| {

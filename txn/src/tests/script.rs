@@ -73,6 +73,9 @@ impl Runner {
                 if let Some(limit) = parsed(&mut args, "parallel_commit_keys")? {
                     settings.parallel_commit_keys = limit;
                 }
+                if let Some(limit) = parsed(&mut args, "intent_span_bytes")? {
+                    settings.intent_span_bytes = limit;
+                }
                 if let Some(limit) = parsed(&mut args, "read_span_bytes")? {
                     settings.read_span_bytes = limit;
                 }

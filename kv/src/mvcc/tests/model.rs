@@ -178,7 +178,7 @@ impl World {
             }
         }
         let outcome = self
-            .change(|overlay, stats| resolve_span(overlay, stats, b"", b"", &resolution, 0, usize::MAX))
+            .change(|overlay, stats| resolve_span(overlay, stats, b"", b"", &resolution, usize::MAX))
             .expect("resolves");
         assert_eq!(outcome, ResolveOutcome { resolved, resume: None });
     }
@@ -306,7 +306,7 @@ impl World {
                 let read_timestamp = self.threshold.max(timestamp(at));
                 self.get(
                     KEYS[key],
-                    &ReadAt { read_timestamp, uncertainty_limit: timestamp(limit), txn: txn.as_ref(), pushed: &[] },
+                    &ReadAt { read_timestamp, uncertainty_limit: timestamp(limit), txn: txn.as_ref(), known: &[] },
                 );
             }
             Op::Scan { start, end, reverse, at, limit, rows, txn } => {
@@ -315,7 +315,7 @@ impl World {
                     read_timestamp,
                     uncertainty_limit: timestamp(limit),
                     txn: txn.map(|txn| &self.txns[txn]),
-                    pushed: &[],
+                    known: &[],
                 };
                 if KEYS[start] < KEYS[end] {
                     self.scan(KEYS[start], KEYS[end], reverse, &at, rows);

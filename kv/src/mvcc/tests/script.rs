@@ -238,14 +238,12 @@ impl Runner {
         let timestamp = args.timestamps.first().copied().unwrap_or(txn.write_timestamp);
         let resolution = Resolution { txn: txn.id, epoch: txn.epoch, status, timestamp, ignored: txn.ignored.clone() };
         let words = args.words[2..].to_vec();
-        let max = args.number("max");
+        let max_bytes = usize::try_from(args.number("max_bytes")).ok().filter(|max| *max > 0).unwrap_or(usize::MAX);
         let outcome = self.change(|overlay, stats| match words[..] {
             [key] => resolve_key(overlay, stats, key.as_bytes(), &resolution)
                 .map(|found| ResolveOutcome { resolved: u64::from(found), resume: None }),
-            [start, end] => {
-                resolve_span(overlay, stats, start.as_bytes(), end.as_bytes(), &resolution, max, usize::MAX)
-            }
-            _ => resolve_span(overlay, stats, b"", b"", &resolution, max, usize::MAX),
+            [start, end] => resolve_span(overlay, stats, start.as_bytes(), end.as_bytes(), &resolution, max_bytes),
+            _ => resolve_span(overlay, stats, b"", b"", &resolution, max_bytes),
         })?;
         let rest = outcome.resume.as_ref().map_or(String::new(), |rest| format!(", resume {}", show_span(rest)));
         Ok(format!("{} resolved{rest}", outcome.resolved))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use clock::Timestamp;
 use raft_groups::{Class, NodeId};
 
 use super::cluster::{Cluster, pass, row, simulate};
@@ -164,6 +165,107 @@ fn the_spans_of_a_large_transaction_are_resolved_in_few_commands_and_nothing_els
         let rows = cluster.scan(3, "0000", "5200", false, 0).await.expect("read").rows;
         assert_eq!(rows.iter().filter(|row| row.value.len() == 1_000).count(), 5_200);
     });
+}
+
+/// A transaction has written 3,000 rows over older ones, gone back over the last, ended, and left all its intents; answers where.
+async fn leave_intents(cluster: &Cluster, commit: bool) -> Timestamp {
+    let keys = Vec::from_iter((0..3_000).map(|number| row(&format!("{number:04}"))));
+    let run = Ingest::of(keys.iter().map(|key| (&key[..], &b"old"[..]))).expect("it has entries");
+    cluster.send(1, RequestKind::Ingest(run)).await.expect("ingested");
+    // Its record is in another range, which resolves what lies there.
+    cluster.node(1).admin().split_at(row("z")).await.expect("split");
+    cluster.put(1, "zz", "it has its lease").await.expect("written");
+    let (id, now) = (TxnId::from_random(1), cluster.now(1));
+    let mut txn = TxnMeta { id, anchor: row("z"), read_timestamp: now, write_timestamp: now, ..TxnMeta::default() };
+    txn.begin_timestamp = now;
+    let send = async |txn: &TxnMeta, requests| {
+        let header = BatchHeader { txn: Some(txn.clone()), ..BatchHeader::default() };
+        cluster.send_batch(1, BatchRequest { header, requests }).await.expect("done")
+    };
+    let put = |(key, sequence)| RequestKind::Put(Put { key, value: "new".into(), sequence, ..Put::default() }).into();
+    send(&txn, keys.into_iter().zip(1..).map(put).collect()).await;
+    pass(1).await;
+    (txn.read_timestamp, txn.ignored) = (cluster.now(1), vec![SequenceSpan { above: 2_999, through: 3_000 }]);
+    txn.write_timestamp = txn.read_timestamp;
+    let intents = vec![Span { start: row("0"), end: row("9") }];
+    send(&txn, vec![RequestKind::EndTxn(EndTxn { commit, intents, ..EndTxn::default() }).into()]).await;
+    assert_eq!(intents_left(cluster), 3_000);
+    txn.write_timestamp
+}
+
+/// Scans those rows, and locks them in a transaction. Answers how many are new, the newest version that was seen, and how many commands the range has had for it.
+async fn count_new(cluster: &Cluster, header: BatchHeader, reverse: bool) -> (usize, Timestamp, u64) {
+    let held = cluster.node(1).store().held(DATA_RANGE_ID).expect("held");
+    let applied = || held.replica.applied_position().expect("it has applied").index;
+    let lock = if header.txn.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::None } as i32;
+    let (before, scan) = (applied(), Scan { start: row("0"), end: row("9"), reverse, lock, ..Scan::default() });
+    let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
+    let mut answer = cluster.send_batch(1, batch).await.expect("read");
+    let Some(ResponseKind::Rows(Rows { rows, .. })) = answer.responses.remove(0).kind else { panic!("{answer:?}") };
+    assert_eq!(rows.len(), 3_000);
+    (rows.iter().filter(|row| row.value == "new").count(), answer.observed_timestamp, applied() - before)
+}
+
+#[test]
+fn a_query_reads_the_intents_of_a_committed_transaction_as_they_lie() {
+    simulate(605, async {
+        let cluster = Cluster::of(605, 1).await;
+        let committed = leave_intents(&cluster, true).await;
+        let at = |read_timestamp| BatchHeader { read_timestamp, ..BatchHeader::default() };
+        for (non_blocking, reverse) in [(true, false), (true, true), (false, false)] {
+            let at = |read_timestamp| BatchHeader { non_blocking, ..at(read_timestamp) };
+            let (new, observed, commands) = count_new(&cluster, at(committed), reverse).await;
+            assert_eq!((new, observed), (2_999, committed), "the reader waits until that is past, too");
+            assert!(commands <= 2, "{commands} commands");
+            assert_eq!(count_new(&cluster, at(committed.prev()), reverse).await.0, 0);
+        }
+        assert_eq!(intents_left(&cluster), 3_000 - 64);
+        pass(cluster.settings.record_retention_ms / 1_000 * 3 / 2).await;
+        assert_eq!(intents_left(&cluster), 0, "they are resolved before the record is forgotten");
+        assert_eq!(count_new(&cluster, at(committed), false).await.0, 2_999);
+    });
+}
+
+#[test]
+fn a_query_does_not_wait_for_the_resolution_of_a_span() {
+    simulate(607, async {
+        let cluster = Cluster::of(607, 3).await;
+        cluster.replicated(3).await;
+        let timestamp = leave_intents(&cluster, true).await;
+        // The resolution keeps its latches, since it finds no quorum.
+        cluster.network.partition(&[NodeId(1)], &[NodeId(2), NodeId(3)]);
+        let (span, txn, status) =
+            (Span { start: row("0"), end: row("9") }, TxnId::from_random(1), TxnStatus::Committed);
+        let resolve = ResolveIntents { span, txn, status: status as i32, timestamp, ..ResolveIntents::default() };
+        let read = async {
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            count_new(&cluster, BatchHeader { read_timestamp: timestamp, ..BatchHeader::default() }, false).await
+        };
+        tokio::select! {
+            biased;
+            resolved = cluster.send(1, RequestKind::ResolveIntents(resolve)) => panic!("{resolved:?}"),
+            counted = read => assert_eq!(counted, (3_000, timestamp, 0)),
+        }
+    });
+}
+
+#[test]
+fn whoever_must_have_many_intents_out_of_its_way_resolves_all_ahead_of_it() {
+    for (commit, reverse) in [(true, false), (true, true), (false, false)] {
+        simulate(606, async {
+            let cluster = Cluster::of(606, 1).await;
+            let read_timestamp = leave_intents(&cluster, commit).await;
+            let (id, anchor, write_timestamp) = (TxnId::from_random(2), row("0"), read_timestamp);
+            let locker = TxnMeta { id, anchor, read_timestamp, write_timestamp, ..TxnMeta::default() };
+            let header = match commit {
+                true => BatchHeader { txn: Some(locker), ..BatchHeader::default() },
+                false => BatchHeader { read_timestamp, non_blocking: true, ..BatchHeader::default() },
+            };
+            let (new, _, commands) = count_new(&cluster, header, reverse).await;
+            assert_eq!((new, intents_left(&cluster)), (if commit { 2_999 } else { 0 }, 0));
+            assert!(commands <= 4, "{commands} commands");
+        });
+    }
 }
 
 #[test]
