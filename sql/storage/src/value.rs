@@ -258,6 +258,7 @@ fn corrupt() -> SqlError {
     SqlError::new("XX001", "a stored row does not decode")
 }
 
+#[inline]
 fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);

@@ -8,6 +8,12 @@ use super::{BYTES, put_varint, take_varint};
 /// What is added to a scale as it is stored. The numbers below stand for NaN and the infinities.
 pub(super) const SCALE_OFFSET: u64 = 3;
 
+/// The varint that each packed numeric begins with. Its length follows, then its scale and its digits.
+const HEADER: [u8; 2] = {
+    let header = (PgType::Numeric.oid() as u64) << 3 | BYTES;
+    [header as u8 | 0x80, (header >> 7) as u8]
+};
+
 /// `unscaled / 10^scale`, as a [`sql_types::Numeric`] is.
 #[derive(Clone, Copy, Debug)]
 pub struct Decimal {
@@ -21,19 +27,22 @@ impl Decimal {
     /// Of all that [`super::pack`] has made of one value; `None` unless that is such a numeric.
     #[inline]
     pub fn unpack(packed: &[u8]) -> Option<Decimal> {
-        let mut input = packed;
-        take_varint(&mut input).ok().filter(|found| *found == header())?;
-        take_varint(&mut input).ok()?;
-        let scale = take_varint(&mut input).ok()?.checked_sub(SCALE_OFFSET)? as u32;
-        Some(Decimal { unscaled: small_integer(input)?, scale })
+        let (scale, digits) = match *packed.strip_prefix(&HEADER)? {
+            [0..0x80, scale @ 0..0x80, ref digits @ ..] => (u64::from(scale), digits),
+            [0..0x80, ref rest @ ..] => {
+                let mut digits = rest;
+                (take_varint(&mut digits).ok()?, digits)
+            }
+            _ => return None,
+        };
+        Some(Decimal { unscaled: small_integer(digits)?, scale: scale.checked_sub(SCALE_OFFSET)? as u32 })
     }
 
     /// Appends what [`super::pack`] does for its value.
     #[inline]
     pub fn pack(self, out: &mut Vec<u8>) {
         let sign_bits = (self.unscaled ^ (self.unscaled >> 63)).leading_zeros() as usize;
-        put_varint(out, header());
-        out.push(0);
+        out.extend_from_slice(&[HEADER[0], HEADER[1], 0]);
         let start = out.len();
         put_varint(out, u64::from(self.scale) + SCALE_OFFSET);
         out.extend_from_slice(&self.unscaled.to_le_bytes());
@@ -60,11 +69,6 @@ impl From<i64> for Decimal {
     fn from(unscaled: i64) -> Self {
         Decimal { unscaled, scale: 0 }
     }
-}
-
-#[inline]
-fn header() -> u64 {
-    PgType::Numeric.code() << 3 | BYTES
 }
 
 /// Of one to eight bytes in two's complement, the lowest first.
