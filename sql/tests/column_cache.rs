@@ -53,6 +53,21 @@ fn a_write_anywhere_is_seen_and_costs_only_its_page() {
 }
 
 #[test]
+fn a_page_that_is_read_again_for_another_column_leaves_all_that_compress_well() {
+    with_sessions(async |[mut a, _, _]| {
+        let table = "CREATE TABLE w (id int PRIMARY KEY, a int, b int, c int, long text);
+            INSERT INTO w SELECT g, 1, 2, g, md5(g::text) FROM generate_series(1, 10000) g";
+        run(&mut a, table).await.expect("loaded");
+        for (column, is_cached) in [("a", false), ("b", false), ("c", true), ("a", true), ("long", false)] {
+            let plan = plan_of(&mut a, &format!("SELECT max({column}) FROM w")).await;
+            assert_eq!(plan.contains("Column Cache: 10000"), is_cached, "{plan}");
+        }
+        let sums = run(&mut a, "SELECT sum(b), sum(c) FROM w").await.expect("summed");
+        assert_eq!(sums, [[Datum::Int8(20_000), Datum::Int8(50_005_000)]]);
+    });
+}
+
+#[test]
 fn each_transaction_sees_its_own_snapshot_and_its_own_writes() {
     with_sessions(async |[mut a, mut b, _]| {
         run(&mut a, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t WHERE id = 1").await.expect("begun");

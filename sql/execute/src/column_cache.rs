@@ -8,7 +8,8 @@
 //! A page is never trusted by itself. Each use [asks its range](txn::Transaction::revalidate), within the reader's transaction, and that
 //! counts as a read of all its rows. So nothing here has to be told of writes, and isolation is that of any scan.
 //!
-//! Only the columns that were asked for are kept. A page displaces only such as have not been used for long: a table that is larger
+//! At first only the columns that were asked for are kept. A page that is read again for want of one, though unchanged, leaves all that
+//! compress well, while there is much room: to read a row costs more than to decode all of it. A page displaces only such as have not been used for long: a table that is larger
 //! than the cache would otherwise push each of its pages out just before it is wanted again.
 
 mod column;
@@ -114,6 +115,11 @@ impl Pages {
 impl ColumnCache {
     pub fn new(capacity_bytes: usize) -> Self {
         ColumnCache { capacity_bytes, pages: Mutex::default() }
+    }
+
+    /// Whether it can spare room for columns that nobody has asked for yet.
+    pub fn has_room(&self) -> bool {
+        self.pages.lock().bytes < self.capacity_bytes / 2
     }
 
     /// What there is at the start of a span.

@@ -56,7 +56,7 @@ impl<'p> ColumnScan<'p> {
             .unzip();
         let keys = columns.iter().map(ColumnKey::of).collect::<Option<_>>()?;
         let given = rel.columns.iter().map(|id| ids.iter().position(|own| own == id)).collect::<Option<_>>()?;
-        let source = Source { rest, codec: RowCodec::new(columns), keys };
+        let source = Source { rest, table: scan.table.clone(), codec: RowCodec::new(columns), keys };
         let conditions = Vec::from_iter(conditions.iter().map(|condition| Condition::new(condition, &ids, run)));
         let workers = aside(run.account.as_deref(), || Workers::launch(rel, scan, &source, &conditions, run));
         Some(ColumnScan {

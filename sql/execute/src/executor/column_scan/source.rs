@@ -1,8 +1,10 @@
 //! The pages of a span: from the column cache where its range says that they are unchanged, else read and decoded.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_catalog::Table;
 use sql_error::SqlError;
 use sql_storage::RowCodec;
 use sql_types::Datum;
@@ -17,6 +19,9 @@ use crate::executor::Result;
 /// How large a new page is. One that is read again may have grown to twice that before it is cut.
 const PAGE_ROWS: u64 = 16_384;
 const PAGE_BYTES: u64 = 1 << 20;
+
+/// What a column that nobody has asked for may take of each row, compressed.
+const UNASKED_BYTES_A_ROW_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct ColumnPage {
@@ -42,6 +47,7 @@ impl ColumnPage {
 pub(super) struct Source {
     /// What is not read yet.
     pub rest: ScanRequest,
+    pub table: Arc<Table>,
     /// Of a page's columns.
     pub codec: RowCodec,
     pub keys: Vec<ColumnKey>,
@@ -64,7 +70,7 @@ impl Source {
         let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
         // A page of which only some rows are wanted is neither used nor replaced.
         let is_part = former.as_ref().is_some_and(|page| page.keys[0] < request.start || request.end <= page.keys[1]);
-        let kept = former.and_then(|page| {
+        let kept = former.as_ref().and_then(|page| {
             let columns = self.keys.iter().map(|key| page.columns.get(key).cloned()).collect::<Option<_>>()?;
             Some((page.validator, ColumnPage { rows: page.rows, columns, was_cached: true, selected: None }))
         });
@@ -79,21 +85,37 @@ impl Source {
                 .ok_or_else(|| SqlError::internal("a page is unchanged that nobody has"));
         };
         self.rest.start = resume.map_or(request.end, |rest| rest.start);
-        let columns = self.decode(&rows)?;
+        let columns = decode(&self.codec, &rows)?;
         if let (Some(validator), Some(first), Some(last)) = (validator, rows.first(), rows.last()) {
             // Copied: each may be a piece of a whole message.
             let [start, end, keys @ ..] =
                 [&request.start, &self.rest.start, &first.key, &last.key].map(|key| Bytes::copy_from_slice(key));
-            let columns = self.keys.iter().cloned().zip(columns.clone()).collect();
+            let mut columns = BTreeMap::from_iter(self.keys.iter().cloned().zip(columns.clone()));
+            if let Some(former) = former.filter(|former| former.validator == validator && cache.has_room()) {
+                let is_missing = |key: &ColumnKey| !columns.contains_key(key) && !former.columns.contains_key(key);
+                columns.extend(self.unasked_columns(&rows, is_missing)?);
+            }
             cache.offer(CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns });
         }
         Ok(Some(ColumnPage { rows: rows.len(), columns, was_cached: false, selected: None }))
     }
 
-    fn decode(&self, rows: &[KeyValue]) -> Result<Vec<Arc<Column>>> {
-        let mut builder = BatchBuilder::new(self.codec.columns().map(|(column, _)| (column.id.to_string(), column.ty)));
-        let places = Vec::from_iter(0..self.codec.width());
-        rows.iter().try_for_each(|row| builder.push_stored(&self.codec, &row.value, &places))?;
-        Ok(builder.finish()?.columns().iter().map(Column::compress).map(Arc::new).collect())
+    /// Those of the table's missing columns that compress well.
+    fn unasked_columns(
+        &self,
+        rows: &[KeyValue],
+        is_missing: impl Fn(&ColumnKey) -> bool,
+    ) -> Result<Vec<(ColumnKey, Arc<Column>)>> {
+        let all = self.table.codec.columns().filter_map(|(column, _)| Some((ColumnKey::of(column)?, column.clone())));
+        let (keys, columns): (Vec<_>, Vec<_>) = all.filter(|(key, _)| is_missing(key)).unzip();
+        let decoded = keys.into_iter().zip(decode(&RowCodec::new(columns), rows)?);
+        Ok(decoded.filter(|(_, column)| column.bytes() <= UNASKED_BYTES_A_ROW_MAX * rows.len()).collect())
     }
+}
+
+fn decode(codec: &RowCodec, rows: &[KeyValue]) -> Result<Vec<Arc<Column>>> {
+    let mut builder = BatchBuilder::new(codec.columns().map(|(column, _)| (column.id.to_string(), column.ty)));
+    let places = Vec::from_iter(0..codec.width());
+    rows.iter().try_for_each(|row| builder.push_stored(codec, &row.value, &places))?;
+    Ok(builder.finish()?.columns().iter().map(Column::compress).map(Arc::new).collect())
 }
