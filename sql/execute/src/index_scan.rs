@@ -74,15 +74,31 @@ impl IndexScan {
         max_rows: u64,
         max_bytes: u64,
     ) -> Result<Vec<KeyValue>, SqlError> {
+        self.fill(transaction, max_rows, max_bytes).await?;
+        Ok(self.take(if max_rows == 0 { usize::MAX } else { max_rows as usize }))
+    }
+
+    /// The first half of [`IndexScan::next`]: reads on where all that was read is given out.
+    pub(crate) async fn fill(
+        &mut self,
+        transaction: &Transaction,
+        max_rows: u64,
+        max_bytes: u64,
+    ) -> Result<(), SqlError> {
         let max_bytes = max_bytes.div_ceil(self.buckets.len().max(1) as u64);
         // Two statements that locked buckets side by side would each get some.
         for some in self.buckets.chunks_mut(if self.locks { 1 } else { BUCKETS_AT_ONCE }) {
             let reads: Vec<_> = some.iter_mut().map(|bucket| bucket.fill(transaction, max_rows, max_bytes)).collect();
             futures::future::try_join_all(reads).await?;
         }
-        let rows = self.merge(if max_rows == 0 { usize::MAX } else { max_rows as usize });
+        Ok(())
+    }
+
+    /// The second half: gives out up to so many of the rows that were read.
+    pub(crate) fn take(&mut self, max_rows: usize) -> Vec<KeyValue> {
+        let rows = self.merge(max_rows);
         self.buckets.retain(|bucket| !bucket.rows.is_empty() || bucket.rest.is_some());
-        Ok(rows)
+        rows
     }
 
     /// Takes the rows that nothing unread can come before.

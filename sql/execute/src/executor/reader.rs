@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Where the entries have all that is asked for, they stand in for the rows. Pages grow, so that the first row comes soon and a long scan takes few requests.
-//! One page is held at a time.
+//! Several spans, such as those of an IN list, are begun side by side and share a page. One page is held at a time.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -31,6 +31,10 @@ const LARGEST_PAGE_BYTES: u64 = 1 << 20;
 /// Rows that are fetched by their keys at once.
 const KEYS_MAX: u64 = 1024;
 
+/// How many spans are begun side by side: at first, unless only some rows are wanted, and at most.
+const FIRST_SPANS: usize = 8;
+const SPANS_AT_ONCE_MAX: usize = 128;
+
 /// By how much each page is larger than the one before.
 const GROWTH: u64 = 4;
 
@@ -44,8 +48,11 @@ pub struct Reader<'p> {
     /// It is of one row, which is read before its statement writes.
     is_one_get: bool,
     spans: VecDeque<Span>,
-    /// The span that is being read, and whether it is of a secondary index.
-    scan: Option<(IndexScan, bool)>,
+    /// The spans that are being read, all of one index, and whether that is a secondary one.
+    scans: VecDeque<IndexScan>,
+    is_secondary: bool,
+    /// How many are begun next.
+    spans_at_once: usize,
     /// The place of the index whose entries stand in for the rows.
     covering_index: Option<usize>,
     /// The keys of the rows that come next.
@@ -69,7 +76,7 @@ impl<'p> Reader<'p> {
             let hint = "Use the REFRESH MATERIALIZED VIEW command.";
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
         }
-        let mut spans = run.spans(table, access).await?;
+        let mut spans = run.spans(scan).await?;
         if access.reverse {
             spans.reverse();
         }
@@ -84,7 +91,9 @@ impl<'p> Reader<'p> {
             is_one_get: (run.is_before_writes || lock != LockStrength::None)
                 && !is_skipping
                 && matches!(&spans[..], [only] if only.is_row()),
-            scan: None,
+            scans: VecDeque::new(),
+            is_secondary: false,
+            spans_at_once: if access.wanted.is_empty() { FIRST_SPANS } else { 1 },
             covering_index: access.covering_index,
             keys: VecDeque::new(),
             seen: (is_search || spans.iter().any(|span| span.index != spans[0].index)).then(BTreeSet::new),
@@ -122,7 +131,7 @@ impl<'p> Reader<'p> {
 
     /// Whether all rows were given.
     pub fn is_done(&self) -> bool {
-        self.spans.is_empty() && self.scan.is_none() && self.keys.is_empty()
+        self.spans.is_empty() && self.scans.is_empty() && self.keys.is_empty()
     }
 
     /// The next rows, perhaps none.
@@ -141,7 +150,11 @@ impl<'p> Reader<'p> {
             return Ok(Vec::new());
         };
         let share = (PIECE_BYTES / readers.len()) as u64;
-        readers.iter_mut().for_each(|reader| reader.page_bytes = reader.page_bytes.min(share));
+        let spans_at_once = SPANS_AT_ONCE_MAX.div_ceil(readers.len());
+        for reader in &mut readers {
+            reader.page_bytes = reader.page_bytes.min(share);
+            reader.spans_at_once = reader.spans_at_once.min(spans_at_once);
+        }
         let scans: Vec<_> = readers.iter_mut().map(|reader| reader.advance()).collect();
         let pages = try_join_all(scans).await?;
         let keys: Vec<Bytes> = readers.iter().flat_map(|reader| reader.keys.iter().cloned()).collect();
@@ -159,12 +172,13 @@ impl<'p> Reader<'p> {
         if !self.keys.is_empty() {
             return Ok(Vec::new());
         }
-        if self.scan.is_none() {
+        let are_new = self.scans.is_empty();
+        if are_new {
             self.begin_spans();
         }
-        match self.scan.take() {
-            Some((scan, is_secondary)) => Box::pin(self.read_on(scan, is_secondary)).await,
-            None => Ok(Vec::new()),
+        match self.scans.len() {
+            0 => Ok(Vec::new()),
+            count => Box::pin(self.read_on(if are_new { count } else { 1 })).await,
         }
     }
 
@@ -178,34 +192,65 @@ impl<'p> Reader<'p> {
         rows
     }
 
-    /// Takes up the next span; or the next ones, while each is the key of a row.
+    /// Takes up the next spans, while each is the key of a row, or while none is.
     fn begin_spans(&mut self) {
         let rows =
             self.spans.iter().take(self.page_rows.min(KEYS_MAX) as usize).take_while(|span| span.is_row()).count();
         let primary = self.table.keys(&self.table.primary);
         self.keys.extend(self.spans.drain(..rows).map(|span| Bytes::from(primary.stored(span.start))));
-        if rows == 0
-            && let Some(span) = self.spans.pop_front()
+        let Some(index) = self.spans.front().filter(|_| rows == 0).map(|span| span.index) else { return };
+        let (keys, lock) =
+            index.map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
+        // Rows are locked in their order.
+        let most = if self.lock == LockStrength::None { self.spans_at_once } else { 1 };
+        self.is_secondary = index.is_some();
+        while self.scans.len() < most
+            && let Some(span) = self.spans.pop_front_if(|span| span.index == index && !span.is_row())
         {
-            let (keys, lock) = span
-                .index
-                .map_or((primary, self.lock), |at| (self.table.keys(&self.table.indexes[at]), LockStrength::None));
             let request = ScanRequest { lock, ..self.request(&span) };
-            self.scan = Some((IndexScan::new(keys, request, span.end.is_none()), span.index.is_some()));
+            self.scans.push_back(IndexScan::new(keys, request, span.end.is_none()));
         }
     }
 
-    async fn read_on(&mut self, mut scan: IndexScan, is_secondary: bool) -> Result<Vec<KeyValue>> {
+    /// Has the first scans read on side by side, and takes from all the rows that nothing unread comes before.
+    async fn read_on(&mut self, count: usize) -> Result<Vec<KeyValue>> {
+        let (transaction, is_secondary) = (self.transaction, self.is_secondary);
         let fetches = is_secondary && self.covering_index.is_none();
         let most = self.page_rows.min(if fetches { KEYS_MAX } else { u64::from(u32::MAX) });
-        let mut page = scan.next(self.transaction, most, self.page_bytes).await?;
-        self.scan = (!scan.is_done()).then_some((scan, is_secondary));
+        let share = self.page_bytes.div_ceil(count as u64);
+        let fills: Vec<_> = self.scans.iter_mut().take(count).map(|scan| scan.fill(transaction, most, share)).collect();
+        try_join_all(fills).await?;
+        let mut page = self.take_rows(most as usize);
+        if !self.spans.is_empty() {
+            // Each span gives a row at least, however wide.
+            let is_large = page.iter().map(|row| row.value.len() as u64).sum::<u64>() > self.page_bytes;
+            let next = if is_large { count.div_ceil(GROWTH as usize) } else { self.spans_at_once * GROWTH as usize };
+            self.spans_at_once = next.min(SPANS_AT_ONCE_MAX);
+        }
         if fetches {
             self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
         } else if let Some(index) = self.covering_index.filter(|_| is_secondary) {
             self.entries_to_rows(index, &mut page)?;
         }
         Ok(page)
+    }
+
+    fn take_rows(&mut self, most: usize) -> Vec<KeyValue> {
+        let mut page = Vec::new();
+        while page.len() < most
+            && let Some(scan) = self.scans.front_mut()
+        {
+            let mut rows = scan.take(most - page.len());
+            if page.is_empty() {
+                page = rows
+            } else {
+                page.append(&mut rows)
+            }
+            if self.scans.pop_front_if(|scan| scan.is_done()).is_none() {
+                break;
+            }
+        }
+        page
     }
 
     /// Gives each entry the value of a row that has only those columns which the entry has.

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use sql_bind::tree::{Access, Bound, Comparison, Equal, Op, Path};
+use sql_bind::tree::{Bound, Comparison, Equal, Op, Path, Scan};
 use sql_catalog::{IndexColumn, Table};
 use sql_functions::like_prefix;
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
@@ -11,8 +11,10 @@ use super::inverted::search_terms;
 use super::{Execution, Result};
 use crate::codec::{is_possible, put_key};
 
-/// More spans than these take longer one by one than all that lies between them is likely to.
+/// More spans than these take longer one by one than all that lies between them is likely to; unless the table is known to have so many
+/// rows for each.
 const SPANS_MAX: usize = 512;
+const ROWS_A_SPAN: u64 = 50;
 
 /// A part of an index, as if that had no buckets.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -44,14 +46,15 @@ struct Limit {
 
 impl<'p> Execution<'p> {
     /// The spans in the order of their keys; those of one index do not overlap.
-    pub(super) async fn spans(&mut self, table: &Table, access: &'p Access) -> Result<Vec<Span>> {
+    pub(super) async fn spans(&mut self, Scan { table, access, statistics, .. }: &'p Scan) -> Result<Vec<Span>> {
         let mut spans = Vec::new();
         for path in &access.paths {
             self.add_spans(table, path, &mut spans).await?;
         }
         spans.sort_unstable();
         spans.dedup();
-        let are_too_many = access.is_rechecked && spans.iter().filter(|span| !span.is_row()).count() > SPANS_MAX;
+        let most = statistics.as_ref().map_or(0, |table| (table.rows / ROWS_A_SPAN) as usize).max(SPANS_MAX);
+        let are_too_many = access.is_rechecked && spans.iter().filter(|span| !span.is_row()).count() > most;
         spans.dedup_by(|next, kept| {
             let is_joined = next.index == kept.index && (are_too_many || next.start < kept.end());
             if is_joined {
