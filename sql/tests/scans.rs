@@ -36,6 +36,64 @@ fn the_lookups_of_a_join_share_a_round() {
     });
 }
 
+const LINES: &str = "
+    CREATE TABLE lines (few_id int, n int, v int, PRIMARY KEY (few_id, n));
+    INSERT INTO lines SELECT f, n, f * n FROM generate_series(1, 100) f, generate_series(1, f % 4) n;
+    INSERT INTO lines SELECT 50, n, 0 FROM generate_series(10, 3000) n;
+    CREATE INDEX ON lines (v, n)";
+
+#[test]
+fn spans_are_read_side_by_side_and_in_their_order() {
+    in_runtime(async {
+        let nodes = support::nodes(2, 23, SqlSettings::default()).await;
+        let mut a = session(&nodes[1]).await;
+        run(&mut a, &format!("{TABLES}; {LINES}")).await.expect("loaded");
+        let list = |last: i32| Vec::from_iter((0..last).map(|value| value.to_string())).join(", ");
+        assert_eq!(rounds(&mut a, &format!("SELECT v FROM lines WHERE few_id IN ({})", list(40))).await, 2);
+        run(&mut a, "BEGIN; DELETE FROM lines WHERE few_id = 7; INSERT INTO lines VALUES (8, 1, 3)")
+            .await
+            .expect("written");
+        for (column, order) in [("few_id", "few_id, n"), ("few_id", "few_id DESC, n DESC"), ("v", "v, n, few_id")] {
+            for limit in ["ALL", "1", "37", "2000"] {
+                let query = |of: &str| {
+                    format!("SELECT * FROM lines WHERE {of} IN ({}) ORDER BY {order} LIMIT {limit}", list(90))
+                };
+                let expected = run(&mut a, &query(&format!("{column} + 0"))).await.expect("scanned");
+                assert_eq!(run(&mut a, &query(column)).await.expect("looked up"), expected, "{order} {limit}");
+            }
+        }
+    });
+}
+
+#[test]
+fn the_lookups_of_scalar_subqueries_share_their_rounds() {
+    in_runtime(async {
+        let nodes = support::nodes(2, 23, SqlSettings::default()).await;
+        let mut a = session(&nodes[1]).await;
+        run(&mut a, &format!("{TABLES}; {LINES}")).await.expect("loaded");
+        let of = "FROM lines WHERE few_id = few.id";
+        for (output, condition) in [
+            (format!("(SELECT count(*) {of})"), String::new()),
+            (format!("coalesce((SELECT sum(v) {of}), 0) + (SELECT 1 {of} HAVING count(*) > 2)"), String::new()),
+            (format!("(SELECT v {of} ORDER BY n DESC LIMIT 1)"), String::new()),
+            ("0".to_owned(), format!("AND id < (SELECT max(v) {of})")),
+            // The other condition still keeps it from the row for which it fails.
+            ("0".to_owned(), format!("AND big_id <> 500 AND 0 <> (SELECT sum(100 / (few_id - 5)) {of})")),
+        ] {
+            let query = format!("SELECT id, {output} FROM few WHERE id <= 30 {condition}");
+            assert!(rounds(&mut a, &query).await <= 3, "{query}");
+            // What is volatile stays a subquery.
+            let one_by_one = query.replace(of, &format!("{of} AND random() < 2"));
+            assert!(rounds(&mut a, &one_by_one).await >= 30, "{one_by_one}");
+            assert_eq!(run(&mut a, &query).await.expect(&query), run(&mut a, &one_by_one).await.expect(&query));
+        }
+        let repeated = "SELECT (SELECT count(*) FROM lines WHERE few_id = c::int) FROM big WHERE id <= 100";
+        assert!(!format!("{:?}", run(&mut a, &format!("EXPLAIN {repeated}")).await).contains("Join"));
+        let error = run(&mut a, &format!("SELECT (SELECT v {of} LIMIT 2) FROM few")).await.expect_err("two rows");
+        assert_eq!(error.code, "21000");
+    });
+}
+
 #[test]
 fn engines_agree() {
     in_runtime(async {

@@ -45,6 +45,8 @@ fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
         }
         Node::Probe(probe) if probe.is_indexed => input(1),
         Node::Probe(probe) if !probe.keys.is_empty() => input(0) * EQUAL,
+        Node::Join(JoinKind::Semi, _) if !analyzed.is_empty() => input(0) * input(1).min(1.0),
+        Node::Join(JoinKind::Anti, _) if !analyzed.is_empty() => input(0) * (1.0 - input(1)).max(OTHER),
         Node::Join(JoinKind::Semi | JoinKind::Anti, _) => input(0) * OTHER,
         Node::Join(JoinKind::Inner, _) => input(0) * input(1),
         Node::Join(..) => input(0) * input(1).max(1.0),

@@ -3,7 +3,7 @@
 //! ```text
 //!   WHERE x IN (SELECT y …)       ─▶ EXISTS (… AND y = x)                        ─▶ semi join
 //!   WHERE x NOT IN (SELECT y …)   ─▶ NOT EXISTS (… AND (y = x) IS NOT FALSE)     ─▶ anti join
-//!   SELECT (SELECT … by a key)                                                   ─▶ left join
+//!   (SELECT … by a key), (SELECT count(*) …), (SELECT … LIMIT 1)                 ─▶ left join
 //! ```
 //!
 //! The right side of such a join is planned as that of any other: its conditions on outer columns lead into an index, or into a hash table
@@ -16,8 +16,10 @@
 use std::sync::Arc;
 
 use sql_bind::ColumnInfo;
-use sql_bind::tree::{Comparison, Expr, JoinKind, Node, Op, Rel, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{ColumnId, Comparison, Expr, JoinKind, Node, Op, Rel, Subquery, SubqueryKind, Traits};
+use sql_catalog::IndexColumn;
 use sql_error::stack::level;
+use sql_types::Datum;
 
 use super::estimate::{TABLE_ROWS, estimate};
 use super::joins::is_lookup;
@@ -51,7 +53,7 @@ pub(super) fn to_existence(condition: &mut Expr, columns: &[ColumnInfo]) {
     subquery.fingerprint = subquery.id as u64;
 }
 
-/// Turns the planned tests of existence among the conditions of all filters into joins above them.
+/// Turns the planned tests of existence among the conditions of all filters into joins above them, and scalar subqueries too.
 pub(super) fn join_tests(rel: &mut Rel) {
     rel.inputs.iter_mut().for_each(|input| level(|| join_tests(input)));
     let Node::Filter(conditions) = &mut rel.node else { return };
@@ -64,8 +66,16 @@ pub(super) fn join_tests(rel: &mut Rel) {
         joins.push(join);
         conditions.pop();
     }
+    // Only the last is asked for all rows that the others leave.
+    let mut lookups = Vec::new();
+    conditions.last_mut().into_iter().for_each(|last| take_scalars(last, &rel.inputs[0], &mut lookups));
+    let last = conditions.pop_if(|_| !lookups.is_empty());
     if conditions.is_empty() {
         *rel = rel.inputs.remove(0);
+    }
+    if let Some(last) = last {
+        join_left(rel, lookups);
+        *rel = std::mem::take(rel).filter(vec![last]);
     }
     for (kind, right) in joins.into_iter().rev() {
         *rel = std::mem::take(rel).join(kind, right, Vec::new());
@@ -87,27 +97,80 @@ fn is_large_hash_table(rel: &Rel) -> bool {
         && estimate(&rel.inputs[0]) > TABLE_ROWS
 }
 
-/// Joins the planned subqueries that are outputs and find their one row by a key. Answers whether there was one.
+/// Joins the planned scalar subqueries of outputs. Answers whether there was one.
 pub(super) fn join_scalars(rel: &mut Rel, outputs: &mut [Expr]) -> bool {
     // Expressions over rows that come from elsewhere have no input.
     if matches!(rel.node, Node::Unit) {
         return false;
     }
-    let mut has_joined = false;
-    for output in outputs {
-        let Op::Subquery(subquery) = &output.op else { continue };
-        let is_by_key = |rel: &Rel| matches!(&rel.node, Node::Scan(scan) if scan.access.is_point(&scan.table));
-        let rows = &subquery.rel;
-        if may_join(subquery, SubqueryKind::Scalar)
-            && is_lookup(rows)
-            && rows.lookup_path().any(is_by_key)
-            && !needs_all_rows(rows)
-        {
-            *rel = std::mem::take(rel).join(JoinKind::Left, rows.clone(), Vec::new());
-            (*output, has_joined) = (Expr::column(subquery.columns[0], output.ty.clone()), true);
-        }
-    }
+    let mut lookups = Vec::new();
+    outputs.iter_mut().for_each(|output| take_scalars(output, rel, &mut lookups));
+    let has_joined = !lookups.is_empty();
+    join_left(rel, lookups);
     has_joined
+}
+
+/// Takes the scalar subqueries out of an expression that it always asks for, and that are better looked up for many of these rows at
+/// once. Their columns stand in their places.
+fn take_scalars(expr: &mut Expr, rows: &Rel, lookups: &mut Vec<Rel>) {
+    let asked = match &expr.op {
+        _ if !expr.traits.has(Traits::SUBQUERY) => return,
+        Op::Subquery(subquery) => {
+            let found = &subquery.rel;
+            if may_join(subquery, SubqueryKind::Scalar)
+                && is_lookup(found)
+                && has_one_row_at_most(found)
+                && (!needs_all_rows(found) || differ_in(rows, &subquery.outer))
+            {
+                lookups.push(found.clone());
+                *expr = Expr::column(subquery.columns[0], expr.ty.clone());
+            }
+            return;
+        }
+        Op::Arithmetic(_) | Op::Compare(_) | Op::Cast(_) | Op::IsNull => expr.args.len(),
+        Op::Coalesce => 1,
+        _ => return,
+    };
+    let (mut args, before) = (std::mem::take(&mut expr.args), lookups.len());
+    args.iter_mut().take(asked).for_each(|arg| level(|| take_scalars(arg, rows, lookups)));
+    if lookups.len() == before {
+        expr.args = args;
+    } else {
+        *expr = Expr::new(expr.op.clone(), args, expr.ty.clone());
+    }
+}
+
+fn join_left(rel: &mut Rel, lookups: Vec<Rel>) {
+    lookups.into_iter().for_each(|found| *rel = std::mem::take(rel).join(JoinKind::Left, found, Vec::new()));
+}
+
+fn has_one_row_at_most(lookup: &Rel) -> bool {
+    lookup.lookup_path().any(|rel| match &rel.node {
+        Node::Scan(scan) => scan.access.is_point(&scan.table),
+        Node::Aggregate(aggregate) => aggregate.keys.is_empty() && aggregate.sets.is_none(),
+        Node::Limit(counts, ties) => ties.is_empty() && counts[0].as_const().and_then(Datum::as_i64) == Some(1),
+        _ => false,
+    }) && lookup.lookup_path().all(|rel| !matches!(&rel.node, Node::Aggregate(aggregate) if aggregate.sets.is_some()))
+}
+
+/// Whether there may be many rows, and no two agree in these columns.
+fn differ_in(rows: &Rel, columns: &[ColumnId]) -> bool {
+    match &rows.node {
+        Node::Scan(scan) => {
+            let is_among = |part: &IndexColumn| {
+                let mut positions = columns.iter().filter_map(|id| scan.position(*id));
+                positions.any(|position| scan.table.columns[position].id == part.column_id)
+            };
+            scan.table.primary.columns.iter().all(is_among) && !scan.access.is_point(&scan.table)
+        }
+        Node::Join(JoinKind::Inner | JoinKind::Left, _) if !has_one_row_at_most(&rows.inputs[1]) => false,
+        Node::Join(JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti, _)
+        | Node::Filter(_)
+        | Node::Map(_)
+        | Node::Sort(..)
+        | Node::Limit(..) => level(|| differ_in(&rows.inputs[0], columns)),
+        _ => false,
+    }
 }
 
 fn may_join(subquery: &Subquery, kind: SubqueryKind) -> bool {
