@@ -21,8 +21,8 @@ use super::lock_table::{Blocked, Holding, LockAccess, LockRequest, LockSpan, Loc
 use super::timestamp_cache::{ReadMark, TimestampCache};
 use super::txn_status_cache::TxnStatusCache;
 use super::wait_for_graph::WaitForGraph;
-use crate::api::{LockInfo, TxnId, TxnMeta};
-use crate::mvcc::Resolution;
+use crate::api::{BatchRequest, LockInfo, TxnId, TxnMeta};
+use crate::mvcc::{FoundIntent, Resolution};
 
 /// The latches, the lock table, the timestamp cache and the wait-for graph of one replica.
 #[derive(Debug)]
@@ -219,17 +219,22 @@ impl QueuedRequest<'_> {
         self.check(spans)
     }
 
-    /// A non-blocking read has met an intent. Answers whether it is to wait for it; if not, it waits for none of that writer's.
-    pub fn meet(&mut self, key: &Bytes, writer: &TxnMeta, read: Timestamp, uncertainty_limit: Timestamp) -> bool {
-        let until = if writer.relaxed { read.max(uncertainty_limit) } else { read };
-        let is_in_the_way = !self.learns(writer.id, until);
-        self.met.extend(is_in_the_way.then(|| key.clone()));
-        is_in_the_way
-    }
-
-    /// The same of any other read without locks. That may yet move to any timestamp, so only a commit spares it the wait.
-    pub fn waits_for(&mut self, writer: TxnId) -> bool {
-        !self.learns(writer, Timestamp::MAX)
+    /// Keeps of the intents that its evaluation has met those that it must wait for. It waits for no other of the rest's writers.
+    pub fn meet(
+        &mut self,
+        intents: &mut Vec<FoundIntent>,
+        batch: &BatchRequest,
+        read: Timestamp,
+        uncertainty_limit: Timestamp,
+    ) {
+        if batch.header.non_blocking {
+            let until = |writer: &TxnMeta| if writer.relaxed { read.max(uncertainty_limit) } else { read };
+            intents.retain(|intent| !self.learns(intent.txn.id, until(&intent.txn)));
+            self.met.extend(intents.iter().map(|intent| intent.key.clone()));
+        } else if batch.only_reads() {
+            // It may yet move to any timestamp, so only a commit spares it the wait.
+            intents.retain(|intent| !self.learns(intent.txn.id, Timestamp::MAX));
+        }
     }
 
     /// Whether a writer is known to have committed, or to have been pushed above a timestamp.

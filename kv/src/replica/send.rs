@@ -263,11 +263,7 @@ impl Replica {
             }
             Ok(evaluated) => self.conclude(batch, evaluated, held, guard, phase, &mut attempt.cost).await,
             Err(Refusal::Intents(mut intents)) => {
-                if batch.header.non_blocking {
-                    intents.retain(|intent| queued.meet(&intent.key, &intent.txn, read, uncertainty_limit));
-                } else if batch.only_reads() {
-                    intents.retain(|intent| queued.waits_for(intent.txn.id));
-                }
+                queued.meet(&mut intents, batch, read, uncertainty_limit);
                 // It may come to wait for the latches of their resolution instead of for them.
                 if let Some(FoundIntent { key, txn }) = intents.first() {
                     let (key, actual, other) = (key.clone(), txn.write_timestamp, Some(txn.id));
