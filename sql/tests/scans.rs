@@ -45,8 +45,8 @@ const LINES: &str = "
 #[test]
 fn spans_are_read_side_by_side_and_in_their_order() {
     in_runtime(async {
-        let nodes = support::nodes(2, 23, SqlSettings::default()).await;
-        let mut a = session(&nodes[1]).await;
+        let node = support::remote_node(23).await;
+        let mut a = session(&node).await;
         run(&mut a, &format!("{TABLES}; {LINES}")).await.expect("loaded");
         let list = |last: i32| Vec::from_iter((0..last).map(|value| value.to_string())).join(", ");
         assert_eq!(rounds(&mut a, &format!("SELECT v FROM lines WHERE few_id IN ({})", list(40))).await, 2);
@@ -68,8 +68,8 @@ fn spans_are_read_side_by_side_and_in_their_order() {
 #[test]
 fn the_lookups_of_scalar_subqueries_share_their_rounds() {
     in_runtime(async {
-        let nodes = support::nodes(2, 23, SqlSettings::default()).await;
-        let mut a = session(&nodes[1]).await;
+        let node = support::remote_node(23).await;
+        let mut a = session(&node).await;
         run(&mut a, &format!("{TABLES}; {LINES}")).await.expect("loaded");
         let of = "FROM lines WHERE few_id = few.id";
         for (output, condition) in [
@@ -87,8 +87,13 @@ fn the_lookups_of_scalar_subqueries_share_their_rounds() {
             assert!(rounds(&mut a, &one_by_one).await >= 30, "{one_by_one}");
             assert_eq!(run(&mut a, &query).await.expect(&query), run(&mut a, &one_by_one).await.expect(&query));
         }
-        let repeated = "SELECT (SELECT count(*) FROM lines WHERE few_id = c::int) FROM big WHERE id <= 100";
-        assert!(!format!("{:?}", run(&mut a, &format!("EXPLAIN {repeated}")).await).contains("Join"));
+        for repeated in [
+            "SELECT (SELECT count(*) FROM lines WHERE few_id = c::int) FROM big WHERE id <= 100",
+            "SELECT FROM big WHERE id <= 100 AND f > (SELECT big_id FROM few WHERE id = c::int)",
+        ] {
+            let plan = format!("{:?}", run(&mut a, &format!("EXPLAIN {repeated}")).await.expect(repeated));
+            assert!(plan.contains("SubPlan"), "its answers are kept: {plan}");
+        }
         let error = run(&mut a, &format!("SELECT (SELECT v {of} LIMIT 2) FROM few")).await.expect_err("two rows");
         assert_eq!(error.code, "21000");
     });

@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, VolatileCeiling};
+use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
 use kv::zone::Zone;
 use sql::{
     CancelToken, CheckView, ClusterView, ConformanceView, DecisionView, ExecuteOptions, NodeView, Outcome, Peer,
@@ -87,6 +88,24 @@ pub async fn nodes(count: u64, seed: u64, settings: SqlSettings) -> Vec<SqlNode>
     nodes_on(count, seed, settings, tasks.clone(), tasks).await
 }
 
+/// A range on another node: it goes on with a request whose sender has given up.
+struct Remote(Arc<dyn Sender>, Tasks);
+
+#[async_trait]
+impl Sender for Remote {
+    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        let range = self.0.clone();
+        self.1.spawn("remote request", async move { range.send(batch).await }).await.expect("it is answered")
+    }
+}
+
+/// A node whose range is [`Remote`].
+pub async fn remote_node(seed: u64) -> SqlNode {
+    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+    let remote = |_, range| Arc::new(Remote(range, tasks.clone())) as Arc<dyn Sender>;
+    nodes_behind(1, seed, SqlSettings::default(), tasks.clone(), tasks.clone(), remote).await.remove(0)
+}
+
 /// Two nodes that soon hear of each other's definitions.
 pub async fn two_nodes() -> [SqlNode; 2] {
     let settings =
@@ -107,7 +126,7 @@ pub async fn nodes_behind(
     settings: SqlSettings,
     tasks: Tasks,
     query_tasks: Tasks,
-    mut between: impl FnMut(u64, Arc<dyn kv::api::Sender>) -> Arc<dyn kv::api::Sender>,
+    mut between: impl FnMut(u64, Arc<dyn Sender>) -> Arc<dyn Sender>,
 ) -> Vec<SqlNode> {
     let time = SimulatedTime::starting_at(1_790_000_000_000_000_000, Duration::ZERO);
     let hlc = Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), clock::Timestamp::MIN));

@@ -68,7 +68,8 @@ pub(super) fn join_tests(rel: &mut Rel) {
     }
     // Only the last is asked for all rows that the others leave.
     let mut lookups = Vec::new();
-    conditions.last_mut().into_iter().for_each(|last| take_scalars(last, &rel.inputs[0], &mut lookups));
+    let gains = |subquery: &Subquery| differ_in(&rel.inputs[0], &subquery.outer);
+    conditions.last_mut().into_iter().for_each(|last| take_scalars(last, &gains, &mut lookups));
     let last = conditions.pop_if(|_| !lookups.is_empty());
     if conditions.is_empty() {
         *rel = rel.inputs.remove(0);
@@ -104,15 +105,19 @@ pub(super) fn join_scalars(rel: &mut Rel, outputs: &mut [Expr]) -> bool {
         return false;
     }
     let mut lookups = Vec::new();
-    outputs.iter_mut().for_each(|output| take_scalars(output, rel, &mut lookups));
+    let is_by_key = |rel: &Rel| matches!(&rel.node, Node::Scan(scan) if scan.access.is_point(&scan.table));
+    let gains = |Subquery { rel: found, outer, .. }: &Subquery| {
+        (found.lookup_path().any(is_by_key) && !needs_all_rows(found)) || differ_in(rel, outer)
+    };
+    outputs.iter_mut().for_each(|output| take_scalars(output, &gains, &mut lookups));
     let has_joined = !lookups.is_empty();
     join_left(rel, lookups);
     has_joined
 }
 
-/// Takes the scalar subqueries out of an expression that it always asks for, and that are better looked up for many of these rows at
-/// once. Their columns stand in their places.
-fn take_scalars(expr: &mut Expr, rows: &Rel, lookups: &mut Vec<Rel>) {
+/// Takes those scalar subqueries out of an expression that it always asks for, and that gain by being looked up for many rows at once.
+/// Their columns stand in their places.
+fn take_scalars(expr: &mut Expr, gains: &impl Fn(&Subquery) -> bool, lookups: &mut Vec<Rel>) {
     let asked = match &expr.op {
         _ if !expr.traits.has(Traits::SUBQUERY) => return,
         Op::Subquery(subquery) => {
@@ -120,7 +125,7 @@ fn take_scalars(expr: &mut Expr, rows: &Rel, lookups: &mut Vec<Rel>) {
             if may_join(subquery, SubqueryKind::Scalar)
                 && is_lookup(found)
                 && has_one_row_at_most(found)
-                && (!needs_all_rows(found) || differ_in(rows, &subquery.outer))
+                && gains(subquery)
             {
                 lookups.push(found.clone());
                 *expr = Expr::column(subquery.columns[0], expr.ty.clone());
@@ -132,7 +137,7 @@ fn take_scalars(expr: &mut Expr, rows: &Rel, lookups: &mut Vec<Rel>) {
         _ => return,
     };
     let (mut args, before) = (std::mem::take(&mut expr.args), lookups.len());
-    args.iter_mut().take(asked).for_each(|arg| level(|| take_scalars(arg, rows, lookups)));
+    args.iter_mut().take(asked).for_each(|arg| level(|| take_scalars(arg, gains, lookups)));
     if lookups.len() == before {
         expr.args = args;
     } else {
@@ -153,7 +158,7 @@ fn has_one_row_at_most(lookup: &Rel) -> bool {
     }) && lookup.lookup_path().all(|rel| !matches!(&rel.node, Node::Aggregate(aggregate) if aggregate.sets.is_some()))
 }
 
-/// Whether there may be many rows, and no two agree in these columns.
+/// Whether there may be many rows, and no two agree in these columns: no answer of a subquery would be used twice then.
 fn differ_in(rows: &Rel, columns: &[ColumnId]) -> bool {
     match &rows.node {
         Node::Scan(scan) => {
