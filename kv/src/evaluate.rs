@@ -144,6 +144,10 @@ pub(crate) fn evaluate(input: &Input<'_>) -> Result<Evaluated, Refusal> {
         };
         // Those in spans are found only by meeting them.
         let (Err(Refusal::Intents(met)), known) = (&evaluated, committed.len()) else { return evaluated };
+        if input.batch.requests.iter().any(|request| matches!(request.kind, Some(RequestKind::ClearSpan(_)))) {
+            // A mark is not enough for that: the record may be STAGING still.
+            return evaluated;
+        }
         committed.extend(input.committed.among(met.iter().map(|intent| &intent.key)));
         if committed.len() == known {
             return evaluated;

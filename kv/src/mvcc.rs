@@ -55,7 +55,9 @@ pub use get::{GetOutcome, get, newest_version};
 pub use ingest::ingest;
 pub use lock::{ReplicatedLock, acquire_lock, find_locked_keys, locks_on, resolve_locks};
 pub use refresh::{Changes, RefreshOutcome, refresh};
-pub use resolve::{Resolution, ResolveOutcome, Search, find_intent, find_intents, resolve_key, resolve_span};
+pub use resolve::{
+    Resolution, ResolveOutcome, Search, find_intent, find_intents, first_intents, resolve_key, resolve_span,
+};
 pub use scan::{ScanLimits, ScanOutcome, scan};
 pub use split::find_split_key;
 pub use stats::compute_stats;

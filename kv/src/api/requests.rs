@@ -117,7 +117,7 @@ pub enum RequestKind {
     /// Releases unreplicated locks.
     #[prost(message, tag = "13")]
     ReleaseLocks(ReleaseLocks),
-    /// Removes every version in a span that nobody can see any more, without leaving tombstones.
+    /// Removes every version in a span that nobody can see any more, without leaving tombstones. Intents there are waited for.
     #[prost(message, tag = "14")]
     ClearSpan(ClearSpan),
     /// Raises the garbage collection threshold and collects below it.

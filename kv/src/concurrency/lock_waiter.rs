@@ -286,12 +286,14 @@ async fn ask_record(sender: &dyn Sender, range_id: u64, kind: RequestKind) -> Op
     }
 }
 
-/// What a scan or a refresh of the batch has yet to go through, from a key on.
+/// What a request of the batch on a span has yet to go through, from a key on.
 fn span_ahead(batch: &BatchRequest, key: &Bytes) -> Option<Span> {
     batch.requests.iter().find_map(|request| {
         let (start, end, reverse) = match request.kind.as_ref()? {
             RequestKind::Scan(scan) => (&scan.start, &scan.end, scan.reverse),
-            RequestKind::Refresh(Refresh { span, .. }) => (&span.start, &span.end, false),
+            RequestKind::Refresh(Refresh { span, .. }) | RequestKind::ClearSpan(ClearSpan { span, .. }) => {
+                (&span.start, &span.end, false)
+            }
             _ => return None,
         };
         let (from, to) = if reverse { (start.clone(), keys::next(key)) } else { (key.clone(), end.clone()) };

@@ -169,8 +169,8 @@ pub(crate) fn declare(
             {
                 out.latch(&resolve.span.start, Some(resolve.span.end.clone()), LatchAccess::Write(Timestamp::MAX));
             }
+            RequestKind::ClearSpan(ClearSpan { span, .. }) => out.clear(span),
             RequestKind::ResolveIntents(ResolveIntents { span, .. })
-            | RequestKind::ClearSpan(ClearSpan { span, .. })
             | RequestKind::EnterRange(EnterRange { span, .. }) => {
                 let end = (!span.end.is_empty()).then(|| span.end.clone());
                 out.latch(&span.start, end, LatchAccess::Write(Timestamp::MIN));
@@ -214,6 +214,12 @@ impl Declared {
     fn write(&mut self, key: &Bytes, write: Timestamp, lock: LockStrength) {
         self.latch(key, None, LatchAccess::Write(write));
         self.locks.push(LockSpan { start: key.clone(), end: None, access: LockAccess::Lock(lock) });
+    }
+
+    fn clear(&mut self, span: &Span) {
+        let (start, end) = (span.start.clone(), (!span.end.is_empty()).then(|| span.end.clone()));
+        self.latch(&start, end.clone(), LatchAccess::Write(Timestamp::MIN));
+        self.locks.push(LockSpan { start, end, access: LockAccess::Lock(LockStrength::Exclusive) });
     }
 
     fn record(&mut self, txn: Option<&TxnMeta>, access: LatchAccess) {

@@ -12,6 +12,8 @@ use crate::mvcc::{self, Resolution, Search};
 const PIECE_BYTES: usize = 4 << 20;
 /// Keys cleared in one command.
 const KEYS_A_PIECE: u64 = 10_000;
+/// Intents in the way of that which are waited for at a time.
+const INTENTS_MET_MAX: usize = 64;
 
 impl Evaluation<'_> {
     pub(super) fn resolve_intents(&mut self, resolve: &ResolveIntents) -> Result<(), Refusal> {
@@ -52,10 +54,17 @@ impl Evaluation<'_> {
         self.rest(outcome.resume.map(|span| ResolveIntents { span, ..resolve.clone() }.into_kind()))
     }
 
+    /// Waits for the intents in a piece instead of removing them: recovery would miss one, and abort a parallel commit whose client has
+    /// been told that it happened (`implicit_commit_stable`).
     pub(super) fn clear_span(&mut self, clear: &ClearSpan) -> Result<(), Refusal> {
         let (start, end) = keys::bounds(&clear.span);
         debug_assert!(clear.unused_since <= self.input.gc_threshold, "readers of the past would find it empty");
+        let intents_before = self.stats.intent_count;
         let rest = mvcc::clear_span(&mut self.overlay, &mut self.stats, &start, &end, KEYS_A_PIECE)?;
+        if self.stats.intent_count < intents_before {
+            let end = rest.map_or(end, |rest| rest.start);
+            return Err(Refusal::Intents(mvcc::first_intents(self.input.reader, &start, &end, INTENTS_MET_MAX)?));
+        }
         self.rest(rest.map(|span| RequestKind::ClearSpan(ClearSpan { span, ..clear.clone() })))
     }
 

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::MvccStats;
 use super::key;
 use super::stats::walk;
 use super::value::Intent;
 use super::write::KeyState;
+use super::{FoundIntent, MvccStats};
 use crate::api::{ResolveIntents, SequenceSpan, Span, TxnId, TxnStatus};
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::keys;
@@ -59,6 +59,26 @@ pub struct ResolveOutcome {
 /// [`EngineError`] when the store cannot be read.
 pub fn find_intent(reader: &dyn Reader, key: &[u8]) -> Result<Option<Intent>, EngineError> {
     reader.head(&key::prefix(key))?.own.map(|encoded| Intent::decode_from(&encoded)).transpose()
+}
+
+/// The intents of any transaction in `[start, end)`, up to so many.
+///
+/// # Errors
+/// [`EngineError`] when the store cannot be read.
+pub fn first_intents(
+    reader: &dyn Reader,
+    start: &[u8],
+    end: &[u8],
+    max: usize,
+) -> Result<Vec<FoundIntent>, EngineError> {
+    let mut found = Vec::new();
+    walk(reader, start, end, |entry| {
+        if entry.timestamp.is_none() {
+            found.push(FoundIntent { key: key::unescaped(entry.prefix), txn: Intent::decode_from(entry.value)?.txn });
+        }
+        Ok(found.len() < max)
+    })?;
+    Ok(found)
 }
 
 /// Resolves the transaction's intent on a key. False when there is none: it was resolved before, or never written.

@@ -24,7 +24,7 @@ use crate::{keys, mvcc};
 const DROPPED_BYTES_MIN: i64 = 1 << 20;
 
 impl Replica {
-    /// Raises the threshold, and clears the span if it is all that the range holds. Answers whether it did.
+    /// Raises the threshold, and clears the span if it is all that the range holds, and has no intent to be waited for. Answers whether it did.
     pub(super) async fn clear_at_once(&self, clear: &ClearSpan) -> Result<bool, KvError> {
         if clear.unused_since > self.clock_now()? {
             return Err(KvError::invalid("the threshold lies in the future"));
@@ -38,7 +38,7 @@ impl Replica {
         let everything = LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(Timestamp::MIN));
         let latches = self.concurrency.latch(vec![everything]).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
-        if !self.holds_only(clear)? {
+        if self.stats().intent_count > 0 || !self.holds_only(clear)? {
             return Ok(false);
         }
         let command = Command { trigger: Some(Trigger::Clear(clear.span.clone())), ..Command::default() };

@@ -79,6 +79,36 @@ fn a_range_is_cleared_at_once_only_where_nothing_else_is_in_it() {
 }
 
 #[test]
+fn a_parallel_commit_survives_the_clearing_of_one_of_its_writes() {
+    for (is_large, is_marked) in [(false, false), (false, true), (true, false)] {
+        simulate(608, async {
+            let cluster = Cluster::of(608, 1).await;
+            cluster.node(1).admin().split_at(row("k")).await.expect("split");
+            cluster.put(1, "k", "it has its lease").await.expect("written");
+            if is_large {
+                fill(&cluster).await;
+            }
+            let mut staged = super::commits::commit_of_two(&cluster, 1, 1, ["a", "kk"], "told");
+            let intents = ["a", "kk"].map(|key| Span { start: row(key), ..Span::default() }).to_vec();
+            staged.requests[2] =
+                RequestKind::EndTxn(EndTxn { commit: true, stage: true, intents, ..EndTxn::default() }).into();
+            let TxnMeta { id: txn, write_timestamp: timestamp, .. } = staged.header.txn.clone().expect("it has one");
+            assert_eq!(cluster.send_batch(1, staged).await.expect("staged").write_timestamp, timestamp);
+            if is_marked {
+                let mark = MarkCommitted { key: row("kk"), txn, timestamp };
+                cluster.send(1, RequestKind::MarkCommitted(mark)).await.expect("marked");
+            }
+            // Its client has been told, and its gateway is lost.
+            let clear = ClearSpan { span: Span { start: row("k"), end: row("l") }, unused_since: cluster.now(1) };
+            cluster.send(1, RequestKind::ClearSpan(clear)).await.expect("cleared");
+            pass(10).await;
+            assert_eq!(cluster.get(1, "a").await.expect("read").as_deref(), Some("told"), "implicit_commit_stable");
+            assert_eq!((cluster.get(1, "kk").await.expect("read"), intents_left(&cluster)), (None, 0));
+        });
+    }
+}
+
+#[test]
 fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
     simulate(602, async {
         let mut cluster = Cluster::of(602, 3).await;
