@@ -3,8 +3,8 @@
 
 mod support;
 
+use sql::Session;
 use sql::types::Datum;
-use sql::{Session, SqlSettings};
 use support::{in_runtime, remote_node, run, session, two_nodes};
 
 async fn refusal(session: &mut Session, text: &str) -> &'static str {
