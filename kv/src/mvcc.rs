@@ -67,6 +67,9 @@ pub use value::{Intent, PastValue};
 pub use write::{WriteMode, WriteOutcome, write};
 pub(crate) use write_history::WriteHistory;
 
+/// Intents in its way after which a walk stops: its caller must wait for them anyway.
+const MAX_BLOCKED: usize = 64;
+
 /// An intent that stands in the way.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FoundIntent {

@@ -169,6 +169,11 @@ impl BatchRequest {
             _ => false,
         })
     }
+
+    /// Whether it does nothing but to refresh.
+    pub fn only_refreshes(&self) -> bool {
+        self.requests.iter().all(|request| matches!(request.kind, Some(RequestKind::Refresh(_))))
+    }
 }
 
 impl Request {

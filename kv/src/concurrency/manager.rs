@@ -231,7 +231,7 @@ impl QueuedRequest<'_> {
             let until = |writer: &TxnMeta| if writer.relaxed { read.max(uncertainty_limit) } else { read };
             intents.retain(|intent| !self.learns(intent.txn.id, until(&intent.txn)));
             self.met.extend(intents.iter().map(|intent| intent.key.clone()));
-        } else if batch.only_reads() {
+        } else if batch.only_reads() || batch.only_refreshes() {
             // It may yet move to any timestamp, so only a commit spares it the wait.
             intents.retain(|intent| !self.learns(intent.txn.id, Timestamp::MAX));
         }

@@ -163,7 +163,7 @@ pub(crate) fn declare(
             | RequestKind::MarkCommitted(MarkCommitted { key, .. }) => {
                 out.latch(key, None, LatchAccess::Write(Timestamp::MIN));
             }
-            // Readers take those intents for the versions that they become.
+            // Reads and refreshes take those intents for the versions that they become.
             RequestKind::ResolveIntents(resolve)
                 if resolve.status() == TxnStatus::Committed && !resolve.span.end.is_empty() =>
             {

@@ -62,7 +62,14 @@ impl Evaluation<'_> {
     fn changed_after(&self, key: &[u8], after: Timestamp, lock: LockStrength) -> Result<Option<Timestamp>, Refusal> {
         let newest = mvcc::newest_version(&self.overlay, key)?.filter(|newest| *newest > after);
         let Some(to) = newest.filter(|_| lock == LockStrength::KeyShare) else { return Ok(newest) };
-        let found = mvcc::refresh(&self.overlay, key, &crate::keys::next(key), after, to, None, Changes::Deletions)?;
+        let found = mvcc::refresh(
+            &self.overlay,
+            key,
+            &crate::keys::next(key),
+            after,
+            &mvcc::ReadAt::timestamp(to),
+            Changes::Deletions,
+        )?;
         Ok(matches!(found, RefreshOutcome::Changed { .. }).then_some(to))
     }
 

@@ -121,7 +121,7 @@ impl Evaluation<'_> {
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }
         let changes = if refresh.only_deletions { Changes::Deletions } else { Changes::Any };
-        match mvcc::refresh(&self.overlay, &start, &end, refresh.from, self.stand.read, self.txn_id(), changes)? {
+        match mvcc::refresh(&self.overlay, &start, &end, refresh.from, &self.read_at(), changes)? {
             RefreshOutcome::Unchanged => {
                 let end = (!refresh.span.end.is_empty()).then_some(end);
                 self.served(start, end);

@@ -8,12 +8,10 @@ use crate::concurrency::lock_table::Holding;
 use crate::keys;
 use crate::mvcc::{self, Resolution, Search};
 
-/// Bytes of intents and values after which a command that resolves them ends.
+/// Bytes of intents and values after which a command that resolves them ends. Each intent names its transaction, so this bounds their number too.
 const PIECE_BYTES: usize = 4 << 20;
 /// Keys cleared in one command.
 const KEYS_A_PIECE: u64 = 10_000;
-/// Intents in the way of that which are waited for at a time.
-const INTENTS_MET_MAX: usize = 64;
 
 impl Evaluation<'_> {
     pub(super) fn resolve_intents(&mut self, resolve: &ResolveIntents) -> Result<(), Refusal> {
@@ -63,7 +61,7 @@ impl Evaluation<'_> {
         let rest = mvcc::clear_span(&mut self.overlay, &mut self.stats, &start, &end, KEYS_A_PIECE)?;
         if self.stats.intent_count < intents_before {
             let end = rest.map_or(end, |rest| rest.start);
-            return Err(Refusal::Intents(mvcc::first_intents(self.input.reader, &start, &end, INTENTS_MET_MAX)?));
+            return Err(Refusal::Intents(mvcc::first_intents(self.input.reader, &start, &end)?));
         }
         self.rest(rest.map(|span| RequestKind::ClearSpan(ClearSpan { span, ..clear.clone() })))
     }

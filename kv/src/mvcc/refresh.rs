@@ -5,12 +5,9 @@ use clock::Timestamp;
 
 use super::stats::walk;
 use super::value::{Intent, VersionRef};
-use super::{FoundIntent, key};
-use crate::api::TxnId;
+use super::{FoundIntent, MAX_BLOCKED, ReadAt, key};
+use crate::api::TxnStatus;
 use crate::engine::{EngineError, Reader};
-
-/// Intents after which a refresh stops looking.
-const MAX_BLOCKED: usize = 64;
 
 /// Whether a span is as it was.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,8 +40,8 @@ impl Changes {
     }
 }
 
-/// Checks that nothing was written to `[start, end)` in `(from, to]`, save by `txn` itself. An empty `end` is the end of the
-/// keyspace. REQUIRES: `from` at or above the garbage collection threshold.
+/// Checks that nothing was written to `[start, end)` above `from` and at or below the read timestamp of `to`, save by its transaction. An
+/// empty `end` is the end of the keyspace. REQUIRES: `from` at or above the garbage collection threshold.
 ///
 /// # Errors
 /// [`EngineError`] when the store cannot be read.
@@ -53,25 +50,24 @@ pub fn refresh(
     start: &[u8],
     end: &[u8],
     from: Timestamp,
-    to: Timestamp,
-    txn: Option<TxnId>,
+    to: &ReadAt<'_>,
     changes: Changes,
 ) -> Result<RefreshOutcome, EngineError> {
     if start.len() + 1 == end.len() && end.starts_with(start) && end.ends_with(&[0]) {
-        return refresh_key(reader, start, from, to, txn, changes);
+        return refresh_key(reader, start, from, to, changes);
     }
     let mut blocked = Vec::new();
     let mut changed = None;
     walk(reader, start, end, |entry| {
         match entry.timestamp {
-            None if Some(Intent::owner_of(entry.value)?) == txn => {}
-            None => {
-                let intent = Intent::decode_from(entry.value)?;
-                if intent.write_timestamp() <= to {
-                    blocked.push(FoundIntent { key: key::unescaped(entry.prefix), txn: intent.txn });
-                }
-            }
-            Some(timestamp) if timestamp > from && timestamp <= to && changes.include(entry.value)? => {
+            None => match refresh_intent(entry.prefix, entry.value, from, to, changes)? {
+                RefreshOutcome::Unchanged => {}
+                RefreshOutcome::Blocked(intents) => blocked.extend(intents),
+                found => changed = Some(found),
+            },
+            Some(timestamp)
+                if timestamp > from && timestamp <= to.read_timestamp && changes.include(entry.value)? =>
+            {
                 changed = Some(RefreshOutcome::Changed { key: key::unescaped(entry.prefix), timestamp });
             }
             Some(_) => {}
@@ -90,12 +86,11 @@ fn refresh_key(
     reader: &dyn Reader,
     key: &[u8],
     from: Timestamp,
-    to: Timestamp,
-    txn: Option<TxnId>,
+    to: &ReadAt<'_>,
     changes: Changes,
 ) -> Result<RefreshOutcome, EngineError> {
     let prefix = key::prefix(key);
-    let (start, end) = key::versions_of_prefix(&prefix, to);
+    let (start, end) = key::versions_of_prefix(&prefix, to.read_timestamp);
     let mut cursor = reader.cursor(&start, &end, false);
     while cursor.advance()? {
         let timestamp = key::version_timestamp(cursor.key(), prefix.len())?;
@@ -106,12 +101,37 @@ fn refresh_key(
             return Ok(RefreshOutcome::Changed { key: Bytes::copy_from_slice(key), timestamp });
         }
     }
-    if let Some(encoded) = reader.get(&prefix)? {
-        let intent = Intent::decode_from(&encoded)?;
-        if Some(intent.txn.id) != txn && intent.write_timestamp() <= to {
-            let found = FoundIntent { key: Bytes::copy_from_slice(key), txn: intent.txn };
-            return Ok(RefreshOutcome::Blocked(vec![found]));
-        }
+    match reader.get(&prefix)? {
+        Some(encoded) => refresh_intent(&prefix, &encoded, from, to, changes),
+        None => Ok(RefreshOutcome::Unchanged),
     }
-    Ok(RefreshOutcome::Unchanged)
+}
+
+/// The same for one intent. That of a transaction which is known to have committed is the version that it will be.
+fn refresh_intent(
+    prefix: &[u8],
+    encoded: &[u8],
+    from: Timestamp,
+    to: &ReadAt<'_>,
+    changes: Changes,
+) -> Result<RefreshOutcome, EngineError> {
+    let owner = Intent::owner_of(encoded)?;
+    if to.txn.is_some_and(|txn| txn.id == owner) {
+        return Ok(RefreshOutcome::Unchanged);
+    }
+    let (intent, key) = (Intent::decode_from(encoded)?, || key::unescaped(prefix));
+    Ok(match to.known.iter().find(|known| known.txn == owner && known.status == TxnStatus::Committed) {
+        Some(commit) => {
+            let is_minded =
+                commit.committed_value(&intent).is_some_and(|value| changes == Changes::Any || value.is_none());
+            match commit.timestamp {
+                timestamp if is_minded && timestamp > from && timestamp <= to.read_timestamp => {
+                    RefreshOutcome::Changed { key: key(), timestamp }
+                }
+                _ => RefreshOutcome::Unchanged,
+            }
+        }
+        None if intent.write_timestamp() > to.read_timestamp => RefreshOutcome::Unchanged,
+        None => RefreshOutcome::Blocked(vec![FoundIntent { key: key(), txn: intent.txn }]),
+    })
 }

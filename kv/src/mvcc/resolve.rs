@@ -61,22 +61,17 @@ pub fn find_intent(reader: &dyn Reader, key: &[u8]) -> Result<Option<Intent>, En
     reader.head(&key::prefix(key))?.own.map(|encoded| Intent::decode_from(&encoded)).transpose()
 }
 
-/// The intents of any transaction in `[start, end)`, up to so many.
+/// The intents of any transaction in `[start, end)`: as many as are waited for at a time.
 ///
 /// # Errors
 /// [`EngineError`] when the store cannot be read.
-pub fn first_intents(
-    reader: &dyn Reader,
-    start: &[u8],
-    end: &[u8],
-    max: usize,
-) -> Result<Vec<FoundIntent>, EngineError> {
+pub fn first_intents(reader: &dyn Reader, start: &[u8], end: &[u8]) -> Result<Vec<FoundIntent>, EngineError> {
     let mut found = Vec::new();
     walk(reader, start, end, |entry| {
         if entry.timestamp.is_none() {
             found.push(FoundIntent { key: key::unescaped(entry.prefix), txn: Intent::decode_from(entry.value)?.txn });
         }
-        Ok(found.len() < max)
+        Ok(found.len() < super::MAX_BLOCKED)
     })?;
     Ok(found)
 }

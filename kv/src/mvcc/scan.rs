@@ -16,8 +16,6 @@ use crate::api::{KeyValue, Span};
 use crate::engine::{EngineError, Reader};
 use crate::keys;
 
-/// Intents after which a scan stops: its caller must wait for them anyway.
-const MAX_BLOCKED: usize = 64;
 /// Entries of a decided key that are stepped over before the rest of the key is skipped by a new seek.
 const STEPS_BEFORE_SEEK: usize = 16;
 
@@ -256,7 +254,7 @@ impl<'a> Gatherer<'a> {
         let counted = self.ends.len() + self.outcome.blocked.len();
         (self.limits.max_rows > 0 && counted as u64 >= self.limits.max_rows)
             || (self.limits.max_bytes > 0 && self.buffer.len() as u64 >= self.limits.max_bytes)
-            || self.outcome.blocked.len() >= MAX_BLOCKED
+            || self.outcome.blocked.len() >= super::MAX_BLOCKED
     }
 
     fn into_outcome(self) -> ScanOutcome {

@@ -32,17 +32,25 @@ impl Replica {
         self.lease_for(self.clock_now()?).await?;
         let is_all = self.holds_only(clear)?;
         self.raise_threshold(clear.unused_since).await?;
-        if !is_all || self.stats().total_bytes() < DROPPED_BYTES_MIN {
+        if !is_all || self.stats().total_bytes() < DROPPED_BYTES_MIN || self.has_intents(clear).await? {
             return Ok(false);
         }
         let everything = LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(Timestamp::MIN));
         let latches = self.concurrency.latch(vec![everything]).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
-        if self.stats().intent_count > 0 || !self.holds_only(clear)? {
+        // One that has come since the walk was counted.
+        if self.stats().intent_count != 0 || !self.holds_only(clear)? {
             return Ok(false);
         }
         let command = Command { trigger: Some(Trigger::Clear(clear.span.clone())), ..Command::default() };
         self.applied(self.propose(command, held, latches, Vec::new()).await?).map(|()| true)
+    }
+
+    /// Looks, on a thread that may block: earlier releases have left some ranges with wrong statistics.
+    async fn has_intents(&self, clear: &ClearSpan) -> Result<bool, KvError> {
+        let ((_, reader), (start, end)) = (self.read_view()?, keys::bounds(&clear.span));
+        let found = self.tasks.blocking(move || mvcc::first_intents(&*reader, &start, &end)).await;
+        Ok(!found.map_err(|error| self.engine_failed(&error))?.is_empty())
     }
 
     fn holds_only(&self, clear: &ClearSpan) -> Result<bool, KvError> {

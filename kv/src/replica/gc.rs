@@ -266,7 +266,7 @@ impl Replica {
         let is_left = |record: &&OldRecord| !(record.has_ended() && mutation::is(Mutant::RecordBeforeIntents));
         let requests: Vec<Request> = records.iter().filter(is_left).flat_map(OldRecord::resolving_requests).collect();
         // A span may be too much for one command: it stands alone, so that the range can cut it into pieces.
-        let alone = |request: &Request| matches!(&request.kind, Some(RequestKind::ResolveIntents(resolve)) if !resolve.span.end.is_empty());
+        let alone = |request: &Request| request.span_resolution().is_some();
         let (spans, points): (Vec<Request>, Vec<Request>) = requests.into_iter().partition(alone);
         let mut batches: Vec<&[Request]> = points.chunks(INTENTS_A_BATCH).chain(spans.chunks(1)).collect();
         while let Some(batch) = batches.pop() {

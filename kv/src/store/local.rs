@@ -76,11 +76,14 @@ impl StoreIdentity {
     /// The identity of a store; `None` for a new one.
     ///
     /// # Errors
-    /// When the engine fails, or the store is of a newer format.
+    /// When the engine fails, or the store is of a newer format, or of none.
     pub fn load(reader: &dyn Reader) -> Result<Option<Self>, EngineError> {
         let Some(identity) = load::<StoreIdentity>(reader, IDENTITY_KEY)? else { return Ok(None) };
         if identity.format_version > FORMAT_VERSION {
             return Err(EngineError::NewerFormat { found: identity.format_version, newest: FORMAT_VERSION });
+        }
+        if identity.format_version == 0 {
+            return Err(EngineError::Corrupt("the store's identity names no format".to_owned()));
         }
         Ok(Some(identity))
     }

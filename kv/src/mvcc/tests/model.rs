@@ -275,7 +275,8 @@ impl World {
         let within = || self.model.iter().filter(|(key, _)| &key[..] >= start && &key[..] < end).map(|(_, key)| key);
         let changed = within().any(|key| key.versions.keys().any(|ts| *ts > from && *ts <= to));
         let blocked = within().any(|key| key.intent.as_ref().is_some_and(|(txn, _)| txn.write_timestamp <= to));
-        let outcome = refresh(&*self.engine.snapshot(), start, end, from, to, None, Changes::Any).expect("reads");
+        let outcome =
+            refresh(&*self.engine.snapshot(), start, end, from, &ReadAt::timestamp(to), Changes::Any).expect("reads");
         assert_eq!(matches!(outcome, RefreshOutcome::Changed { .. }), changed);
         assert_eq!(matches!(outcome, RefreshOutcome::Blocked(_)), blocked && !changed);
     }

@@ -296,10 +296,11 @@ impl goldenscript::Runner for Runner {
             "scan" => self.scan(txn, &args),
             "resolve" => self.resolve(&args),
             "refresh" => {
-                let own = txn.and_then(|name| self.txns.get(name)).map(|txn| txn.id);
+                let to =
+                    ReadAt { txn: txn.and_then(|name| self.txns.get(name)), ..ReadAt::timestamp(args.timestamp(1)?) };
                 let (start, end) = (args.word(0)?.as_bytes(), args.word(1)?.as_bytes());
                 let reader = self.engine.snapshot();
-                Ok(match refresh(&*reader, start, end, args.timestamp(0)?, args.timestamp(1)?, own, Changes::Any)? {
+                Ok(match refresh(&*reader, start, end, args.timestamp(0)?, &to, Changes::Any)? {
                     RefreshOutcome::Unchanged => "unchanged".into(),
                     RefreshOutcome::Changed { key, timestamp } => {
                         format!("changed: {} {}", show_key(&key), show(timestamp))

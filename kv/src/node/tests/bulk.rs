@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bytes::Bytes;
 use clock::Timestamp;
 use raft_groups::{Class, NodeId};
 
 use super::cluster::{Cluster, pass, row, simulate};
 use crate::api::*;
 use crate::directory::DATA_RANGE_ID;
-use crate::engine::{CallOutcome, Engine};
-use crate::mvcc::MvccStats;
+use crate::engine::{CallOutcome, Engine, Overlay};
+use crate::mvcc::{self, MvccStats, WriteMode};
 
 const MEBIBYTES: usize = 8;
 
@@ -109,6 +110,23 @@ fn a_parallel_commit_survives_the_clearing_of_one_of_its_writes() {
 }
 
 #[test]
+fn clearing_waits_for_an_intent_that_the_statistics_have_missed() {
+    simulate(609, async {
+        let cluster = Cluster::of(609, 1).await;
+        fill(&cluster).await;
+        let (id, now) = (TxnId::from_random(1), cluster.now(1));
+        let txn = TxnMeta { id, anchor: row("kk"), write_timestamp: now, begin_timestamp: now, ..TxnMeta::default() };
+        let reader = cluster.engine(1).snapshot();
+        let (mut overlay, mode) = (Overlay::new(&*reader), WriteMode::Intent { txn: &txn, sequence: 1 });
+        mvcc::write(&mut overlay, &mut MvccStats::default(), &row("kk"), None, mode).expect("written");
+        cluster.engine(1).write(overlay.into_batch()).expect("written");
+        let (span, begun) = (Span { start: row("k"), end: row("l") }, tokio::time::Instant::now());
+        cluster.send(1, RequestKind::ClearSpan(ClearSpan { span, unused_since: now })).await.expect("cleared");
+        assert!(begun.elapsed().as_secs() >= 1, "its transaction has time to show that it lives");
+    });
+}
+
+#[test]
 fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
     simulate(602, async {
         let mut cluster = Cluster::of(602, 3).await;
@@ -139,8 +157,7 @@ fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
         cluster.check_replica_equality().await;
         let (state, reader) =
             cluster.node(1).store().held(DATA_RANGE_ID).expect("held").replica.snapshot().expect("read");
-        let counted =
-            crate::mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end).expect("counted");
+        let counted = mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end).expect("counted");
         assert_eq!((state.stats, counted.version_count), (counted, 200));
     });
 }
@@ -149,7 +166,7 @@ fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
 fn intents_left(cluster: &Cluster) -> i64 {
     let intents = cluster.node(1).store().all().into_iter().map(|(_, held)| {
         let (state, reader) = held.replica.snapshot().expect("read");
-        let counted = crate::mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end);
+        let counted = mvcc::compute_stats(&*reader, &state.descriptor.start, &state.descriptor.end);
         assert_eq!(state.stats, counted.expect("counted"), "stats_exact");
         state.stats.intent_count
     });
@@ -257,7 +274,7 @@ fn a_query_reads_the_intents_of_a_committed_transaction_as_they_lie() {
 }
 
 #[test]
-fn a_query_does_not_wait_for_the_resolution_of_a_span() {
+fn neither_a_query_nor_a_refresh_waits_for_the_resolution_of_a_span() {
     simulate(607, async {
         let cluster = Cluster::of(607, 3).await;
         cluster.replicated(3).await;
@@ -269,6 +286,23 @@ fn a_query_does_not_wait_for_the_resolution_of_a_span() {
         let resolve = ResolveIntents { span, txn, status: status as i32, timestamp, ..ResolveIntents::default() };
         let read = async {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            let (before, after) = (timestamp.prev(), timestamp.next());
+            for (end, from, to, only_deletions, holds) in [
+                (row("9"), before, timestamp, false, false),
+                (Bytes::new(), before, timestamp, false, false),
+                (row("9"), before, timestamp, true, true),
+                (row("9"), before.prev(), before, false, true),
+                (row("9"), timestamp, after, false, true),
+            ] {
+                let refresh = Refresh { span: Span { start: row("0100"), end }, from, only_deletions };
+                let header = BatchHeader { read_timestamp: to, ..BatchHeader::default() };
+                let batch = BatchRequest { header, requests: vec![RequestKind::Refresh(refresh).into()] };
+                match cluster.send_batch(1, batch).await {
+                    Ok(_) => assert!(holds),
+                    Err(KvError::RefreshFailed(found)) => assert_eq!((holds, found.actual), (false, timestamp)),
+                    Err(error) => panic!("{error}"),
+                }
+            }
             count_new(&cluster, BatchHeader { read_timestamp: timestamp, ..BatchHeader::default() }, false).await
         };
         tokio::select! {
