@@ -25,6 +25,7 @@
 pub mod admin;
 mod apply;
 mod audit;
+mod bulk_frontier;
 mod check;
 mod clear;
 mod closed_timestamp;
@@ -171,6 +172,7 @@ pub struct Replica {
     history: WriteHistory,
     load: load::LoadMeter,
     split_finder: load_split::SplitFinder,
+    frontier: bulk_frontier::BulkFrontier,
     checks: check::Checks,
     limits: Arc<CheckLimits>,
 }
@@ -243,6 +245,7 @@ impl Replica {
             history,
             load: load::LoadMeter::default(),
             split_finder: load_split::SplitFinder::default(),
+            frontier: bulk_frontier::BulkFrontier::default(),
             checks: check::Checks::default(),
             limits,
         }))
@@ -308,6 +311,7 @@ impl Replica {
     pub fn count_requests(&self, node: u64, batch: &BatchRequest) {
         self.load.count(node, batch.requests.len() as u64);
         self.split_finder.note(batch, &self.random);
+        self.frontier.note(batch, || u64::try_from(self.stats().total_bytes()).unwrap_or(0));
     }
 
     /// Takes what was counted into what is known of the load, and looks for a key to split at while that is above the cluster's
@@ -325,9 +329,13 @@ impl Replica {
 
     /// The key that would divide what it serves, if that is much.
     pub fn load_split_key(&self) -> Option<Bytes> {
-        let key = self.split_finder.found()?;
+        self.split_finder.found().filter(|key| self.is_inside(key))
+    }
+
+    /// Whether a split at the key would make two ranges of it.
+    fn is_inside(&self, key: &Bytes) -> bool {
         let bounds = &self.view.read().descriptor;
-        (bounds.start < key && bounds.contains(&key)).then_some(key)
+        bounds.start < key && bounds.contains(key)
     }
 
     /// What it served lately as the leaseholder; nothing as any other.

@@ -351,6 +351,7 @@ impl Replica {
                 self.concurrency.clear_locks_from(&split.right.start);
                 self.load.forget();
                 self.split_finder.forget();
+                self.frontier.forget();
                 self.events.split_applied(&self.handle(), &split, leaseholder);
             }
             After::Merge(right) => {
