@@ -94,6 +94,11 @@ impl IndexScan {
         Ok(())
     }
 
+    /// Bytes of the values that were read and not given out.
+    pub(crate) fn held_bytes(&self) -> u64 {
+        self.buckets.iter().flat_map(|bucket| &bucket.rows).map(|row| row.value.len() as u64).sum()
+    }
+
     /// The second half: gives out up to so many of the rows that were read.
     pub(crate) fn take(&mut self, max_rows: usize) -> Vec<KeyValue> {
         let rows = self.merge(max_rows);

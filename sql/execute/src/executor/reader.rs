@@ -220,13 +220,13 @@ impl<'p> Reader<'p> {
         let share = self.page_bytes.div_ceil(count as u64);
         let fills: Vec<_> = self.scans.iter_mut().take(count).map(|scan| scan.fill(transaction, most, share)).collect();
         try_join_all(fills).await?;
-        let mut page = self.take_rows(most as usize);
         if !self.spans.is_empty() {
             // Each span gives a row at least, however wide.
-            let is_large = page.iter().map(|row| row.value.len() as u64).sum::<u64>() > self.page_bytes;
+            let is_large = self.scans.iter().map(IndexScan::held_bytes).sum::<u64>() > self.page_bytes;
             let next = if is_large { count.div_ceil(GROWTH as usize) } else { self.spans_at_once * GROWTH as usize };
             self.spans_at_once = next.min(SPANS_AT_ONCE_MAX);
         }
+        let mut page = self.take_rows(most as usize);
         if fetches {
             self.keys.extend(page.drain(..).map(|entry| row_key_of_entry(self.table, &entry.value)));
         } else if let Some(index) = self.covering_index.filter(|_| is_secondary) {
