@@ -4,25 +4,48 @@
 mod support;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use clock::Tasks;
-use kv::api::{BatchRequest, Delete, KeyValue, Put, RequestKind, ResponseKind, Scan, Sender, Span};
+use kv::api::{
+    BatchRequest, BatchResponse, Delete, KeyValue, KvError, Put, RequestKind, ResponseKind, Scan, Sender, Span,
+};
 use kv::keys;
 use kv::zone::{SpanConfigs, Zone, Zones};
-use sql::{Session, SqlSettings};
+use sql::types::Datum;
+use sql::{CancelToken, CopyIn, ExecuteOptions, Outcome, Session, SqlError, SqlSettings};
 use support::{in_runtime, nodes_behind, session};
 
 /// A session, and the range beneath it.
 struct Both(Session, Arc<dyn Sender>);
 
+/// The way to the range, until it is cut.
+struct Link(Arc<dyn Sender>, Arc<AtomicBool>);
+
+#[async_trait]
+impl Sender for Link {
+    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        if self.1.load(Ordering::Relaxed) { std::future::pending().await } else { self.0.send(batch).await }
+    }
+}
+
 impl Both {
     async fn start() -> Both {
+        Both::with_other(Arc::default()).await.0
+    }
+
+    /// With a session of a second node, which is lost once that is set.
+    async fn with_other(is_lost: Arc<AtomicBool>) -> (Both, Session) {
         let (tasks, mut range) = (Tasks::deterministic(tokio::runtime::Handle::current()), None);
-        let keep = |_, sender| Arc::clone(range.insert(sender));
-        let nodes = nodes_behind(1, 1, SqlSettings::default(), tasks.clone(), tasks, keep).await;
-        Both(session(&nodes[0]).await, range.expect("the node has a range"))
+        let between = |node, sender| match node {
+            1 => Arc::clone(range.insert(sender)),
+            _ => Arc::new(Link(sender, is_lost.clone())),
+        };
+        let nodes = nodes_behind(2, 1, SqlSettings::default(), tasks.clone(), tasks, between).await;
+        (Both(session(&nodes[0]).await, range.expect("the node has a range")), session(&nodes[1]).await)
     }
 
     /// The first two columns of each row.
@@ -113,5 +136,120 @@ fn check_table_names_each_row_that_is_damaged() {
             "dangling_index_entry /Table/t/t_v_key/NULL/1",
         ];
         assert_eq!(both.run("CHECK TABLE t").await, expected);
+    });
+}
+
+/// More than one batch of a bulk load.
+const LOADED: i64 = 6_000;
+const LOADED_TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, s text); CREATE INDEX ON t ((id % 7))";
+
+/// Begins a COPY of so many rows as the last statement of its batch, and stays at it for long enough to be taken for abandoned.
+async fn begin_large_copy(session: &mut Session) -> Result<CopyIn, SqlError> {
+    let options = ExecuteOptions { end_of_implicit: true, ..ExecuteOptions::default() };
+    let statement = session.parse_in_time("COPY t FROM STDIN CSV".to_owned(), &options).await?.remove(0);
+    let prepared = session.prepare(&statement, &[], &options).await?;
+    let Outcome::CopyIn(mut copy) = session.execute(&prepared, Vec::new(), options).await? else { panic!("no COPY") };
+    let lines = String::from_iter((1..=LOADED).map(|id| format!("{id},{id},{id:2000}\n")));
+    session.write_copy(&mut copy, lines.into(), &CancelToken::new()).await?;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    Ok(*copy)
+}
+
+async fn end_copy(session: &mut Session, mut copy: CopyIn, last_line: &'static str) -> Result<(), SqlError> {
+    session.write_copy(&mut copy, last_line.into(), &CancelToken::new()).await?;
+    session.finish_copy(copy, &CancelToken::new()).await?;
+    session.sync().await
+}
+
+impl Both {
+    /// The places of the indexes that hold anything.
+    async fn places(&self) -> Vec<u64> {
+        let place = |row: &KeyValue| keys::decode_index_prefix(&row.key).expect("of an index").1;
+        let mut places = Vec::from_iter(self.stored().await.iter().map(place));
+        places.dedup();
+        places
+    }
+
+    /// How many rows the loaded table has, once nothing else is stored and its indexes are found to agree.
+    async fn loaded_rows(&mut self) -> i64 {
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!(self.run("CHECK TABLE t").await, [""; 0]);
+        let rows = self.run("SELECT FROM t").await.len();
+        assert_eq!(self.stored().await.len(), 3 * rows, "something is left over");
+        rows as i64
+    }
+}
+
+#[test]
+fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
+    let insert = |id: i32, seconds: f32| format!("INSERT INTO t VALUES ({id}, 0, pg_sleep({seconds}))");
+    // What another session does as the COPY ends, its last line, and: how it fails, whether the indexes are new, and the rows.
+    for (meanwhile, last_line, expected) in [
+        ("SELECT FROM t".to_owned(), "", (None, true, LOADED)),
+        ("SELECT FROM t".to_owned(), "0,1,\n", (Some("23505"), false, 0)),
+        (insert(0, 0.0), "", (None, false, LOADED + 1)),
+        (insert(1, 0.0), "", (Some("23505"), false, 1)),
+        // It commits while the lock is waited for, and after that was given up.
+        (insert(0, 0.3), "", (None, false, LOADED + 1)),
+        (insert(0, 3.0), "", (None, false, LOADED + 1)),
+        ("BEGIN; SELECT 1; SELECT pg_sleep(3); SELECT FROM t; COMMIT".to_owned(), "", (None, false, LOADED)),
+        ("SELECT pg_sleep(3); SELECT FROM t".to_owned(), "", (None, false, LOADED)),
+        ("ALTER TABLE t ADD COLUMN c int".to_owned(), "", (None, false, LOADED)),
+    ] {
+        in_runtime(async {
+            tokio::time::pause();
+            let (mut both, mut other) = Both::with_other(Arc::default()).await;
+            both.run(LOADED_TABLE).await;
+            let copy = begin_large_copy(&mut both.0).await.expect("begun");
+            let staged = both.places().await;
+            assert_eq!(support::run(&mut other, "SELECT count(*) FROM t").await, Ok(vec![vec![Datum::Int8(0)]]));
+            let ended = async {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+                let error = end_copy(&mut both.0, copy, last_line).await.err();
+                both.0.fail().await;
+                error.map(|error| error.code)
+            };
+            let (done, error) = tokio::join!(Box::pin(support::run(&mut other, &meanwhile)), Box::pin(ended));
+            assert_eq!((done.map(|rows| rows.len()), staged.len()), (Ok(0), 1), "{meanwhile}");
+            let rows = both.loaded_rows().await;
+            assert_eq!((error, both.places().await.contains(&staged[0]), rows), expected, "{meanwhile}");
+        });
+    }
+}
+
+#[test]
+fn a_large_copy_is_not_staged_where_that_would_be_in_vain_or_wrong() {
+    for (before, of_another) in [
+        ("INSERT INTO t VALUES (0, 0)", "SELECT"),
+        ("BEGIN", "SELECT"),
+        ("ALTER TABLE t ADD FOREIGN KEY (u) REFERENCES t", "SELECT"),
+        ("ALTER INDEX t_u_key CONFIGURE ZONE USING num_replicas = 5", "SELECT"),
+        ("SELECT", "BEGIN; SELECT"),
+    ] {
+        in_runtime(async {
+            tokio::time::pause();
+            let (mut both, mut other) = Both::with_other(Arc::default()).await;
+            both.run(LOADED_TABLE).await;
+            both.run(before).await;
+            support::run(&mut other, of_another).await.expect(of_another);
+            let copy = begin_large_copy(&mut both.0).await.expect("begun");
+            assert!(!copy.is_staged(), "{before}; {of_another}");
+            end_copy(&mut both.0, copy, "").await.expect(before);
+        });
+    }
+}
+
+#[test]
+fn what_a_lost_node_has_staged_is_cleared() {
+    in_runtime(async {
+        tokio::time::pause();
+        let is_lost = Arc::new(AtomicBool::new(false));
+        let (mut both, mut other) = Both::with_other(is_lost.clone()).await;
+        both.run(LOADED_TABLE).await;
+        let copy = begin_large_copy(&mut other).await.expect("begun");
+        assert_eq!(both.places().await.len(), 1, "some rows are there; the other indexes are still being sorted");
+        is_lost.store(true, Ordering::Relaxed);
+        assert_eq!(both.loaded_rows().await, 0);
+        drop(copy);
     });
 }

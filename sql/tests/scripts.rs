@@ -193,7 +193,7 @@ impl goldenscript::Runner for Runner {
 async fn copy(session: &mut Session, copying: &mut Option<CopyIn>, command: &Command, out: &mut String) {
     let result = if command.args.is_empty() {
         match copying.take() {
-            Some(copy) => match copy.finish().await {
+            Some(copy) => match session.finish_copy(copy, &sql::CancelToken::new()).await {
                 Ok(tag) => session.sync().await.map(|()| Some(tag)),
                 Err(error) => Err(error),
             },
@@ -209,7 +209,7 @@ async fn copy(session: &mut Session, copying: &mut Option<CopyIn>, command: &Com
             })
             .collect::<Vec<_>>()
             .join("\t");
-        copy.write(Bytes::from(text)).await.map(|()| None)
+        session.write_copy(copy, Bytes::from(text), &sql::CancelToken::new()).await.map(|()| None)
     } else {
         Ok(None)
     };

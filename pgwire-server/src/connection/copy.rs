@@ -26,10 +26,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
             };
             match message {
-                Frontend::CopyData(data) => self.session.serve_copy(copy.routines(), cancel, copy.write(data)).await?,
-                Frontend::CopyDone => {
-                    return Ok(self.session.serve_copy(copy.routines(), cancel, copy.finish()).await?);
-                }
+                Frontend::CopyData(data) => self.session.write_copy(&mut copy, data, cancel).await?,
+                Frontend::CopyDone => return Ok(self.session.finish_copy(copy, cancel).await?),
                 Frontend::CopyFail(reason) => {
                     return Err(SqlError::new("57014", format!("COPY from stdin failed: {reason}")).into());
                 }

@@ -36,6 +36,11 @@ pub async fn record(transaction: &Transaction, before: &Catalog, table_id: u32, 
     Ok(transaction.put(keys::dropped_key(table_id, index_id), Bytes::new()).await?)
 }
 
+/// Records an index that nobody has ever seen, so that it is cleared at once.
+pub(super) async fn record_unused(transaction: &Transaction, table_id: u32, index_id: u32) -> Result<(), SqlError> {
+    store::write_counter(transaction, keys::dropped_key(table_id, index_id), Timestamp::MIN.wall_ns).await
+}
+
 /// Whether an index that was dropped is not known to be cleared.
 pub async fn is_kept(database: &Database, table_id: u32, index_id: u32) -> Result<bool, SqlError> {
     let transaction = database.begin(TxnOptions::default())?;

@@ -107,6 +107,16 @@ pub fn dropped_span() -> (Bytes, Bytes) {
     (key(b'z', &[]), key(b'z' + 1, &[]))
 }
 
+/// Indexes that are being loaded aside, by the place of the primary one.
+pub fn staged_key(index_id: u32) -> Bytes {
+    key(b'{', &index_id.to_be_bytes())
+}
+
+/// The span of all of them, `[start, end)`.
+pub fn staged_span() -> (Bytes, Bytes) {
+    (key(b'{', &[]), key(b'|', &[]))
+}
+
 /// When a table was analyzed: big-endian nanoseconds. The key ends with the table's ID.
 pub fn analyzed_key(table_id: u32) -> Bytes {
     key(b'|', &table_id.to_be_bytes())

@@ -11,6 +11,7 @@
 //!          y <id>              a sequence's counter
 //!          y <id> o            by how much setval has moved it off its steps
 //!          z <table> <index>   an index that was dropped, and is not cleared yet
+//!          { <index>           indexes that are being loaded aside
 //!          ~ …                 the queue of notifications, which sessions keep
 //! ```
 //!
@@ -49,6 +50,7 @@ pub mod peer_message;
 pub mod pg_catalog;
 mod readable;
 mod snapshot;
+pub mod staged;
 mod statistics;
 mod store;
 mod table;

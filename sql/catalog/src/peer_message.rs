@@ -83,6 +83,9 @@ pub struct SessionReport {
     pub state: String,
     /// Whether it is in a transaction block, or a statement of it has begun a transaction.
     pub is_in_transaction: bool,
+    /// Whether that transaction has begun, and may go on with another statement.
+    #[serde(default)]
+    pub is_in_block: bool,
     /// See [`SessionReport::transaction`].
     transaction: Option<[u8; 16]>,
     /// When the open transaction began, in microseconds since the Unix epoch.
@@ -106,6 +109,7 @@ impl SessionReport {
             application_name: state.application_name.clone(),
             state: state.phase.in_words().to_owned(),
             is_in_transaction: state.transaction_micros.is_some() || state.phase.is_in_block(),
+            is_in_block: state.transaction_micros.is_some() && (state.is_among_others || state.phase.is_in_block()),
             transaction: state.transaction_micros.and(state.transaction).map(TxnId::to_bytes),
             transaction_micros: state.transaction_micros,
             statement_micros: state.statement_micros,

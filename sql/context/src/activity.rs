@@ -75,6 +75,8 @@ pub struct State {
     pub statement_micros: Option<i64>,
     /// The beginning of its last statement.
     pub statement: Option<Arc<str>>,
+    /// That is not the only one of its transaction.
+    pub is_among_others: bool,
     /// Its prepared statements that have names.
     pub prepared: BTreeMap<String, PreparedStatement>,
     /// Its cursors.
@@ -204,13 +206,13 @@ impl Activity {
 
     /// A statement begins. What it says is kept until the next one, so of a long one only the beginning is. `micros` is the
     /// time, unless it is only being prepared.
-    pub fn runs(&self, statement: &Arc<str>, micros: Option<i64>) {
+    pub fn runs(&self, statement: &Arc<str>, micros: Option<i64>, is_among_others: bool) {
         let kept = match statement.len() > KEPT_STATEMENT_BYTES {
             true => Arc::from(&statement[..statement.floor_char_boundary(KEPT_STATEMENT_BYTES)]),
             false => statement.clone(),
         };
         let mut state = self.state.lock();
-        (state.statement, state.phase) = (Some(kept), Phase::Active);
+        (state.statement, state.phase, state.is_among_others) = (Some(kept), Phase::Active, is_among_others);
         state.statement_micros = micros.or(state.statement_micros);
     }
 

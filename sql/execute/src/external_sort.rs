@@ -56,7 +56,7 @@ impl ExternalSort {
         self.state.run.bytes() >= self.state.run_bytes
     }
 
-    /// Says that no more entries come.
+    /// Says that no more entries come until all have come out; those that come then begin a new order.
     pub fn end(&mut self) {
         self.state.is_ended = true;
     }
@@ -84,7 +84,7 @@ impl State {
         let Some(merge) = &mut self.merge else { return Ok(None) };
         let batch = merge.take(self.run_bytes)?;
         if batch.is_empty() {
-            self.merge = None;
+            (self.merge, self.is_ended) = (None, false);
             return Ok(None);
         }
         Ok(Some(batch))

@@ -177,6 +177,12 @@ impl Peers {
         answers.into_iter().flat_map(into_sessions).collect()
     }
 
+    /// Whether a transaction of several statements is open in a database, by the nodes that answer.
+    pub async fn has_open_block(&self, database_id: u32) -> bool {
+        let mut sessions = self.ask_all(&Question::Sessions, "", None).await.into_iter().flat_map(into_sessions);
+        sessions.any(|session| session.is_in_block && session.database_id == database_id)
+    }
+
     /// The session that runs a transaction; `None` unless a node says so within a moment.
     pub async fn who_runs(&self, transaction: TxnId) -> Option<SessionReport> {
         let question = Question::WhoRuns(transaction.to_bytes());

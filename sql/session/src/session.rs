@@ -224,7 +224,7 @@ impl Session {
         param_types: &[Option<PgType>],
         options: &ExecuteOptions,
     ) -> Result<Arc<Prepared>, SqlError> {
-        self.activity.runs(&statement.sql, None);
+        self.activity.runs(&statement.sql, None, self.open.has_several_statements());
         self.time_transaction(options.begun);
         let mut deadline = self.deadline(options);
         deadline.hold(&options.cancel, Box::pin(self.prepare_at_length(statement, param_types))).await

@@ -93,8 +93,11 @@ impl Transaction {
         if overlaps { self.finish_bulk().await } else { Ok(()) }
     }
 
-    /// Sends what is left and waits for everything, then moves the snapshot above it.
-    pub(super) async fn finish_bulk(&self) -> Result<(), Error> {
+    /// Sends what is left and waits for everything, then moves the snapshot above it. A commit does so by itself.
+    ///
+    /// # Errors
+    /// As [`Transaction::put_invisible`].
+    pub async fn finish_bulk(&self) -> Result<(), Error> {
         if self.bulk.busy.load(Ordering::Acquire) { Box::pin(self.await_bulk()).await } else { Ok(()) }
     }
 

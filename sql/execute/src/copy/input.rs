@@ -28,10 +28,13 @@ use crate::routines::Routines;
 
 /// Rows written at a time.
 const BATCH_ROWS: usize = 1024;
+/// From so many rows on, or so much memory for them, a COPY is worth new indexes.
+const LARGE_ROWS: usize = 16 * BATCH_ROWS;
+const LARGE_BYTES: usize = 4 << 20;
 /// Characters of the data that an error shows.
 const MAX_SHOWN: usize = 100;
 
-/// A COPY under way: the client's data goes in. After [`CopyIn::finish`] end the statement by `Session::sync`; after an
+/// A COPY under way: the client's data goes in, by `Session::write_copy` and `Session::finish_copy`. After an
 /// error, or when the client gives up, drop it and call `Session::fail`. Nothing else may be asked of the session meanwhile.
 pub struct CopyIn {
     /// How many columns are expected.
@@ -54,8 +57,12 @@ pub struct CopyIn {
     header: bool,
     /// Where nobody else can see the table.
     load: Option<BulkLoad>,
+    /// That is a copy of the table with indexes of its own.
+    is_staged: bool,
     pending: Vec<Fields>,
     pending_bytes: usize,
+    /// What those take, while it is not decided where they go.
+    held_back: Option<Hold>,
     /// What is not a row yet.
     held: Hold,
     lines: u64,
@@ -158,6 +165,8 @@ impl CopyIn {
             targets,
             new_rows,
             load,
+            is_staged: false,
+            held_back: None,
             pending: Vec::new(),
             lines: 0,
             written: 0,
@@ -186,9 +195,52 @@ impl CopyIn {
         Ok(CopyIn { condition: Some(condition), ..self })
     }
 
-    /// Who executes the routines that it calls, if it calls any, and by when they have to be done.
-    pub fn routines(&self) -> Option<(Arc<Routines>, Deadline)> {
-        self.running.routines.clone().map(|routines| (routines, self.deadline.again()))
+    /// Who executes the routines that it calls, if it calls any.
+    pub fn routines(&self) -> Option<Arc<Routines>> {
+        self.running.routines.clone()
+    }
+
+    /// By when it has to be done.
+    pub fn deadline(&self) -> Deadline {
+        self.deadline.again()
+    }
+
+    /// Where its rows go.
+    pub fn table(&self) -> &Arc<Table> {
+        &self.table
+    }
+
+    /// Whether that is one which [`CopyIn::go_on`] was given.
+    pub fn is_staged(&self) -> bool {
+        self.is_staged
+    }
+
+    /// Has it write nothing until it ends, or [has grown large](CopyIn::has_grown_large). REQUIRES: it has had no data.
+    pub fn hold_back(&mut self) {
+        self.held_back = Some(self.running.memory.nothing());
+    }
+
+    /// Whether it takes no more rows until it is told to [go on](CopyIn::go_on).
+    pub fn has_grown_large(&self) -> bool {
+        self.held_back.is_some() && (self.pending.len() >= LARGE_ROWS || self.pending_memory() >= LARGE_BYTES)
+    }
+
+    /// Writes the rows that were held back, and all later ones: into a copy of its table whose indexes nobody else sees, if one is given.
+    ///
+    /// # Errors
+    /// As [`CopyIn::write`].
+    pub async fn go_on(&mut self, staged: Option<Arc<Table>>) -> Result<(), SqlError> {
+        if let Some(table) = staged {
+            self.new_rows = NewRows::bind(&table, &self.targets, self.running.functions())?;
+            self.load = BulkLoad::begin(&table, &self.running).await?;
+            (self.table, self.is_staged) = (table, true);
+        }
+        self.flush().await?;
+        self.take_rows().await
+    }
+
+    fn pending_memory(&self) -> usize {
+        self.pending_bytes + self.pending.len() * self.targets.len() * size_of::<Field>()
     }
 
     /// Has it end by then.
@@ -208,31 +260,41 @@ impl CopyIn {
         self.held.resize(2 * (self.cutter.kept_bytes() + data.len()))?;
         self.cutter.push(&data);
         drop(data);
+        self.take_rows().await
+    }
+
+    async fn take_rows(&mut self) -> Result<(), SqlError> {
         let mut slice = TimeSlice::begin();
-        while let Some(fields) = self.cutter.next_row().map_err(|error| self.at_next_line(error))? {
+        while !self.has_grown_large()
+            && let Some(fields) = self.cutter.next_row().map_err(|error| self.at_next_line(error))?
+        {
             self.pending_bytes += fields.bytes();
             self.pending.push(fields);
             if self.pending.len() >= BATCH_ROWS || self.pending_bytes >= PIECE_BYTES {
-                self.flush_in_time().await?;
+                // Where there is no room to hold them back, they are written as few would be.
+                let memory = self.pending_memory();
+                if self.held_back.as_mut().is_none_or(|held| held.resize(memory).is_err()) {
+                    self.flush().await?;
+                }
             }
             slice.give_way().await;
         }
         self.held.resize(2 * self.cutter.kept_bytes())
     }
 
-    /// No more data. Returns the command tag, `COPY 5`.
+    /// No more data. Returns the command tag, `COPY 5`. REQUIRES: it does not wait to [go on](CopyIn::go_on).
     ///
     /// # Errors
     /// As [`CopyIn::write`].
     pub async fn finish(mut self) -> Result<String, SqlError> {
         let last = self.cutter.finish().map_err(|error| self.at_next_line(error))?;
         self.pending.extend(last);
-        self.flush_in_time().await?;
-        tokio::select! {
-            biased;
-            error = self.deadline.reached() => return Err(error),
-            checked = end_statement(&self.running, self.unchecked) => checked?,
+        self.flush().await?;
+        if let Some(load) = &mut self.load {
+            let flushed = load.flush(&self.running, &self.new_rows.rules).await;
+            flushed.map_err(|error| error.context(format!("COPY {}", self.table.name)))?;
         }
+        end_statement(&self.running, self.unchecked).await?;
         Ok(format!("COPY {}", self.written))
     }
 
@@ -241,19 +303,8 @@ impl CopyIn {
         self.deadline.reached().await
     }
 
-    async fn flush_in_time(&mut self) -> Result<(), SqlError> {
-        let mut deadline = std::mem::replace(&mut self.deadline, Deadline::after(None));
-        let result = tokio::select! {
-            biased;
-            error = deadline.reached() => Err(error),
-            result = self.flush() => result,
-        };
-        self.deadline = deadline;
-        result
-    }
-
     async fn flush(&mut self) -> Result<(), SqlError> {
-        let pending = std::mem::take(&mut self.pending);
+        let (pending, _held) = (std::mem::take(&mut self.pending), self.held_back.take());
         let mut slice = TimeSlice::begin();
         self.pending_bytes = 0;
         self.new_rows.rules.begin(&self.running, &mut self.unchecked).await?;
@@ -279,17 +330,11 @@ impl CopyIn {
             }
             self.written += rows.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
-            writer.load = self.load.as_mut();
-            let first = self.lines + 1 - lines.len() as u64;
-            writer.insert(&rows).await.map_err(|error| match lines.len() {
-                1 => error.context(format!("COPY {}, line {}", self.table.name, self.line_number(first))),
-                _ => error.context(format!(
-                    "COPY {}, lines {} to {}",
-                    self.table.name,
-                    self.line_number(first),
-                    self.line_number(self.lines)
-                )),
-            })?;
+            let written = match &mut self.load {
+                Some(load) => writer.load(load, &rows).await,
+                None => writer.insert(&rows).await,
+            };
+            written.map_err(|error| self.in_last_lines(error, lines.len() as u64))?;
         }
         Ok(())
     }
@@ -297,6 +342,17 @@ impl CopyIn {
     /// A row's line in the data: a header counts.
     fn line_number(&self, row: u64) -> u64 {
         row + u64::from(self.header)
+    }
+
+    /// An error of the writing of so many lines. A load finds a key twice when it has forgotten where that came.
+    fn in_last_lines(&self, error: SqlError, count: u64) -> SqlError {
+        let (table, last) = (&self.table.name, self.line_number(self.lines));
+        let context = match count {
+            _ if self.load.is_some() && error.code == code::UNIQUE_VIOLATION => format!("COPY {table}"),
+            1 => format!("COPY {table}, line {last}"),
+            _ => format!("COPY {table}, lines {} to {last}", last + 1 - count),
+        };
+        error.context(context)
     }
 
     /// An error of the line after all that were cut.

@@ -1,25 +1,26 @@
-//! The unique keys of a table that is loaded while nobody else can see it.
+//! The rows of a table that is loaded while nobody else can see it: each index gets its entries as [sorted runs](crate::IndexLoad).
 //!
-//! Its rows go to the ranges as sorted runs, and nobody competes for their keys. A key above all that its index has is free, so that
-//! data which comes in order is not looked up at all. Any other is read, without a lock.
-
-use std::collections::BTreeMap;
+//! So a key that comes twice is found late, at the end of the statement if keys come in no order.
 
 use bytes::Bytes;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::row_bytes;
-use txn::{ReadKind, ScanRequest, Transaction};
+use txn::{GetOptions, ReadKind, ScanRequest, Transaction};
+
+use super::exclusion::unique_violation;
+use super::rules::Rules;
+use crate::codec::{Entry, decode_row, index_entries, row_key, row_key_of_entry, row_value};
+use crate::{Duplicate, IndexLoad, Running};
 
 /// A query whose first batch is smaller has mostly no second, and its rows go with the commit.
 const LOADED_BYTES_MIN: usize = 64 << 10;
 
-/// See the module.
-#[derive(Debug)]
+/// See the module. Its statement ends with [`BulkLoad::flush`].
 pub struct BulkLoad {
-    /// By index; empty for one that has no key.
-    greatest: BTreeMap<u32, Bytes>,
+    /// In the order of [`sql_catalog::TableDescriptor::all_indexes`].
+    indexes: Vec<IndexLoad>,
 }
 
 impl BulkLoad {
@@ -28,37 +29,81 @@ impl BulkLoad {
     ///
     /// # Errors
     /// As any read.
-    pub async fn begin(table: &Table, transaction: &Transaction) -> Result<Option<Self>, SqlError> {
+    pub async fn begin(table: &Table, running: &Running) -> Result<Option<Self>, SqlError> {
         if table.indexes.iter().any(IndexDescriptor::is_checked_afterwards) {
             return Ok(None);
         }
-        let mut greatest = BTreeMap::new();
-        for index in
-            table.all_indexes().filter(|_| table.has_primary_key || table.indexes.iter().any(|index| index.unique))
-        {
+        let has_keys = table.has_primary_key || table.indexes.iter().any(|index| index.unique);
+        let mut indexes = Vec::new();
+        for index in table.all_indexes() {
             let (start, end) = table.index_span(index);
-            if transaction.may_have_written(&start, &end) {
-                return Ok(None);
-            }
-            greatest.insert(index.index_id, last_key(transaction, ScanRequest::over(start, end)).await?);
+            let greatest = match has_keys {
+                true if running.transaction.may_have_written(&start, &end) => return Ok(None),
+                true => last_key(&running.transaction, ScanRequest::over(start, end)).await?,
+                false => Bytes::new(),
+            };
+            indexes.push(IndexLoad::new(running, index, 1 + table.indexes.len(), &greatest));
         }
-        Ok(Some(BulkLoad { greatest }))
+        Ok(Some(BulkLoad { indexes }))
     }
 
     /// The same for the rows of a query, of which these are the first; `None` also if they are few.
-    pub(super) async fn for_query(
-        table: &Table,
-        transaction: &Transaction,
-        first: &[Row],
-    ) -> Result<Option<Self>, SqlError> {
+    pub(super) async fn for_query(table: &Table, running: &Running, first: &[Row]) -> Result<Option<Self>, SqlError> {
         let is_large = first.iter().map(|row| row_bytes(row)).sum::<usize>() >= LOADED_BYTES_MIN;
-        if is_large { BulkLoad::begin(table, transaction).await } else { Ok(None) }
+        if is_large { BulkLoad::begin(table, running).await } else { Ok(None) }
     }
 
-    /// Notes a key that is about to be loaded. Answers whether it lies above all before it.
-    pub(super) fn rises(&mut self, index: &IndexDescriptor, key: &Bytes) -> bool {
-        let below = self.greatest.get_mut(&index.index_id).filter(|greatest| **greatest < *key);
-        below.map(|greatest| greatest.clone_from(key)).is_some()
+    /// Adds a row that the rules have admitted.
+    pub(super) async fn put(&mut self, running: &Running, rules: &Rules, row: &Row) -> Result<(), SqlError> {
+        let (table, transaction) = (&*rules.table, &running.transaction);
+        let entry = Entry { key: row_key(table, row)?, value: row_value(table, row), is_exclusive: true };
+        if let Some(duplicate) = self.indexes[0].put(transaction, &entry).await? {
+            return Err(Box::pin(self.violation(running, rules, 0, duplicate)).await?);
+        }
+        for (index, at) in table.indexes.iter().zip(1..) {
+            for entry in index_entries(table, index, row)? {
+                if let Some(duplicate) = self.indexes[at].put(transaction, &entry).await? {
+                    return Err(Box::pin(self.violation(running, rules, at, duplicate)).await?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Has all rows so far checked, and seen by the reads of the transaction.
+    pub(crate) async fn flush(&mut self, running: &Running, rules: &Rules) -> Result<(), SqlError> {
+        for at in 0..self.indexes.len() {
+            if let Some(duplicate) = self.indexes[at].flush(&running.transaction).await? {
+                return Err(self.violation(running, rules, at, duplicate).await?);
+            }
+        }
+        Ok(())
+    }
+
+    /// The error for a duplicate in the index at this place. It names the values of a row, which may have to be loaded for that.
+    async fn violation(
+        &mut self,
+        running: &Running,
+        rules: &Rules,
+        at: usize,
+        Duplicate(value): Duplicate,
+    ) -> Result<SqlError, SqlError> {
+        let (table, transaction) = (&*rules.table, &running.transaction);
+        let (index, value) = match at.checked_sub(1) {
+            None => (&table.primary, value),
+            Some(_) if let Some(Duplicate(value)) = self.indexes[0].flush(transaction).await? => {
+                (&table.primary, value)
+            }
+            Some(at) => {
+                let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
+                let found = transaction.get_within(&[row_key_of_entry(table, &value)], options, usize::MAX).await?;
+                let row = found.into_iter().flatten().next();
+                (&table.indexes[at], row.ok_or_else(|| SqlError::internal("a loaded entry has no row"))?)
+            }
+        };
+        let mut row = decode_row(table, &value)?;
+        rules.compute_virtual(&mut row, running.functions())?;
+        Ok(unique_violation(table, index, &row, &running.view))
     }
 }
 

@@ -159,7 +159,7 @@ impl InsertPlan {
         let (mut stream, mut load) = (execute(&self.source, running).await?, None);
         while let Some(mut given) = stream.next().await? {
             if running.may_load && changed.rows == 0 && self.conflict.is_none() {
-                load = Box::pin(BulkLoad::for_query(&self.table, &running.transaction, &given)).await?;
+                load = Box::pin(BulkLoad::for_query(&self.table, running, &given)).await?;
             }
             for given in given.chunks_mut(self.new_rows.batch_rows()) {
                 let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
@@ -172,8 +172,10 @@ impl InsertPlan {
                             pending.touch(&row_key(&self.table, row)?)?;
                         }
                         let mut writer = Writer::new(running, rules, pending);
-                        writer.load = load.as_mut();
-                        writer.insert(&rows).await?
+                        match &mut load {
+                            Some(load) => Box::pin(writer.load(load, &rows)).await?,
+                            None => writer.insert(&rows).await?,
+                        }
                     }
                     Some(conflict) => rows = Box::pin(conflict.upsert_all(running, rules, rows, pending)).await?,
                 }
@@ -181,6 +183,9 @@ impl InsertPlan {
                 changed.give(running, self.returning.as_ref(), rows).await?;
                 slice.give_way().await;
             }
+        }
+        if let Some(load) = &mut load {
+            Box::pin(load.flush(running, rules)).await?;
         }
         Ok(changed)
     }

@@ -8,7 +8,6 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::{GetOptions, ReadKind, Transaction};
 
 use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
@@ -26,8 +25,6 @@ pub struct Writer<'a> {
     table: &'a Table,
     rules: &'a Rules,
     pending: &'a mut Pending,
-    /// Nobody else can see the table yet: rows go straight to the ranges.
-    pub load: Option<&'a mut BulkLoad>,
 }
 
 /// A row that is replaced.
@@ -50,7 +47,7 @@ struct Claim<'r> {
 impl<'a> Writer<'a> {
     /// For a statement that writes rows of a table which others may see.
     pub fn new(running: &'a Running, rules: &'a Rules, pending: &'a mut Pending) -> Self {
-        Writer { running, table: &rules.table, rules, pending, load: None }
+        Writer { running, table: &rules.table, rules, pending }
     }
 
     /// Writes new rows. Of each row's unique keys none may exist.
@@ -65,6 +62,21 @@ impl<'a> Writer<'a> {
             }
         }
         self.put(&claims, puts).await?;
+        self.count(rows.len());
+        self.relate(rows.iter().map(|row| (None, row))).await
+    }
+
+    /// The same into a table that nobody else can see yet.
+    pub(crate) async fn load(&mut self, load: &mut BulkLoad, rows: &[Row]) -> Result<(), SqlError> {
+        let mut slice = TimeSlice::begin();
+        for row in rows {
+            slice.give_way().await;
+            load.put(self.running, self.rules, row).await?;
+        }
+        if self.table.foreign_keys.iter().any(|key| key.referenced_table == self.table.id) {
+            // They may refer to each other.
+            Box::pin(load.flush(self.running, self.rules)).await?;
+        }
         self.count(rows.len());
         self.relate(rows.iter().map(|row| (None, row))).await
     }
@@ -161,11 +173,7 @@ impl<'a> Writer<'a> {
         self.verify_unique(claims).await?;
         for (key, value) in puts {
             self.forget(&key);
-            if self.load.is_some() {
-                self.running.transaction.put_invisible(&key, &value).await?;
-            } else {
-                self.running.transaction.put(key, value).await?;
-            }
+            self.running.transaction.put(key, value).await?;
         }
         Ok(())
     }
@@ -185,11 +193,10 @@ impl<'a> Writer<'a> {
     }
 
     /// Reads the keys that new rows take; none may exist, and none may be taken twice.
-    async fn verify_unique(&mut self, claims: &[Claim<'_>]) -> Result<(), SqlError> {
+    async fn verify_unique(&self, claims: &[Claim<'_>]) -> Result<(), SqlError> {
         let transaction = &self.running.transaction;
         let taken = match claims {
             [] => None,
-            _ if let Some(load) = &mut self.load => Box::pin(first_loaded(load, claims, transaction)).await?,
             _ if let Some(known) = &self.pending.prefetched
                 && claims.iter().all(|claim| known.get(&claim.key, transaction.lock_for_insert()) == Some(&None)) =>
             {
@@ -205,22 +212,6 @@ impl<'a> Writer<'a> {
         };
         taken.map_or(Ok(()), |claim| Err(unique_violation(self.table, claim.index, claim.row, &self.running.view)))
     }
-}
-
-/// A key that a load has already, or gets twice.
-async fn first_loaded<'c, 'r>(
-    load: &mut BulkLoad,
-    claims: &'c [Claim<'r>],
-    transaction: &Transaction,
-) -> Result<Option<&'c Claim<'r>>, SqlError> {
-    let doubtful = Vec::from_iter(claims.iter().filter(|claim| !load.rises(claim.index, &claim.key)));
-    if doubtful.is_empty() {
-        return Ok(None);
-    }
-    let keys = Vec::from_iter(doubtful.iter().map(|claim| claim.key.clone()));
-    let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
-    let found = transaction.get_within(&keys, options, usize::MAX).await?;
-    Ok(first_repeated(claims).or_else(|| found.iter().position(Option::is_some).map(|at| doubtful[at])))
 }
 
 fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {

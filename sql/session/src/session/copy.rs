@@ -1,14 +1,18 @@
-//! COPY: which table or query it is about.
+//! COPY: which table or query it is about, and where its rows go.
 
+use std::pin::pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use sql_bind::{Binder, find_table, name_parts, normalize};
 use sql_catalog::{Privileges, RelationRef, Table};
-use sql_context::Column;
+use sql_context::{CancelToken, Column, Deadline};
+use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use sql_execute::copy::{CopyIn, CopyOptions, CopyStream};
 use sql_execute::dml::bulk_load::BulkLoad;
 use sql_execute::dml::clauses::{find_column, written_table};
+use sql_execute::routines::Routines;
 use sql_execute::{RowStream, Running};
 use sql_parser::{Statement, select_from};
 use sqlparser::ast::{self, CopySource, CopyTarget};
@@ -56,12 +60,52 @@ impl Session {
         let calls_routines =
             used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
         let may_load = !calls_routines && self.may_load(&table);
-        let load = if may_load { BulkLoad::begin(&table, &running.transaction).await? } else { None };
-        self.note_copy(table.id);
+        let load = if may_load { BulkLoad::begin(&table, &running).await? } else { None };
         let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };
         CopyIn::new(running, table, targets, options, load)?
             .only_where(clauses.condition.as_deref())
             .map(|copy| Outcome::CopyIn(Box::new(copy)))
+    }
+
+    /// Gives COPY FROM more data, cut anywhere.
+    ///
+    /// # Errors
+    /// What parsing or writing the rows meets, or the routines that it calls.
+    pub async fn write_copy(&mut self, copy: &mut CopyIn, data: Bytes, cancel: &CancelToken) -> Result<(), SqlError> {
+        let (table, mut deadline) = (copy.table().clone(), copy.deadline());
+        self.serve_copy((copy.routines(), table.id), &mut deadline, cancel, copy.write(data)).await?;
+        if !copy.has_grown_large() {
+            return Ok(());
+        }
+        let go_on = Box::pin(async { copy.go_on(self.stage(&table).await?).await });
+        deadline.hold(cancel, contained_async(0, go_on)).await
+    }
+
+    /// It has all its data. Returns the command tag; the statement is then ended by [`Session::sync`].
+    ///
+    /// # Errors
+    /// As [`Session::write_copy`].
+    pub async fn finish_copy(&mut self, copy: CopyIn, cancel: &CancelToken) -> Result<String, SqlError> {
+        let (table, is_staged, mut deadline) = (copy.table().clone(), copy.is_staged(), copy.deadline());
+        let tag = self.serve_copy((copy.routines(), table.id), &mut deadline, cancel, copy.finish()).await?;
+        if is_staged {
+            deadline.hold(cancel, contained_async(0, Box::pin(self.end_staging(&table)))).await?;
+        }
+        Ok(tag)
+    }
+
+    /// Does a part of COPY FROM, and executes the routines that it calls as it writes to a table.
+    async fn serve_copy<T>(
+        &mut self,
+        (routines, table): (Option<Arc<Routines>>, u32),
+        deadline: &mut Deadline,
+        cancel: &CancelToken,
+        work: impl Future<Output = Result<T, SqlError>>,
+    ) -> Result<T, SqlError> {
+        if routines.is_none() {
+            return deadline.hold(cancel, pin!(work)).await;
+        }
+        deadline.hold(cancel, contained_async(0, Box::pin(self.serve(routines, &[table], Box::pin(work))))).await
     }
 
     /// Refuses a relation that is no table. One that is not there is left to whoever looks for it next.

@@ -33,6 +33,7 @@ mod routine;
 mod schema;
 mod sequence;
 mod split;
+mod staging;
 mod statistics;
 mod temporary;
 mod trigger;
@@ -55,6 +56,8 @@ use sql_error::{SqlError, code};
 use sql_parser::{AccessStatement, GrantClauses, ObjectStatement, RoutineStatement, Statement, TableStatement};
 use sql_types::Datum;
 use sqlparser::ast;
+
+pub(super) use staging::may_stage;
 
 use crate::session::{DdlState, Handle, Outcome, Session, done};
 
@@ -333,12 +336,17 @@ impl Session {
 
     /// Writes a locked table with a new, empty place for each index. The old ones are cleared after the commit.
     async fn put_emptied(&mut self, mut table: TableDescriptor) -> Result<Arc<Table>, SqlError> {
-        for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
-            let old = std::mem::replace(&mut index.index_id, self.shared.manager.allocate_id().await?);
-            self.mark_stale(table.id, old);
-        }
+        table.all_indexes().for_each(|index| self.mark_stale(table.id, index.index_id));
+        self.give_new_places(&mut table).await?;
         let table = self.put_table(table).await?;
         self.begin_indexes(&table).await.map(|()| table)
+    }
+
+    async fn give_new_places(&self, table: &mut TableDescriptor) -> Result<(), SqlError> {
+        for index in std::iter::once(&mut table.primary).chain(&mut table.indexes) {
+            index.index_id = self.shared.manager.allocate_id().await?;
+        }
+        Ok(())
     }
 
     /// Marks a table as one that nobody else can use before the commit.

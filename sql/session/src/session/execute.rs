@@ -44,7 +44,8 @@ impl Session {
                 format!("{} parameters were given where {} are needed", params.len(), prepared.params.len()),
             ));
         }
-        self.activity.runs(&prepared.statement.sql, self.now_micros());
+        let is_alone = options.end_of_implicit && !self.open.has_several_statements();
+        self.activity.runs(&prepared.statement.sql, self.now_micros(), !is_alone);
         self.settings.show_modes(self.modes());
         self.time_transaction(options.begun);
         let adopted = match prepared.statement.as_of {
@@ -56,7 +57,13 @@ impl Session {
             Err(error) => Err(error),
         };
         match result {
-            Ok(outcome) => {
+            Ok(mut outcome) => {
+                if let Outcome::CopyIn(copy) = &mut outcome
+                    && is_alone
+                    && super::ddl::may_stage(copy.table())
+                {
+                    copy.hold_back();
+                }
                 if self.open.explicit {
                     // The statement may have set the limit, or begun the next transaction of a chain.
                     self.time_transaction(None);

@@ -27,8 +27,7 @@ use sql_bind::tree::RoutineCall;
 use sql_bind::{VariableName, Variables};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Language, Privileges, RoutineDescriptor, RoutineVolatility, Table};
-use sql_context::{CancelToken, Deadline};
-use sql_error::stack::{contained_async, level_async};
+use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
 use sql_execute::routines::{Invocation, Routines};
 use sql_execute::{KeptRows, Running};
@@ -60,8 +59,6 @@ pub(super) struct Calls {
     in_use: Vec<u32>,
     /// Those of them that are being altered.
     altered: Vec<u32>,
-    /// The table that the last COPY FROM has begun to write.
-    copied: Option<u32>,
     /// Counts their statements that write.
     writes: u64,
     /// Counts the steps of PL/pgSQL.
@@ -142,26 +139,6 @@ impl Session {
         let done = self.serve(running.routines.clone(), &[table], work).await;
         self.calls.altered.pop();
         done
-    }
-
-    /// Does a part of COPY FROM. `routines` are what [`sql_execute::copy::CopyIn::routines`] has answered.
-    ///
-    /// # Errors
-    /// Those of the work, and of the routines that it calls.
-    pub async fn serve_copy<T>(
-        &mut self,
-        routines: Option<(Arc<Routines>, Deadline)>,
-        cancel: &CancelToken,
-        work: impl Future<Output = Result<T, SqlError>>,
-    ) -> Result<T, SqlError> {
-        let Some((routines, mut deadline)) = routines else { return work.await };
-        let tables: Vec<u32> = self.calls.copied.into_iter().collect();
-        deadline.hold(cancel, contained_async(0, Box::pin(self.serve(Some(routines), &tables, Box::pin(work))))).await
-    }
-
-    /// COPY FROM begins, to this table.
-    pub(super) fn note_copy(&mut self, table: u32) {
-        self.calls.copied = Some(table);
     }
 
     /// Whether a backslash begins an escape in the client's plain strings.

@@ -6,6 +6,7 @@
 //! | a table that is being altered, or was since it began | begins anew if it has done nothing yet, else fails with 40001 |
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use sql_catalog::{Catalog, ExplicitLock, LockMode, Table, TableUse, dropped};
 use sql_error::{RetryScope, SqlError, code};
@@ -132,7 +133,7 @@ impl Session {
         if self.open.locked.contains(table.id) {
             return self.take_in_locked(table.id).await;
         }
-        Box::pin(self.lock_descriptor(table)).await?;
+        Box::pin(self.lock_descriptor(table, self.settings.timeouts().lock)).await?;
         if is_first && self.open_handle().ddl.is_none() {
             // Nothing was done yet: a snapshot above the lock saves going over it again.
             let old = self.open.handle.take();
@@ -142,9 +143,10 @@ impl Session {
         self.take_in_locked(table.id).await
     }
 
-    async fn lock_descriptor(&mut self, table: &Table) -> Result<(), SqlError> {
+    /// Takes the lock itself, after waiting so long at most for those in the way.
+    pub(super) async fn lock_descriptor(&mut self, table: &Table, patience: Option<Duration>) -> Result<(), SqlError> {
         let (wanted, used) = ((table.id, LockMode::AccessExclusive), self.open_handle().pin.noted().to_vec());
-        let (request, patience) = (self.report_wait(wanted), self.settings.timeouts().lock);
+        let request = self.report_wait(wanted);
         // Whoever has it by LOCK TABLE may want to alter it too, and must not find it locked for that.
         for lock in &self.shared.manager.current().explicit_locks {
             if self.open.locked.must_wait_for(lock, &used, &[wanted]) {

@@ -61,6 +61,13 @@ pub(crate) struct Open {
     pub handle: Option<Handle>,
 }
 
+impl Open {
+    /// Whether it is a block, or a statement was completed in it.
+    pub fn has_several_statements(&self) -> bool {
+        self.explicit || self.statements > 0
+    }
+}
+
 /// A transaction and what it sees.
 pub(crate) struct Handle {
     pub transaction: Arc<Transaction>,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_catalog::dropped::DroppedIndex;
-use sql_catalog::{dropped, index_span};
+use sql_catalog::{dropped, index_span, staged};
 use sql_error::SqlError;
 use txn::{Span, Timestamp};
 
@@ -50,7 +50,7 @@ impl Shared {
                 tracing::info!(%error, ?index, "a dropped index is not cleared yet");
             }
         }
-        Ok(())
+        staged::drop_abandoned(&self.database).await
     }
 
     async fn clear_if_expired(&self, index: DroppedIndex) -> Result<(), SqlError> {

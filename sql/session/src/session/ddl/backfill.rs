@@ -1,7 +1,4 @@
 //! Filling new indexes from the rows that a locked table has, in bounded pages, sorted, to a place nobody sees yet.
-//!
-//! Uniqueness: keys that are written in rising order are unique by themselves; otherwise the new index is counted once it is full, and
-//! fewer entries than were written mean that two rows had one key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,14 +10,11 @@ use sql_error::SqlError;
 use sql_execute::codec::{Entry, index_entries, row_key, row_value};
 use sql_execute::dml::rules::{Rules, default_of};
 use sql_execute::executor::Projection;
-use sql_execute::{ExternalSort, Running};
+use sql_execute::{Duplicate, IndexLoad, Running};
 use sql_types::Datum;
 
 use super::verify::{Pages, not_created, of_existing_row};
 use crate::session::Session;
-
-/// What the indexes that are filled together gather in memory, to be sorted.
-const SORT_BYTES: usize = 8 << 20;
 
 impl Session {
     /// Fills a secondary index that a table has just got.
@@ -28,7 +22,7 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (rules, mut pages) =
             (Rules::bind(table, running.functions())?, Pages::new(&running, table, &table.primary));
-        let mut filling = Filling::new(&running, index, SORT_BYTES);
+        let mut filling = Filling::new(&running, index, 1);
         let ids = index.column_ids().chain(table.primary.column_ids());
         let needed: Vec<_> = ids.filter_map(|id| table.position_of_id(id)).collect();
         let is_computed = needed.iter().any(|position| table.columns[*position].is_virtual());
@@ -45,7 +39,7 @@ impl Session {
                 }
             }
         }
-        filling.finish(&running, table).await?;
+        filling.finish(&running).await?;
         self.verify_exclusion(table, index).await
     }
 
@@ -63,11 +57,12 @@ impl Session {
             Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) },
         );
         let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
-        let filling = |index| Filling::new(&running, index, SORT_BYTES / (1 + new.indexes.len()));
+        let filling = |index| Filling::new(&running, index, 1 + new.indexes.len());
         let (mut primary, mut pages) = (filling(&new.primary), Pages::new(&running, old, &old.primary));
         let mut secondary: Vec<_> = new.indexes.iter().map(filling).collect();
         let written = Box::pin(async {
             while let Some(rows) = pages.next_rows().await? {
+                running.catalog.statistics.count_modified(new.id, rows.len());
                 for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
                     rules.admit(&running, None, &mut row).await.map_err(|error| of_existing_row(error, &new))?;
                     let entry = Entry { key: row_key(&new, &row)?, value: row_value(&new, &row), is_exclusive: true };
@@ -82,9 +77,8 @@ impl Session {
             Ok(())
         });
         self.serve_alteration(&running, new.id, written).await?;
-        running.catalog.statistics.count_modified(new.id, primary.entries);
         for mut filling in std::iter::once(primary).chain(secondary) {
-            filling.finish(&running, &new).await?;
+            filling.finish(&running).await?;
             self.verify_exclusion(&new, filling.index).await?;
         }
         Ok(new)
@@ -111,50 +105,26 @@ fn new_rows(
 /// One index while it is filled.
 struct Filling<'i> {
     index: &'i IndexDescriptor,
-    sort: ExternalSort,
-    /// The last key that was written.
-    newest: Vec<u8>,
-    is_rising: bool,
-    entries: usize,
+    load: IndexLoad,
 }
 
 impl<'i> Filling<'i> {
-    fn new(running: &Running, index: &'i IndexDescriptor, sort_bytes: usize) -> Self {
-        let sort = ExternalSort::new(running.resources.tasks.clone(), sort_bytes);
-        Filling { index, sort, newest: Vec::new(), is_rising: true, entries: 0 }
+    /// For one of so many that are filled together.
+    fn new(running: &Running, index: &'i IndexDescriptor, among: usize) -> Self {
+        Filling { index, load: IndexLoad::new(running, index, among, &[]) }
     }
 
-    async fn put(&mut self, running: &Running, Entry { key, value, .. }: Entry) -> Result<(), SqlError> {
-        self.sort.push(&key, &value);
-        self.entries += 1;
-        if self.sort.is_full() { self.load_sorted(running).await } else { Ok(()) }
+    async fn put(&mut self, running: &Running, entry: Entry) -> Result<(), SqlError> {
+        let duplicate = self.load.put(&running.transaction, &entry).await?;
+        self.refuse(duplicate)
     }
 
-    async fn load_sorted(&mut self, running: &Running) -> Result<(), SqlError> {
-        while let Some(batch) = self.sort.next().await? {
-            for (key, value) in batch.iter() {
-                running.transaction.put_invisible(key, value).await?;
-                self.is_rising &= *key > *self.newest;
-                key.clone_into(&mut self.newest);
-            }
-        }
-        Ok(())
+    async fn finish(&mut self, running: &Running) -> Result<(), SqlError> {
+        let duplicate = self.load.flush(&running.transaction).await?;
+        self.refuse(duplicate)
     }
 
-    async fn finish(&mut self, running: &Running, table: &Table) -> Result<(), SqlError> {
-        self.sort.end();
-        self.load_sorted(running).await?;
-        if self.is_rising || !self.index.has_unique_keys() {
-            return Ok(());
-        }
-        let (mut pages, mut count) = (Pages::new(running, table, self.index), 0);
-        while let Some(page) = pages.next().await? {
-            count += page.len();
-        }
-        if count < self.entries { Err(self.violation()) } else { Ok(()) }
-    }
-
-    fn violation(&self) -> SqlError {
-        not_created(self.index).detail("Some rows have the same key.")
+    fn refuse(&self, duplicate: Option<Duplicate>) -> Result<(), SqlError> {
+        duplicate.map_or(Ok(()), |_| Err(not_created(self.index).detail("Some rows have the same key.")))
     }
 }
