@@ -8,7 +8,8 @@
 //!
 //! Each client waits for its answer before it asks again. One system runs at a time; each line is printed as it is measured, and all of
 //! them side by side at the end. Where PostgreSQL is installed the same load runs on it in the same run, alone and with two
-//! synchronous standbys, either of which must have a commit on disk.
+//! synchronous standbys, either of which must have a commit on disk. No range is split for its load, and leases move only among several ranges
+//! of accounts.
 //!
 //! Knows nothing of why a figure is what it is.
 
@@ -209,11 +210,14 @@ impl Bench<'_> {
         };
         println!("{name}: {}", system.durability());
         self.print_resident("at the start");
-        if self.arguments.includes(Piece::Init) && start::pgbench_init(port).await? {
+        // A load would else split the one range that the next is said to run on, and draw its lease to "another gateway".
+        self.configure("kv.range_split.load_qps_threshold = 0").await?;
+        self.configure("kv.range_split.load_cpu_threshold = 0").await?;
+        self.let_leases_move(false).await?;
+        if self.arguments.includes(Piece::Init) && start::pgbench_init(port, system, self.report).await? {
             self.print_resident("after pgbench -i -s 10");
             let targets = self.targets("pgbench_accounts").await?;
-            let [port, other_port] = [0, targets.len() - 1].map(|at| targets[at].1.port);
-            self.report.add_answers(bulk::TITLE, system, bulk::on_accounts(port, other_port).await?);
+            bulk::on_accounts([0, targets.len() - 1].map(|at| targets[at].1.port), system, self.report).await?;
         }
         self.short_statements(port).await?;
         self.standard_loads(port).await?;
@@ -232,7 +236,7 @@ impl Bench<'_> {
             definitions::measure(name, port).await?;
         }
         if self.arguments.includes(Piece::Copy) {
-            bulk::copy_csv(port, self.arguments.copy_mib).await?;
+            bulk::copy_csv(port, self.arguments.copy_mib, system, self.report).await?;
         }
         self.print_resident("at the end");
         Ok(())
@@ -250,6 +254,7 @@ impl Bench<'_> {
             if matches!(self.subject, Subject::Meridian(_)) {
                 load::split(&client, *rows, *ranges).await?;
             }
+            self.let_leases_move(*ranges > 1).await?;
             for &workload in &workloads {
                 for &protocol in protocols {
                     let name = format!("{}, {}, {rows} rows, {ranges} ranges", workload.name(), protocol.name());
@@ -258,14 +263,24 @@ impl Bench<'_> {
                 }
             }
         }
-        Ok(())
+        self.let_leases_move(false).await
+    }
+
+    async fn let_leases_move(&self, may: bool) -> Result<()> {
+        self.configure(&format!("kv.allocator.lease_rebalancing.enabled = {may}")).await
+    }
+
+    /// Changes a setting of the cluster, if it is Meridian.
+    async fn configure(&self, assignment: &str) -> Result<()> {
+        let Subject::Meridian(cluster) = self.subject else { return Ok(()) };
+        Ok(cluster.connect(0).await?.batch_execute(&format!("SET CLUSTER SETTING {assignment}")).await?)
     }
 
     async fn standard_loads(&mut self, port: u16) -> Result<()> {
         let (arguments, client) = (self.arguments, connect(port).await?);
         if arguments.includes(Piece::Sysbench) && sysbench::prepare(port).await? {
             for (system, target) in self.targets(sysbench::TABLE).await? {
-                sysbench::run(system, &target, arguments.time).await?;
+                sysbench::run(&target, arguments.time, system, self.report).await?;
             }
         }
         if arguments.includes(Piece::Ycsb) {

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use futures::SinkExt;
 use tokio_postgres::Client;
 
-use super::queries::{Answer, ask};
+use super::queries::ask;
+use super::report::{Report, System};
 use crate::cluster::connect;
 
-pub(super) const TITLE: &str = "Queries over pgbench's 1,000,000 accounts";
+const TITLE: &str = "Queries over pgbench's 1,000,000 accounts";
 
 const QUERIES: [(&str, &str); 7] = [
     ("count", "SELECT count(*) FROM pgbench_accounts"),
@@ -22,15 +23,15 @@ const QUERIES: [(&str, &str); 7] = [
     ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
 ];
 
-/// Each with the table that it writes.
-const WRITES: [(&str, &str); 3] = [
-    ("made", "CREATE TABLE made AS SELECT * FROM copied"),
-    ("keyed", "CREATE TABLE keyed (LIKE copied, PRIMARY KEY (id)); INSERT INTO keyed SELECT * FROM copied"),
-    ("copied", "UPDATE copied SET amount = amount + 1"),
+/// Each with the table that it writes, and what it is called.
+const WRITES: [(&str, &str, &str); 3] = [
+    ("made", "CREATE TABLE AS", "CREATE TABLE made AS SELECT * FROM copied"),
+    ("keyed", "INSERT", "CREATE TABLE keyed (LIKE copied, PRIMARY KEY (id)); INSERT INTO keyed SELECT * FROM copied"),
+    ("copied", "UPDATE", "UPDATE copied SET amount = amount + 1"),
 ];
 
 /// Asks the queries at the leaseholder and at another gateway, and then makes an index. REQUIRES: pgbench has made its tables.
-pub(super) async fn on_accounts(port: u16, other_port: u16) -> Result<Vec<Answer>> {
+pub(super) async fn on_accounts([port, other_port]: [u16; 2], system: System, report: &mut Report) -> Result<()> {
     let (client, mut answers) = (connect(port).await?, Vec::new());
     client.batch_execute("VACUUM ANALYZE pgbench_accounts").await?;
     for (name, query) in QUERIES {
@@ -42,14 +43,15 @@ pub(super) async fn on_accounts(port: u16, other_port: u16) -> Result<Vec<Answer
     for (name, query) in QUERIES {
         answers.push(ask(&other, &format!("{name}, then at another gateway"), query).await?);
     }
+    report.add_answers(TITLE, system, answers);
     let begun = Instant::now();
     client.batch_execute("CREATE INDEX ON pgbench_accounts (bid)").await?;
-    println!("  CREATE INDEX on 1,000,000 rows took {:.2?}", begun.elapsed());
-    Ok(answers)
+    report.add_time("CREATE INDEX on 1,000,000 rows", system, begun);
+    Ok(())
 }
 
-/// Copies so much CSV, in one statement, into a table that exists and has a primary key; then has the server copy and change those rows.
-pub(super) async fn copy_csv(port: u16, mebibytes: usize) -> Result<()> {
+/// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then has the server copy and change those rows.
+pub(super) async fn copy_csv(port: u16, mebibytes: usize, system: System, report: &mut Report) -> Result<()> {
     let client = connect(port).await?;
     client
         .batch_execute("CREATE TABLE copied (id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text)")
@@ -66,21 +68,26 @@ pub(super) async fn copy_csv(port: u16, mebibytes: usize) -> Result<()> {
         sink.send(Bytes::from(text)).await?;
     }
     let rows = sink.finish().await?;
-    println!("  COPY of {mebibytes} MiB of CSV, {rows} rows, took {:.2?}", begun.elapsed());
-    count_afterwards(&client, "copied").await?;
-    for (table, statement) in WRITES {
+    report.add_time(&format!("COPY of {mebibytes} MiB of CSV, {rows} rows"), system, begun);
+    count_afterwards(&client, ("copied", "COPY"), system, report).await?;
+    for (table, verb, statement) in WRITES {
         let begun = Instant::now();
         client.batch_execute(statement).await?;
-        println!("  {statement} took {:.2?}", begun.elapsed());
-        count_afterwards(&client, table).await?;
+        report.add_time(statement, system, begun);
+        count_afterwards(&client, (table, verb), system, report).await?;
     }
     Ok(())
 }
 
 /// The first reader pays for what a writer has left to be done.
-async fn count_afterwards(client: &Client, table: &str) -> Result<()> {
+async fn count_afterwards(
+    client: &Client,
+    (table, verb): (&str, &str),
+    system: System,
+    report: &mut Report,
+) -> Result<()> {
     let begun = Instant::now();
     client.batch_execute(&format!("SELECT count(*) FROM {table}")).await?;
-    println!("  to count them right afterwards took {:.2?}", begun.elapsed());
+    report.add_time(&format!("to count the rows right after {verb}"), system, begun);
     Ok(())
 }

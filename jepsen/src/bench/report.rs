@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
+use std::time::Instant;
 
 use anyhow::Result;
 use serde::Serialize;
@@ -54,6 +55,8 @@ pub(super) struct Report {
     lines: BTreeMap<String, BTreeMap<usize, BTreeMap<System, Figures>>>,
     /// Single queries, by the title of their table.
     answers: BTreeMap<String, BTreeMap<System, Vec<Answer>>>,
+    /// What is one number, by a name that ends with its unit; in the order of measuring.
+    singles: Vec<(String, BTreeMap<System, f64>)>,
 }
 
 impl Report {
@@ -63,6 +66,20 @@ impl Report {
 
     pub fn add_answers(&mut self, title: &str, system: System, answers: Vec<Answer>) {
         self.answers.entry(title.to_owned()).or_default().insert(system, answers);
+    }
+
+    pub fn add_single(&mut self, name: String, system: System, figure: f64) {
+        match self.singles.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, figures)) => drop(figures.insert(system, figure)),
+            None => self.singles.push((name, [(system, figure)].into())),
+        }
+    }
+
+    /// Something that began then has ended. Prints that, too.
+    pub fn add_time(&mut self, what: &str, system: System, begun: Instant) {
+        let took = begun.elapsed();
+        println!("  {what} took {took:.2?}");
+        self.add_single(format!("{what}, s"), system, took.as_secs_f64());
     }
 
     /// Prints the single queries; fails where their answers differ.
@@ -82,6 +99,7 @@ impl Report {
             "percentiles": PERCENTILES,
             "loads": self.lines,
             "queries": self.answers,
+            "singles": self.singles,
         });
         std::fs::write(directory.join("figures.json"), serde_json::to_string_pretty(&all)?)?;
         for (workload, lines) in &self.lines {
@@ -100,12 +118,15 @@ impl Report {
 }
 
 impl fmt::Display for Report {
-    /// A table, one row a line, with what share of PostgreSQL's figure Meridian has through the leaseholder's gateway.
+    /// A table, one row a line, with the ratio of Meridian's figure through the leaseholder's gateway to PostgreSQL's.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.lines.is_empty() {
+        if self.lines.is_empty() && self.singles.is_empty() {
             return Ok(());
         }
-        writeln!(f, "\nEach cell: per second (p50/p99 in µs; processor time of all servers for each, in µs).")?;
+        writeln!(
+            f,
+            "\nEach cell of a load: per second (p50/p99 in µs; processor time of all servers for each, in µs)."
+        )?;
         for system in System::ALL {
             writeln!(f, "- {}: {}", system.name(), system.durability())?;
         }
@@ -115,25 +136,29 @@ impl fmt::Display for Report {
         for (workload, (clients, cells)) in
             self.lines.iter().flat_map(|(name, lines)| std::iter::repeat(name).zip(lines))
         {
-            write!(f, "| {workload}, {clients} clients |")?;
-            for system in System::ALL {
-                match cells.get(&system) {
-                    Some(Figures { per_second, latency_us: [p50, _, p99, _], each, .. }) => {
-                        write!(f, " {per_second:.0} ({p50}/{p99}; {:.0}) |", each.processor_us)?;
-                    }
-                    None => write!(f, " |")?,
-                }
-            }
-            for other in [System::PostgresAlone, System::PostgresStandbys] {
-                match (cells.get(&System::LeaseholderGateway), cells.get(&other)) {
-                    (Some(ours), Some(theirs)) if theirs.per_second > 0.0 => {
-                        write!(f, " {:.0} % |", 100.0 * ours.per_second / theirs.per_second)?;
-                    }
-                    _ => write!(f, " |")?,
-                }
-            }
-            writeln!(f)?;
+            write_row(f, &format!("{workload}, {clients} clients"), |system| {
+                let Figures { per_second, latency_us: [p50, _, p99, _], each, .. } = cells.get(&system)?;
+                Some((*per_second, format!("{per_second:.0} ({p50}/{p99}; {:.0})", each.processor_us)))
+            })?;
+        }
+        for (name, cells) in &self.singles {
+            write_row(f, name, |system| cells.get(&system).map(|figure| (*figure, format!("{figure:.2}"))))?;
         }
         Ok(())
     }
+}
+
+/// `cell` gives the figure of a system, and how it is shown.
+fn write_row(f: &mut fmt::Formatter<'_>, name: &str, cell: impl Fn(System) -> Option<(f64, String)>) -> fmt::Result {
+    write!(f, "| {name} |")?;
+    for system in System::ALL {
+        write!(f, " {} |", cell(system).unwrap_or_default().1)?;
+    }
+    for other in [System::PostgresAlone, System::PostgresStandbys] {
+        match (cell(System::LeaseholderGateway), cell(other)) {
+            (Some((ours, _)), Some((theirs, _))) if theirs > 0.0 => write!(f, " {:.0} % |", 100.0 * ours / theirs)?,
+            _ => write!(f, " |")?,
+        }
+    }
+    writeln!(f)
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::counters::metrics;
+use super::report::{Report, System};
 use crate::cluster::{connect, find_binary, free_port_run, usage};
 
 /// How long the demo may take to get there.
@@ -77,7 +78,7 @@ async fn is_replicated(http_port: u16) -> bool {
 }
 
 /// Runs `pgbench -i -s 10` without vacuuming, and prints how long it took. Answers whether pgbench is installed.
-pub(super) async fn pgbench_init(port: u16) -> Result<bool> {
+pub(super) async fn pgbench_init(port: u16, system: System, report: &mut Report) -> Result<bool> {
     let begun = Instant::now();
     let output = tokio::process::Command::new("pgbench")
         .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string()])
@@ -98,6 +99,7 @@ pub(super) async fn pgbench_init(port: u16) -> Result<bool> {
         .rev()
         .find_map(|line| line.split_once('('))
         .map_or("", |(_, parts)| parts.trim_end_matches([')', '.']));
-    println!("  pgbench -i -s 10 -I dtgp took {:.1} s ({parts})", begun.elapsed().as_secs_f64());
+    report.add_time("pgbench -i -s 10 -I dtgp", system, begun);
+    println!("    {parts}");
     Ok(true)
 }
