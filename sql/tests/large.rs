@@ -120,6 +120,35 @@ fn a_load_of_a_new_table_keeps_its_keys_unique() {
 }
 
 #[test]
+fn a_load_names_the_key_that_comes_twice_however_far_apart() {
+    in_runtime(async {
+        let node = node().await;
+        let mut a = session(&node).await;
+        // Several runs of the sort. Each case gives the columns id and u of row g.
+        for (columns, twice) in [
+            ("g * 1237 % 6007, -g", None),
+            ("g * 1237 % 5987, -g", Some("(id)=(")),
+            ("CASE g WHEN 6000 THEN 5 ELSE g END, -g", Some("(id)=(5)")),
+            ("g * 1237 % 6007, g % 5999", Some("((u + 1))=(2)")),
+        ] {
+            let load = format!(
+                "CREATE TABLE t (id int PRIMARY KEY, u int, s text); CREATE UNIQUE INDEX ON t ((u + 1));
+                INSERT INTO t SELECT {columns}, repeat('x', 2000) FROM generate_series(1, 6000) g; CHECK TABLE t"
+            );
+            match (run(&mut a, &format!("BEGIN; {load}")).await, twice) {
+                (Ok(findings), None) => assert_eq!(findings.len(), 0),
+                (Err(error), Some(key)) => {
+                    let is_named = error.detail.as_ref().is_some_and(|detail| detail.contains(key));
+                    assert!(error.code == "23505" && is_named, "{columns}: {error:?}");
+                }
+                (other, _) => panic!("{columns}: {other:?}"),
+            }
+            run(&mut a, "ROLLBACK").await.expect("ended");
+        }
+    });
+}
+
+#[test]
 fn csv_may_be_cut_anywhere() {
     in_runtime(async {
         let node = node().await;

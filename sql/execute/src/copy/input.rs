@@ -274,7 +274,8 @@ impl CopyIn {
                 // Where there is no room to hold them back, they are written as few would be.
                 let memory = self.pending_memory();
                 if self.held_back.as_mut().is_none_or(|held| held.resize(memory).is_err()) {
-                    self.flush().await?;
+                    // Boxed: some clients send a message a row, and this future is moved for each.
+                    Box::pin(self.flush()).await?;
                 }
             }
             slice.give_way().await;
@@ -293,6 +294,10 @@ impl CopyIn {
         if let Some(load) = &mut self.load {
             let flushed = load.flush(&self.running, &self.new_rows.rules).await;
             flushed.map_err(|error| error.context(format!("COPY {}", self.table.name)))?;
+        }
+        if self.is_staged {
+            // Once more: after a long load they may have been counted towards an ANALYZE that found none of them.
+            self.running.catalog.statistics.count_modified(self.table.id, self.written as usize);
         }
         end_statement(&self.running, self.unchecked).await?;
         Ok(format!("COPY {}", self.written))
