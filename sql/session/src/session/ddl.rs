@@ -4,6 +4,7 @@
 //!   a new table        descriptor put; rows go to an index nobody else knows ─▶ commit shows all at once
 //!   an existing table  lock it everywhere ─▶ new descriptor, indexes filled in chunks ─▶ commit shows all, takes the lock away
 //!   TRUNCATE           new index IDs, empty; the old ones are cleared after the commit
+//!   a large COPY       into an empty table: new indexes are filled ─▶ lock ─▶ as TRUNCATE
 //! ```
 //!
 //! A rollback shows nothing of it; what was filled in vain is cleared in the background.
