@@ -32,7 +32,7 @@ impl Replica {
         self.lease_for(self.clock_now()?).await?;
         let is_all = self.holds_only(clear)?;
         self.raise_threshold(clear.unused_since).await?;
-        if !is_all || self.stats().total_bytes() < DROPPED_BYTES_MIN || self.has_intents(clear).await? {
+        if !is_all || self.stats().total_bytes() < DROPPED_BYTES_MIN || self.may_have_intents(clear).await? {
             return Ok(false);
         }
         let everything = LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(Timestamp::MIN));
@@ -46,10 +46,12 @@ impl Replica {
         self.applied(self.propose(command, held, latches, Vec::new()).await?).map(|()| true)
     }
 
-    /// Looks, on a thread that may block: earlier releases have left some ranges with wrong statistics.
-    async fn has_intents(&self, clear: &ClearSpan) -> Result<bool, KvError> {
+    /// Looks, on a thread that may block: earlier releases have left some ranges with wrong statistics. A range too large to be
+    /// walked within a request is cleared key by key, where what is done stays done.
+    async fn may_have_intents(&self, clear: &ClearSpan) -> Result<bool, KvError> {
         let ((_, reader), (start, end)) = (self.read_view()?, keys::bounds(&clear.span));
-        let found = self.tasks.blocking(move || mvcc::first_intents(&*reader, &start, &end)).await;
+        let walk = self.tasks.blocking(move || mvcc::first_intents(&*reader, &start, &end));
+        let Ok(found) = tokio::time::timeout(self.settings.request_timeout() / 2, walk).await else { return Ok(true) };
         Ok(!found.map_err(|error| self.engine_failed(&error))?.is_empty())
     }
 
