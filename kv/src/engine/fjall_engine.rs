@@ -12,8 +12,11 @@
 //!
 //! - The journal is synced before a memtable is sealed, with no write in between. Otherwise a loss of power could spare an applied
 //!   position, and take the rows that it speaks of. So memtables are sealed here, never by fjall.
-//! - Each sealed memtable ends with a write to [`SENTINEL_KEY`], which is never deleted. Otherwise a tree's newest writes could be
-//!   compacted away or dropped, and the journal would bring back keys that a run has deleted.
+//! - Before keys are deleted past the journal, by a run or with their tables, the tree gets a write to [`SENTINEL_KEY`], which is never
+//!   deleted. Otherwise its newest writes could be compacted away or dropped, and the journal would bring those keys back.
+//!
+//! So does a memtable that would end with nothing but deletions, for want of which fjall would keep its journal for ever. No other does:
+//! the sentinel is the lowest key, so its table overlaps all before it, and has them rewritten.
 //!
 //! Commits are serialised by fjall's journal lock, which fjall holds over a sync, too. [`Engine::sync`] therefore syncs the
 //! journal by itself before it asks fjall to, and leaves next to nothing to be written under the lock:
@@ -105,7 +108,7 @@ pub struct FjallEngine {
     path: PathBuf,
     memtable_bytes: u64,
     /// Held by whoever writes to a memtable or seals one.
-    writing: Mutex<Sealing>,
+    writing: Mutex<Newest>,
     /// What readers get while a batch goes into the memtables. Whenever a flush or a compaction ends, fjall takes all that has begun
     /// for visible, and its own snapshot would show half of that batch.
     before_write: Mutex<Option<Snapshot>>,
@@ -117,10 +120,35 @@ pub struct FjallEngine {
     was_sealed_early: AtomicBool,
 }
 
+/// The newest batch that the journal has for each tree.
 #[derive(Default)]
-struct Sealing {
-    /// A sentinel was written to each tree since the store was opened: the memtables that fjall recovers and seals have none.
-    has_begun: bool,
+struct Newest {
+    system: Lasting,
+    rows: Lasting,
+}
+
+/// How long something of a batch stays in the tables of its tree.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Lasting {
+    /// It only deletes; or it was written before the store was opened.
+    #[default]
+    UntilCompacted,
+    /// It has a value.
+    UntilReplaced,
+    /// It is the sentinel.
+    ForEver,
+}
+
+impl Newest {
+    fn of(&mut self, trees: &Trees, tree: &Keyspace) -> &mut Lasting {
+        if *tree == trees.system { &mut self.system } else { &mut self.rows }
+    }
+}
+
+impl Lasting {
+    fn of(op: &WriteOp) -> Lasting {
+        if op.value.is_some() { Lasting::UntilReplaced } else { Lasting::UntilCompacted }
+    }
 }
 
 impl FjallEngine {
@@ -167,18 +195,19 @@ impl FjallEngine {
     }
 
     /// Keeps writers out, once the journal has little left to sync.
-    fn exclude_writers(&self) -> MutexGuard<'_, Sealing> {
+    fn exclude_writers(&self) -> MutexGuard<'_, Newest> {
         self.sync_ahead();
         self.writing.lock()
     }
 
-    /// Leaves the memtables of some trees fit to be sealed: see the module.
-    fn before_sealing(&self, sealing: &mut Sealing, is_meant: impl Fn(&Keyspace) -> bool) -> fjall::Result<()> {
-        for tree in self.trees.each().filter(|tree| is_meant(tree) || !sealing.has_begun) {
+    /// Writes the sentinel to a tree, unless its newest batch lasts so long: see the module.
+    fn make_last(&self, newest: &mut Newest, tree: &Keyspace, wanted: Lasting) -> fjall::Result<()> {
+        let lasting = newest.of(&self.trees, tree);
+        if *lasting < wanted {
             tree.insert(SENTINEL_KEY, [])?;
+            *lasting = Lasting::ForEver;
         }
-        sealing.has_begun = true;
-        self.database.persist(PersistMode::SyncData)
+        Ok(())
     }
 
     /// If they hold so many bytes, seals the memtables that hold anything, and the empty ones of some trees. They are written out in the
@@ -189,11 +218,18 @@ impl FjallEngine {
             return Ok(());
         }
         self.at_length(|| {
-            let mut sealing = self.exclude_writers();
+            let mut newest = self.exclude_writers();
             if !is_due() {
                 return Ok(());
             }
-            self.before_sealing(&mut sealing, |tree| memtable_bytes(tree) > 0 || even_if_empty(tree))?;
+            for tree in self.trees.each() {
+                if memtable_bytes(tree) == 0 && even_if_empty(tree) {
+                    // fjall seals none that is empty.
+                    *newest.of(&self.trees, tree) = Lasting::UntilCompacted;
+                }
+                self.make_last(&mut newest, tree, Lasting::UntilReplaced)?;
+            }
+            self.database.persist(PersistMode::SyncData)?;
             self.was_sealed_early.store(false, Ordering::Relaxed);
             self.trees.each().try_for_each(|tree| tree.rotate_memtable().map(drop))
         })
@@ -202,6 +238,7 @@ impl FjallEngine {
 
     /// Writes sorted keys into tables of their own. All that was written to the tree before is flushed first, and writers wait for that.
     fn write_run(&self, tree: &Keyspace, ops: &[&WriteOp]) -> fjall::Result<()> {
+        let deletes = ops.iter().any(|op| op.value.is_none());
         let mut run = tree.start_ingestion()?;
         for op in ops {
             match &op.value {
@@ -210,8 +247,9 @@ impl FjallEngine {
             }
         }
         self.at_length(|| {
-            let mut sealing = self.exclude_writers();
-            self.before_sealing(&mut sealing, |other| other == tree && memtable_bytes(tree) > 0)?;
+            let mut newest = self.exclude_writers();
+            self.make_last(&mut newest, tree, if deletes { Lasting::ForEver } else { Lasting::UntilReplaced })?;
+            self.database.persist(PersistMode::SyncData)?;
             run.finish()
         })
     }
@@ -286,14 +324,19 @@ impl Engine for FjallEngine {
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
         let mut writes = self.database.batch().durability(Some(PersistMode::Buffer));
-        for op in &last_of_each(&batch) {
+        let ops = last_of_each(&batch);
+        for op in &ops {
             match &op.value {
                 Some(value) => writes.insert(self.trees.of(&op.key), &op.key[..], &value[..]),
                 None => writes.remove(self.trees.of(&op.key), &op.key[..]),
             }
         }
         let commit = || {
-            let _writing = self.writing.lock();
+            let mut newest = self.writing.lock();
+            for of_tree in ops.chunk_by(|one, next| is_row(&one.key) == is_row(&next.key)) {
+                let lasting = of_tree.iter().map(|op| Lasting::of(op)).max().unwrap_or_default();
+                *newest.of(&self.trees, self.trees.of(&of_tree[0].key)) = lasting;
+            }
             *self.before_write.lock() = Some(self.database.snapshot());
             let committed = writes.commit();
             *self.before_write.lock() = None;

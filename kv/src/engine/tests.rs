@@ -307,8 +307,10 @@ fn dropped_tables_stay_for_their_readers_and_take_nothing_else_along() {
     let count = |reader: &dyn Reader| [4, 5].map(|prefix| collect(reader, &[prefix], &[prefix + 1], false).len());
     let engine = open();
     engine.ingest(run_of(5, 1, 0)).expect("written");
-    // In the journal, and then in a table that stays for its sentinel.
-    engine.write(run_of(4, 1, 0)).expect("written");
+    // In the journal, and then in a table that stays for a key beyond the span.
+    let mut mixed = run_of(4, 1, 0);
+    mixed.put(&b"\x06"[..], "x");
+    engine.write(mixed).expect("written");
     engine.ingest(run_of(4, 5, 1)).expect("written");
     let before = engine.snapshot();
     engine.drop_tables(&[4], &[5]).expect("dropped");

@@ -1,6 +1,8 @@
 //! What the two trees are for, and what they must not cost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use clock::Random;
 
 use super::*;
 use crate::engine::tests::{collect, run_of};
@@ -34,6 +36,46 @@ fn the_runs_of_a_load_are_written_once() {
     assert_eq!(table_ids(&engine.trees.rows), written);
 }
 
+/// Returns once all that was written is in tables.
+fn flush(engine: &FjallEngine) {
+    engine.seal(0, |_| false).expect("sealed");
+    while engine.sealed_memtables() > 0 {
+        std::thread::yield_now();
+    }
+}
+
+/// Writes a value, or deletes, into a table of its own.
+fn write_out(engine: &FjallEngine, key: [u8; 2], value: Option<&'static [u8]>) {
+    let op = WriteOp { key: key.to_vec().into(), value: value.map(Into::into) };
+    engine.write(WriteBatch { ops: vec![op] }).expect("written");
+    flush(engine);
+}
+
+#[test]
+fn writes_that_ascend_have_nothing_before_them_rewritten() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (engine, mut written) = (open(directory.path()), BTreeSet::new());
+    for key in 0..8 {
+        write_out(&engine, [4, key], Some(b"x"));
+        written.extend(table_ids(&engine.trees.rows));
+    }
+    let strategy = Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES));
+    engine.trees.rows.tree.compact(strategy, 0).expect("compacted");
+    assert_eq!((written.len(), table_ids(&engine.trees.rows)), (8, written));
+}
+
+#[test]
+fn a_tree_that_ends_with_deletions_still_tells_how_far_it_is_written() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path());
+    write_out(&engine, [4, 0], Some(b"x"));
+    write_out(&engine, [4, 0], None);
+    let rows = &engine.trees.rows.tree;
+    let written = rows.get_highest_persisted_seqno();
+    rows.major_compact(TABLE_BYTES, u64::MAX).expect("compacted");
+    assert_eq!((rows.tombstone_count(), rows.get_highest_persisted_seqno()), (0, written));
+}
+
 #[test]
 fn what_a_run_has_deleted_does_not_come_back_from_the_journal() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -62,15 +104,40 @@ fn what_was_dropped_with_its_table_does_not_come_back_from_the_journal() {
         batch.put(key.to_vec(), vec![7; 64 << 10]);
         engine.write(batch).expect("written");
     }
-    engine.seal(0, |_| false).expect("sealed");
-    while engine.sealed_memtables() > 0 {
-        std::thread::yield_now();
-    }
+    flush(&engine);
     engine.trees.rows.tree.major_compact(1, u64::MAX).expect("compacted");
     engine.drop_tables(&[5], &[6]).expect("dropped");
     let count = |engine: FjallEngine| [4, 5].map(|at| collect(&*engine.snapshot(), &[at], &[at + 1], false).len());
     assert_eq!(count(engine), [1, 0]);
     assert_eq!(count(open(directory.path())), [1, 0]);
+}
+
+#[test]
+fn whatever_is_compacted_away_the_journal_brings_back_nothing() {
+    for seed in 0..12 {
+        let (directory, random) = (tempfile::tempdir().expect("a directory"), Random::from_seed(seed));
+        let (mut engine, mut expected) = (open(directory.path()), BTreeMap::new());
+        for step in 0..40 {
+            let key = vec![4, random.range(0, 2) as u8];
+            let op = WriteOp { key: key.clone().into(), value: random.chance(0.5).then(|| vec![step].into()) };
+            expected.insert(key, op.value.clone());
+            match random.chance(0.5) {
+                true => engine.write(WriteBatch { ops: vec![op] }).expect("written"),
+                false => engine.write_run(&engine.trees.rows, &[&op]).expect("ingested"),
+            }
+            if random.chance(0.3) {
+                flush(&engine);
+            }
+            if random.chance(0.3) {
+                engine.trees.rows.tree.major_compact(TABLE_BYTES, u64::MAX).expect("compacted");
+                drop(engine);
+                engine = open(directory.path());
+            }
+            for (key, value) in &expected {
+                assert_eq!(&engine.snapshot().get(key).expect("read"), value, "seed {seed}, step {step}");
+            }
+        }
+    }
 }
 
 #[test]
