@@ -200,7 +200,8 @@ impl Replica {
         self.touched.note(&command.batch);
         match command.trigger {
             Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Clear(_)) => {
-                self.history.reset(staged.state.applied_index())
+                self.history.reset(staged.state.applied_index());
+                self.frontier.forget();
             }
             _ => self.history.note(&command.batch, staged.state.applied_index()),
         }
@@ -351,7 +352,6 @@ impl Replica {
                 self.concurrency.clear_locks_from(&split.right.start);
                 self.load.forget();
                 self.split_finder.forget();
-                self.frontier.forget();
                 self.events.split_applied(&self.handle(), &split, leaseholder);
             }
             After::Merge(right) => {

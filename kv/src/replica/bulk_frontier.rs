@@ -57,7 +57,7 @@ impl BulkFrontier {
         runs.iter().skip(1).rfind(|run| wanted.contains(&run.range_bytes)).map(|run| run.first.clone())
     }
 
-    /// The range has other bounds.
+    /// The range has other bounds, or was emptied.
     pub fn forget(&self) {
         self.0.lock().clear();
     }
