@@ -17,6 +17,8 @@ use crate::locks::NodeLocks;
 pub enum Question {
     /// Which sessions have you?
     Sessions,
+    /// Has one of this database begun a transaction that may go on with another statement?
+    HasOpenBlock(u32),
     /// Which of them runs this transaction?
     WhoRuns([u8; 16]),
     /// Give the session of this process ID a signal.
@@ -55,7 +57,7 @@ pub enum Signal {
 pub enum Answer {
     /// The sessions that were asked for, the oldest first.
     Sessions(Vec<SessionReport>),
-    /// Whether it has arrived where it was meant to.
+    /// Yes or no; of news, whether it has arrived where it was meant to.
     Told(bool),
     /// Its locks.
     Locks(NodeLocks),
@@ -83,9 +85,6 @@ pub struct SessionReport {
     pub state: String,
     /// Whether it is in a transaction block, or a statement of it has begun a transaction.
     pub is_in_transaction: bool,
-    /// Whether that transaction has begun, and may go on with another statement.
-    #[serde(default)]
-    pub is_in_block: bool,
     /// See [`SessionReport::transaction`].
     transaction: Option<[u8; 16]>,
     /// When the open transaction began, in microseconds since the Unix epoch.
@@ -109,7 +108,6 @@ impl SessionReport {
             application_name: state.application_name.clone(),
             state: state.phase.in_words().to_owned(),
             is_in_transaction: state.transaction_micros.is_some() || state.phase.is_in_block(),
-            is_in_block: state.transaction_micros.is_some() && (state.is_among_others || state.phase.is_in_block()),
             transaction: state.transaction_micros.and(state.transaction).map(TxnId::to_bytes),
             transaction_micros: state.transaction_micros,
             statement_micros: state.statement_micros,

@@ -22,7 +22,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join_all, try_join_all};
 use futures::stream::FuturesUnordered;
 use sql_catalog::CatalogManager;
 use sql_catalog::locks::NodeLocks;
@@ -177,10 +177,17 @@ impl Peers {
         answers.into_iter().flat_map(into_sessions).collect()
     }
 
-    /// Whether a transaction of several statements is open in a database, by the nodes that answer.
-    pub async fn has_open_block(&self, database_id: u32) -> bool {
-        let mut sessions = self.ask_all(&Question::Sessions, "", None).await.into_iter().flat_map(into_sessions);
-        sessions.any(|session| session.is_in_block && session.database_id == database_id)
+    /// Whether a transaction of several statements may be open in a database. It may be at a node that does not answer, for as long as
+    /// its lease on the catalog holds.
+    ///
+    /// # Errors
+    /// What reading a lease meets.
+    pub async fn may_have_open_block(&self, database_id: u32) -> Result<bool, SqlError> {
+        let ask = async |peer: Peer| match self.ask(peer, &Question::HasOpenBlock(database_id)).await {
+            Ok(answer) => Ok(answer == Answer::Told(true)),
+            Err(_) => self.manager.has_lease(peer.node_id).await,
+        };
+        Ok(try_join_all(self.all().into_iter().map(ask)).await?.contains(&true))
     }
 
     /// The session that runs a transaction; `None` unless a node says so within a moment.
@@ -297,6 +304,10 @@ impl Peers {
         let report = |session: &Arc<Activity>| SessionReport::of(self.node_id, session);
         match *question {
             Question::Sessions => Answer::Sessions(self.sessions.all().iter().map(report).collect()),
+            Question::HasOpenBlock(database_id) => {
+                let is_one = |session: &Arc<Activity>| session.database_id == database_id && has_open_block(session);
+                Answer::Told(self.sessions.all().iter().any(is_one))
+            }
             Question::WhoRuns(transaction) => {
                 let transaction = TxnId::from_bytes(transaction);
                 let holds = |session: &Arc<Activity>| session.state.lock().advisory_holder == Some(transaction);
@@ -320,6 +331,11 @@ impl Peers {
             }
         }
     }
+}
+
+fn has_open_block(session: &Activity) -> bool {
+    let state = session.state.lock();
+    state.transaction_micros.is_some() && (state.is_among_others || state.phase.is_in_block())
 }
 
 fn give(session: &Activity, signal: Signal) {

@@ -152,6 +152,15 @@ impl CatalogManager {
         tokio::time::timeout(bound, known).await.unwrap_or_else(silence)
     }
 
+    /// Whether a lock on a table would wait for a node, which it does until that node's lease has certainly run out.
+    ///
+    /// # Errors
+    /// What reading the leases meets.
+    pub async fn has_lease(&self, node: u64) -> Result<bool, SqlError> {
+        let ((leases, now), wanted) = (self.leases().await?, keys::lease_key(node));
+        Ok(leases.iter().any(|(key, lease)| *key == wanted && !self.has_run_out(lease, now)))
+    }
+
     /// The leases of all nodes with their keys, and when they were read.
     async fn leases(&self) -> Result<(Vec<(Bytes, Lease)>, Timestamp), SqlError> {
         let (transaction, (start, end)) = (self.database.begin(TxnOptions::default())?, keys::lease_span());

@@ -28,6 +28,9 @@ use crate::session::table_use::altered_since_begin;
 /// How long it waits for each kind of those in its way, before it does without.
 const PATIENCE: Duration = Duration::from_millis(500);
 
+/// How long it keeps others waiting for a lock that it has not got yet. Only a node that is lost just then takes so long to hear of it.
+const LOCKING_MAX: Duration = Duration::from_millis(1_500);
+
 /// How long it rests between two looks at the sessions of the cluster.
 const LOOK_AGAIN: Duration = Duration::from_millis(25);
 
@@ -48,7 +51,7 @@ pub(crate) fn may_stage(table: &Table) -> bool {
 impl Session {
     /// The table with new indexes to be loaded; `None` if they are not likely to take the place of its own. REQUIRES: [`may_stage`].
     pub(crate) async fn stage(&mut self, table: &Table) -> Result<Option<Arc<Table>>, SqlError> {
-        if self.is_split(table).await? || self.is_in_demand(table).await || !self.is_empty_now(table).await? {
+        if self.is_split(table).await? || self.is_in_demand(table).await? || !self.is_empty_now(table).await? {
             return Ok(None);
         }
         let mut descriptor = table.descriptor().clone();
@@ -84,11 +87,11 @@ impl Session {
     }
 
     /// Whether somebody has locked the table or waits to, or may go on to use it in a transaction that has begun.
-    async fn is_in_demand(&self, table: &Table) -> bool {
+    async fn is_in_demand(&self, table: &Table) -> Result<bool, SqlError> {
         let current = self.shared.manager.current();
-        current.table(table.id).is_none_or(|now| now.lock.is_some())
+        Ok(current.table(table.id).is_none_or(|now| now.lock.is_some())
             || current.explicit_locks.iter().any(|lock| lock.table == table.id)
-            || self.shared.resources.peers.has_open_block(self.activity.database_id).await
+            || self.shared.resources.peers.may_have_open_block(self.activity.database_id).await?)
     }
 
     /// Whether it has no row, nor one that somebody is writing.
@@ -104,7 +107,7 @@ impl Session {
     /// Makes the transaction one that alters the table, if that is empty. Otherwise it may have come part of the way.
     async fn lock_if_empty(&mut self, table: &Table) -> Result<bool, SqlError> {
         let gives_up_at = tokio::time::Instant::now() + PATIENCE;
-        while self.is_in_demand(table).await {
+        while self.is_in_demand(table).await? {
             if tokio::time::Instant::now() >= gives_up_at {
                 return Ok(false);
             }
@@ -114,8 +117,8 @@ impl Session {
         if !self.is_empty_now(table).await? {
             return Ok(false);
         }
-        self.lock_descriptor(table, Some(PATIENCE)).await?;
-        if !self.is_empty_now(table).await? {
+        let locked = tokio::time::timeout(LOCKING_MAX, self.lock_descriptor(table, Some(PATIENCE))).await;
+        if locked.ok().transpose()?.is_none() || !self.is_empty_now(table).await? {
             return Ok(false);
         }
         self.open_handle().transaction.set_lock_timeout(Some(PATIENCE));
