@@ -142,7 +142,9 @@ mutants! {
     LeafReadsForgotten = "leaf-reads-forgotten",
     /// FOR UPDATE's locks live in the leaseholder's memory alone.
     LocksNotReplicated = "locks-not-replicated",
-    /// Below SERIALIZABLE, a write does not look whether its key was written since it was read.
+    /// A conditional put does not look whether its key exists.
+    ConditionUnchecked = "condition-unchecked",
+    /// A write that no refresh vouches for does not look whether its key was written since it was read.
     OverwriteUnchecked = "overwrite-unchecked",
     /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.
     ChecksNotVerified = "checks-not-verified",

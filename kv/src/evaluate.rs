@@ -293,9 +293,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::Scan(scan) => self.scan(scan),
             RequestKind::Refresh(refresh) => self.refresh(refresh).map(|()| done()),
             RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),
-            RequestKind::Put(put) => {
-                self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at).map(|()| done())
-            }
+            RequestKind::Put(put) => self.put(put).map(|()| done()),
             RequestKind::Delete(delete) => {
                 self.write(&delete.key, None, delete.sequence, delete.read_at).map(|()| done())
             }

@@ -16,11 +16,11 @@ use kv::api::{
 use kv::keys;
 use kv::zone::{SpanConfigs, Zone, Zones};
 use sql::types::Datum;
-use sql::{CancelToken, CopyIn, ExecuteOptions, Outcome, Session, SqlError, SqlSettings};
+use sql::{CancelToken, CopyIn, ExecuteOptions, Outcome, Session, SqlError, SqlNode, SqlSettings};
 use support::{in_runtime, nodes_behind, session};
 
-/// A session, and the range beneath it.
-struct Both(Session, Arc<dyn Sender>);
+/// A session, the range beneath it, and its node.
+struct Both(Session, Arc<dyn Sender>, SqlNode);
 
 /// The way to the range, until it is cut.
 struct Link(Arc<dyn Sender>, Arc<AtomicBool>);
@@ -45,7 +45,10 @@ impl Both {
             _ => Arc::new(Link(sender, is_lost.clone())),
         };
         let nodes = nodes_behind(2, 1, SqlSettings::default(), tasks.clone(), tasks, between).await;
-        (Both(session(&nodes[0]).await, range.expect("the node has a range")), session(&nodes[1]).await)
+        (
+            Both(session(&nodes[0]).await, range.expect("the node has a range"), nodes[0].clone()),
+            session(&nodes[1]).await,
+        )
     }
 
     /// The first two columns of each row.
@@ -218,6 +221,31 @@ fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "this is virtual time")]
+fn a_large_copy_does_not_keep_others_waiting_for_a_node_that_is_lost() {
+    // One that still answers is as one that is lost just after its answer.
+    for (answers, waited_seconds) in [(false, 0), (true, 1)] {
+        in_runtime(async {
+            tokio::time::pause();
+            let is_lost = Arc::new(AtomicBool::new(false));
+            let (mut both, other) = Both::with_other(is_lost.clone()).await;
+            both.run(LOADED_TABLE).await;
+            let mut reader = session(&both.2).await;
+            let copy = begin_large_copy(&mut both.0).await.expect("begun");
+            is_lost.store(true, Ordering::Relaxed);
+            let _other = answers.then_some(other);
+            let read = async {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                let begun = tokio::time::Instant::now();
+                Box::pin(support::run(&mut reader, "SELECT FROM t LIMIT 0")).await.map(|_| begun.elapsed().as_secs())
+            };
+            let (read, ended) = tokio::join!(read, Box::pin(end_copy(&mut both.0, copy, "")));
+            assert_eq!((read, ended, both.loaded_rows().await), (Ok(waited_seconds), Ok(()), LOADED), "{answers}");
+        });
+    }
+}
+
+#[test]
 fn a_large_copy_is_not_staged_where_that_would_be_in_vain_or_wrong() {
     for (before, of_another) in [
         ("INSERT INTO t VALUES (0, 0)", "SELECT"),
@@ -235,6 +263,53 @@ fn a_large_copy_is_not_staged_where_that_would_be_in_vain_or_wrong() {
             let copy = begin_large_copy(&mut both.0).await.expect("begun");
             assert!(!copy.is_staged(), "{before}; {of_another}");
             end_copy(&mut both.0, copy, "").await.expect(before);
+        });
+    }
+}
+
+#[test]
+fn large_inserts_conflict_only_by_the_same_key() {
+    let insert = |ids: &str| format!("INSERT INTO t SELECT i, i FROM generate_series({ids}) AS g(i)");
+    // How the block begins, how many rows it inserts, which one another inserts meanwhile, and how the two fail.
+    for (begin, last, other_id, expected) in [
+        ("BEGIN", 10_000, 5_001, [None, None]),
+        ("BEGIN", 10_000, 9_000, [Some("40001"), None]),
+        ("BEGIN", 100_000, 50_001, [None, None]),
+        ("BEGIN", 100_000, 50_000, [None, Some("55P03")]),
+        // What can be undone counts as read, and with so many keys, so do those between them.
+        ("BEGIN; SAVEPOINT s", 10_000, 5_001, [Some("40001"), None]),
+    ] {
+        in_runtime(async {
+            tokio::time::pause();
+            let (mut both, mut other) = Both::with_other(Arc::default()).await;
+            both.run("CREATE TABLE t (id int PRIMARY KEY, u int)").await;
+            both.run(&format!("{begin}; {}", insert(&format!("2, {last}, 2")))).await;
+            // Its read moves the commit of the first.
+            let meanwhile =
+                format!("SET lock_timeout = 100; INSERT INTO t VALUES ({other_id}); SELECT FROM t WHERE id = 0");
+            let other_error = support::run(&mut other, &meanwhile).await.err().map(|error| error.code);
+            let error = support::run(&mut both.0, "INSERT INTO t VALUES (0); COMMIT").await.err();
+            assert_eq!([error.map(|error| error.code), other_error], expected, "{begin}: {last}, {other_id}");
+        });
+    }
+}
+
+#[test]
+fn a_large_copy_names_the_line_of_a_key_that_is_taken() {
+    // By a row of the table, one that it has written before, and one of the same batch.
+    for (last_lines, key, line) in
+        [("-1,-1,\n0,-2,\n", "(id)=(0)", 2), ("-1,1,\n", "(u)=(1)", 1), ("-1,-1,\n-2,-2,\n-1,-3,\n", "(id)=(-1)", 3)]
+    {
+        in_runtime(async {
+            tokio::time::pause();
+            let mut both = Both::start().await;
+            both.run(&format!("{LOADED_TABLE}; INSERT INTO t VALUES (0, 0)")).await;
+            let copy = begin_large_copy(&mut both.0).await.expect("begun");
+            let error = end_copy(&mut both.0, copy, last_lines).await.expect_err(key);
+            both.0.fail().await;
+            assert_eq!((error.code, error.detail.clone()), ("23505", Some(format!("Key {key} already exists."))));
+            assert_eq!(error.context, Some(format!("COPY t, line {}", LOADED + line)));
+            assert_eq!(both.loaded_rows().await, 1);
         });
     }
 }

@@ -42,20 +42,33 @@ type Layer = BTreeMap<Bytes, Option<Write>>;
 struct Write {
     value: Option<Bytes>,
     sequence: u32,
+    condition: Condition,
+}
+
+/// What a range is to check before a write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Condition {
     /// See [`Put::read_at`]: that of the first of the writes that this one stands for.
-    read_at: Option<Timestamp>,
+    pub read_at: Option<Timestamp>,
+    /// See [`Put::expects_absent`]. Such a write is sent before its key is written again.
+    pub expects_absent: bool,
 }
 
 /// What a write costs besides its key and value.
 const WRITE_OVERHEAD_BYTES: usize = 96;
 
+/// What a write costs in the buffer.
+pub(crate) fn write_cost(key: &[u8], value_bytes: usize) -> usize {
+    WRITE_OVERHEAD_BYTES + key.len() + value_bytes
+}
+
 fn cost(key: &Bytes, write: &Write) -> usize {
-    WRITE_OVERHEAD_BYTES + key.len() + write.value.as_ref().map_or(0, Bytes::len)
+    write_cost(key, write.value.as_ref().map_or(0, Bytes::len))
 }
 
 /// What a layer keeps of a key.
 fn kept_cost(key: &Bytes, former: &Option<Write>) -> usize {
-    former.as_ref().map_or(WRITE_OVERHEAD_BYTES + key.len(), |write| cost(key, write))
+    former.as_ref().map_or(write_cost(key, 0), |write| cost(key, write))
 }
 
 fn layer_cost(layer: &Layer) -> usize {
@@ -72,6 +85,11 @@ impl WriteBuffer {
         self.bytes + self.layer_bytes
     }
 
+    /// Whether a savepoint stands, or the statement in hand is nested in another.
+    pub fn can_be_undone_in_part(&self) -> bool {
+        !self.savepoints.is_empty() || !self.enclosing.is_empty()
+    }
+
     /// Keys in order.
     pub fn keys(&self) -> impl ExactSizeIterator<Item = &Bytes> {
         self.entries.keys()
@@ -86,8 +104,8 @@ impl WriteBuffer {
     }
 
     /// Buffers a write, in place of an older one of the same key.
-    pub fn write(&mut self, key: Bytes, value: Option<Bytes>, sequence: u32, read_at: Option<Timestamp>) {
-        let write = Write { value, sequence, read_at };
+    pub fn write(&mut self, key: Bytes, value: Option<Bytes>, sequence: u32, condition: Condition) {
+        let mut write = Write { value, sequence, condition };
         self.bytes += cost(&key, &write);
         let former = match self.entries.entry(key.clone()) {
             Entry::Vacant(place) => {
@@ -95,7 +113,8 @@ impl WriteBuffer {
                 None
             }
             Entry::Occupied(mut place) => {
-                Some(place.insert(Write { read_at: place.get().read_at.or(read_at), ..write }))
+                write.condition.read_at = place.get().condition.read_at.or(condition.read_at);
+                Some(place.insert(write))
             }
         };
         if let Some(former) = &former {
@@ -302,9 +321,9 @@ fn batches<'a>(writes: impl Iterator<Item = (&'a Bytes, &'a Write)>, batch_bytes
 }
 
 fn to_request(key: &Bytes, write: &Write) -> Request {
-    let (key, sequence, read_at) = (key.clone(), write.sequence, write.read_at);
-    match &write.value {
-        Some(value) => RequestKind::Put(Put { key, value: value.clone(), sequence, read_at, ..Put::default() }).into(),
+    let (key, sequence, Condition { read_at, expects_absent }) = (key.clone(), write.sequence, write.condition);
+    match write.value.clone() {
+        Some(value) => RequestKind::Put(Put { key, value, sequence, read_at, expects_absent, ..Put::default() }).into(),
         None => RequestKind::Delete(Delete { key, sequence, read_at, ..Delete::default() }).into(),
     }
 }

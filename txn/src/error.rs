@@ -28,6 +28,9 @@ pub enum Error {
         .0.other.map_or("unknown".to_owned(), |other| other.to_string())
     )]
     LockTimeout(Box<Conflict>),
+    /// This key, which was to be inserted, exists (23505).
+    #[error("key \"{}\" exists", .0.escape_ascii())]
+    KeyExists(Bytes),
     /// It is unknown whether the transaction committed (40003).
     #[error("it is unknown whether the transaction committed: {0}")]
     Ambiguous(String),
@@ -213,6 +216,7 @@ impl From<KvError> for Error {
         let retry = |reason, detail| Error::Retry(Box::new(Conflict::new(reason, detail)));
         match error {
             KvError::WriteTooOld(detail) | KvError::Overwritten(detail) => retry(RetryReason::WriteTooOld, detail),
+            KvError::KeyExists(detail) => Error::KeyExists(detail.key),
             KvError::LockLost(detail) => retry(RetryReason::LockLost, detail),
             KvError::NotClosed(detail) => retry(RetryReason::NotClosed, detail),
             KvError::Uncertain(detail) => retry(RetryReason::Uncertain, detail),

@@ -3,6 +3,7 @@
 //! ```text
 //!   Database::begin ─▶ Transaction ─┬─ get, get_many, scan ─▶ own writes over what the ranges answer ─▶ read spans
 //!                                   ├─ put, delete ─▶ write buffer ──(over 4 MiB)──▶ intents
+//!                                   ├─ insert ─▶ the same, of keys that must not exist
 //!                                   ├─ lock ─▶ replicated locks
 //!                                   ├─ statement / rewind      re-execute one statement
 //!                                   ├─ nest                    the statements of functions and triggers

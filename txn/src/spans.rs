@@ -23,7 +23,12 @@ pub(crate) struct SpanSet {
 const SPAN_OVERHEAD_BYTES: usize = size_of::<Span>();
 
 fn cost(span: &Span) -> usize {
-    SPAN_OVERHEAD_BYTES + span.start.len() + span.end.len()
+    point_cost(&span.start) + span.end.len()
+}
+
+/// What the span of one key costs.
+pub(crate) fn point_cost(key: &[u8]) -> usize {
+    SPAN_OVERHEAD_BYTES + key.len()
 }
 
 /// The span of one key.
@@ -43,6 +48,11 @@ impl SpanSet {
     /// Whether nothing was inserted.
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
+    }
+
+    /// What its spans cost.
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// How often a span was inserted, ever: tells whether the set has grown.

@@ -38,6 +38,7 @@ scripts! {
     bulk_load,
     commit_wait,
     heartbeat,
+    insert_finds_absent,
     isolation_levels,
     one_phase_commit,
     own_writes,

@@ -25,6 +25,7 @@
 
 mod bulk;
 mod commit;
+mod insert;
 mod isolation;
 mod leaf;
 mod leased;

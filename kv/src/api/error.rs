@@ -9,7 +9,7 @@ use super::TxnId;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WireError {
     /// Which one.
-    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
+    #[prost(oneof = "KvError", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22")]
     pub kind: Option<KvError>,
 }
 
@@ -101,6 +101,10 @@ pub enum KvError {
     #[error("the nearest replica serves reads up to {}", .0.actual)]
     #[prost(message, tag = "21")]
     NotClosed(error_detail::Conflict),
+    /// A put expected its key to be absent. It has a value since `actual`, which is `MIN` if that is the transaction's own.
+    #[error("the key exists")]
+    #[prost(message, tag = "22")]
+    KeyExists(error_detail::Conflict),
 }
 
 impl KvError {

@@ -240,6 +240,9 @@ pub struct Put {
     /// The snapshot that the write was decided at, if no refresh will vouch for it: `KvError` `Overwritten` if the key was written since.
     #[prost(message, optional, tag = "6")]
     pub read_at: Option<Timestamp>,
+    /// A conditional put: `KvError` `KeyExists` if the key has a value, be it by an earlier write of the same transaction.
+    #[prost(bool, tag = "7")]
+    pub expects_absent: bool,
 }
 
 /// See [`RequestKind::Delete`].

@@ -12,6 +12,17 @@ use crate::keys;
 use crate::mvcc::{self, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 
 impl Evaluation<'_> {
+    /// A condition is judged last: only a write that meets neither a lock nor a newer version knows that its snapshot has what it found.
+    pub(super) fn put(&mut self, put: &Put) -> Result<(), Refusal> {
+        let found = match put.expects_absent && !mutation::is(Mutant::ConditionUnchecked) {
+            true => mvcc::live_since(&self.overlay, &put.key, self.txn, put.sequence)?,
+            false => None,
+        };
+        self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at)?;
+        let exists = |actual| KvError::KeyExists(error_detail::Conflict { key: put.key.clone(), actual, other: None });
+        found.map_or(Ok(()), |since| Err(exists(since).into()))
+    }
+
     pub(super) fn write(
         &mut self,
         key: &Bytes,

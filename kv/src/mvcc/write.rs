@@ -139,6 +139,28 @@ impl KeyState {
     }
 }
 
+/// Since when a key has the value that a transaction's write of this number would replace; `MIN` for one of its own, `None` if there is
+/// none. The intents of others are passed over.
+///
+/// # Errors
+/// [`EngineError`] when the store cannot be read.
+pub fn live_since(
+    reader: &dyn Reader,
+    key: &[u8],
+    txn: Option<&TxnMeta>,
+    sequence: u32,
+) -> Result<Option<Timestamp>, EngineError> {
+    let state = KeyState::load(reader, key)?;
+    if let (Some((intent, _)), Some(txn)) = (&state.intent, txn)
+        && (intent.txn.id, intent.txn.epoch) == (txn.id, txn.epoch)
+        // Not the write itself, which may have come before.
+        && let Some(own) = sequence.checked_sub(1).and_then(|before| intent.newest(before, &txn.ignored))
+    {
+        return Ok(own.map(|_| Timestamp::MIN));
+    }
+    Ok(state.newest.and_then(|(timestamp, is_live, _)| is_live.then_some(timestamp)))
+}
+
 /// Writes a key; without a value it deletes it. The statistics are adjusted by what changed.
 ///
 /// # Errors

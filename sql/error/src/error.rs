@@ -380,6 +380,7 @@ impl From<txn::Error> for SqlError {
                 .met(conflict)
                 .retrying(RetryScope::Transaction),
             Error::LockTimeout(conflict) => SqlError::lock_timeout().met(conflict),
+            Error::KeyExists(_) => SqlError::new(code::UNIQUE_VIOLATION, message),
             Error::Ambiguous(_) => SqlError::new(code::STATEMENT_COMPLETION_UNKNOWN, message)
                 .hint("Read what the transaction would have written before trying it again."),
             Error::Unavailable { missing_nodes, .. } => {

@@ -123,7 +123,7 @@ pub fn is_indexed(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> bool
     index.predicate.and_then(|id| table.position_of_id(id)).is_none_or(|position| row[position] == Datum::Bool(true))
 }
 
-/// A row's entries in a secondary index, in the order of their keys. REQUIRES: its virtual columns are computed.
+/// A row's entries in an index, which may be the primary one, in the order of their keys. REQUIRES: its virtual columns are computed.
 ///
 /// # Errors
 /// 54000 when a key is larger than the engine's.
@@ -134,9 +134,15 @@ pub fn index_entries(
 ) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
     let (only, several) = match index.is_inverted() {
         true => (None, inverted_entries(table, index, row)?),
+        false if index.index_id == table.primary.index_id => (Some(row_entry(table, row)?), Vec::new()),
         false => (index_entry(table, index, row)?, Vec::new()),
     };
     Ok(only.into_iter().chain(several))
+}
+
+/// A row's entry in the primary index. Fails as [`index_entries`].
+pub(crate) fn row_entry(table: &Table, row: &[Datum]) -> Result<Entry, SqlError> {
+    Ok(Entry { key: row_key(table, row)?, value: row_value(table, row), is_exclusive: table.has_primary_key })
 }
 
 /// What the keys of an inverted index begin with whose rows have a term in the index's column at this place.
@@ -217,7 +223,7 @@ pub fn put_key(out: &mut Vec<u8>, datum: &Datum, ty: PgType, part: &IndexColumn)
 }
 
 /// The value of a row.
-pub fn row_value(table: &Table, row: &[Datum]) -> Bytes {
+pub(crate) fn row_value(table: &Table, row: &[Datum]) -> Bytes {
     Bytes::from(table.codec.encode(row))
 }
 

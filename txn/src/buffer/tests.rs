@@ -97,7 +97,7 @@ proptest! {
                 Step::Write(number, value) => {
                     sequence += 1;
                     let value = value.map(|value| Bytes::from(vec![value]));
-                    buffer.write(key(number), value.clone(), sequence, None);
+                    buffer.write(key(number), value.clone(), sequence, Condition::default());
                     match value {
                         Some(value) => now.insert(key(number), value),
                         None => now.remove(&key(number)),
@@ -160,9 +160,9 @@ proptest! {
 #[test]
 fn what_became_an_intent_is_forgotten_and_what_came_later_is_not() {
     let mut buffer = WriteBuffer::default();
-    buffer.write(key(0), None, 1, None);
-    buffer.write(key(1), None, 2, None);
-    buffer.write(key(1), Some(Bytes::new()), 3, None);
+    buffer.write(key(0), None, 1, Condition::default());
+    buffer.write(key(1), None, 2, Condition::default());
+    buffer.write(key(1), Some(Bytes::new()), 3, Condition::default());
     buffer.forget_through(2);
     assert_eq!(buffer.keys().collect::<Vec<_>>(), [&key(1)]);
     buffer.forget_through(3);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 use kv::api::{
     BatchHeader, BatchRequest, BatchResponse, Counter, Done, EndTxn, Ended, KeyValue, KvError, LockStrength, NotBegun,
-    Refresh, Request, RequestKind, ResolveIntents, Response, ResponseKind, Rows, Scan, SequenceSpan, Span, TxnId,
+    Put, Refresh, Request, RequestKind, ResolveIntents, Response, ResponseKind, Rows, Scan, SequenceSpan, Span, TxnId,
     TxnRecord, TxnStatus, Value, error_detail,
 };
 
@@ -117,7 +117,8 @@ impl Ranges {
                 Ok(ResponseKind::Done(Done {}))
             }
             RequestKind::Put(put) => {
-                self.write(&put.key, Some(put.value.clone()), (put.sequence, put.read_at), progress)
+                let done = self.write(&put.key, Some(put.value.clone()), (put.sequence, put.read_at), progress)?;
+                if put.expects_absent { self.check_absent(put, progress).map(|()| done) } else { Ok(done) }
             }
             RequestKind::Delete(delete) => self.write(&delete.key, None, (delete.sequence, delete.read_at), progress),
             RequestKind::EndTxn(end) => self.end(end, progress),
@@ -283,6 +284,16 @@ impl Ranges {
         writes.insert(sequence, value);
         self.intents.insert(key.clone(), Intent { txn, writes });
         Ok(ResponseKind::Done(Done {}))
+    }
+
+    /// REQUIRES: the put is written.
+    fn check_absent(&self, put: &Put, progress: &Progress<'_>) -> Result<(), KvError> {
+        let ignored = &progress.header.txn.as_ref().expect("tests write in transactions").ignored;
+        let own = self.intents[&put.key].newest(put.sequence - 1, ignored).map(|value| (&Timestamp::MIN, value));
+        match own.or_else(|| self.versions.get(&put.key)?.last_key_value()) {
+            Some((at, Some(_))) => Err(KvError::KeyExists(conflict(&put.key, *at, None))),
+            _ => Ok(()),
+        }
     }
 
     fn end(&mut self, end: &EndTxn, progress: &mut Progress<'_>) -> Result<ResponseKind, KvError> {

@@ -62,6 +62,7 @@ fn request(request: &Request) -> String {
             let direction = if scan.reverse { " reverse" } else { "" };
             format!("scan {}..{}{direction}{}", key(&scan.start), key(&scan.end), lock(scan.lock()))
         }
+        RequestKind::Put(put) if put.expects_absent => format!("put {}={} if absent", key(&put.key), value(&put.value)),
         RequestKind::Put(put) => format!("put {}={}", key(&put.key), value(&put.value)),
         RequestKind::Ingest(run) => {
             let entries = run

@@ -174,6 +174,7 @@ impl Runner {
                 }
                 Ok(String::new())
             }
+            "insert" => Ok(transaction.insert(writes(command)?, Vec::new()).await.map(|()| String::new())?),
             "delete" => {
                 for key in keys() {
                     transaction.delete(key).await?;

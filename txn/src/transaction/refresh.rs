@@ -61,6 +61,10 @@ impl Transaction {
             KvError::Uncertain(detail) => Conflict::new(RetryReason::Uncertain, detail),
             KvError::CommitPushed(detail) => Conflict::new(RetryReason::CommitPushed, detail),
             KvError::NotClosed(_) => return self.state.lock().give_up_snapshot(error),
+            KvError::KeyExists(found) => {
+                self.observe(found.actual);
+                return Err(Error::KeyExists(found.key));
+            }
             // Reads and intents may be sent twice. A commit's ambiguity never comes here.
             KvError::Ambiguous(_) if attempts.lost < MAX_LOST_ANSWERS => return Ok(()),
             KvError::Ambiguous(detail) => return Err(unanswered(detail).into()),

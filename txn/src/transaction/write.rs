@@ -7,6 +7,7 @@ use kv::api::Request;
 use super::Transaction;
 use super::refresh::Attempts;
 use crate::Error;
+use crate::buffer::Condition;
 use crate::spans::point;
 
 impl Transaction {
@@ -15,7 +16,7 @@ impl Transaction {
     /// # Errors
     /// [`Error::TooLarge`], [`Error::ReadOnly`], and any [`Error`] when it spills.
     pub async fn put(&self, key: Bytes, value: Bytes) -> Result<(), Error> {
-        self.write(key, Some(value)).await
+        self.write(key, Some(value), Condition::default()).await
     }
 
     /// Deletes a key, whether it exists or not.
@@ -23,7 +24,7 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::put`].
     pub async fn delete(&self, key: Bytes) -> Result<(), Error> {
-        self.write(key, None).await
+        self.write(key, None, Condition::default()).await
     }
 
     /// Makes intents of all that is buffered, so that it is no longer held here.
@@ -42,20 +43,22 @@ impl Transaction {
         self.write_intents(true).await
     }
 
-    async fn write(&self, key: Bytes, value: Option<Bytes>) -> Result<(), Error> {
+    pub(super) async fn write(&self, key: Bytes, value: Option<Bytes>, condition: Condition) -> Result<(), Error> {
+        let is_full = self.buffer(key, value, condition)? > self.gateway.settings.write_buffer_bytes;
+        if is_full { self.spill().await } else { Ok(()) }
+    }
+
+    /// Answers how many bytes are buffered with it.
+    pub(super) fn buffer(&self, key: Bytes, value: Option<Bytes>, mut condition: Condition) -> Result<usize, Error> {
         self.check_size(&key, value.as_deref())?;
-        {
-            let mut state = self.state.lock();
-            state.check_active()?;
-            let sequence = state.next_sequence();
-            let read_at = (!state.is_serializable()).then_some(state.meta.read_timestamp);
-            state.buffer.write(key, value, sequence, read_at);
-            if state.buffer.bytes() <= self.gateway.settings.write_buffer_bytes {
-                return Ok(());
-            }
-            state.statement_spilled = true;
+        let mut state = self.state.lock();
+        state.check_active()?;
+        if !state.is_serializable() && !condition.expects_absent {
+            condition.read_at.get_or_insert(state.meta.read_timestamp);
         }
-        self.write_intents(true).await
+        let sequence = state.next_sequence();
+        state.buffer.write(key, value, sequence, condition);
+        Ok(state.buffer.bytes())
     }
 
     pub(super) fn check_size(&self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {

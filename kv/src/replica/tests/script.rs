@@ -125,7 +125,7 @@ impl Runner {
                     skip_if_written_after: read_at,
                 })
             })),
-            "put" | "commit" | "rollback" => {}
+            "put" | "insert" | "commit" | "rollback" => {}
             other => return Err(format!("no command {other}").into()),
         }
         let put = |(k, value): (String, String)| Put {
@@ -133,6 +133,7 @@ impl Runner {
             value: value.into(),
             sequence,
             read_at,
+            expects_absent: command.name == "insert",
             ..Put::default()
         };
         kinds.extend(puts.into_iter().map(put).map(RequestKind::Put));
@@ -253,6 +254,7 @@ fn what(error: &KvError) -> &'static str {
     match error {
         KvError::WriteTooOld(_) => "write too old",
         KvError::Overwritten(_) => "overwritten",
+        KvError::KeyExists(_) => "key exists",
         KvError::RefreshFailed(_) => "refresh failed",
         KvError::CommitPushed(_) => "commit pushed",
         KvError::TxnAborted(_) => "aborted",

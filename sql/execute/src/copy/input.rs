@@ -1,5 +1,6 @@
 //! COPY … FROM STDIN: bytes in, rows written.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -20,17 +21,14 @@ use super::options::{CopyFormat, CopyOptions};
 use crate::Running;
 use crate::dml::bulk_load::BulkLoad;
 use crate::dml::constraints::end_statement;
-use crate::dml::insert::NewRows;
+use crate::dml::insert::{NewRows, are_many};
 use crate::dml::pending::Pending;
 use crate::dml::writer::Writer;
 use crate::executor::Projection;
 use crate::routines::Routines;
 
-/// Rows written at a time.
+/// Rows that are loaded at a time; and written, where there is no room for more.
 const BATCH_ROWS: usize = 1024;
-/// From so many rows on, or so much memory for them, a COPY is worth new indexes.
-const LARGE_ROWS: usize = 16 * BATCH_ROWS;
-const LARGE_BYTES: usize = 4 << 20;
 /// Characters of the data that an error shows.
 const MAX_SHOWN: usize = 100;
 
@@ -61,8 +59,10 @@ pub struct CopyIn {
     is_staged: bool,
     pending: Vec<Fields>,
     pending_bytes: usize,
-    /// What those take, while it is not decided where they go.
-    held_back: Option<Hold>,
+    /// What those take, once they are more than a batch.
+    gathered: Hold,
+    /// It is not decided yet where they go.
+    is_held_back: bool,
     /// What is not a row yet.
     held: Hold,
     lines: u64,
@@ -158,6 +158,7 @@ impl CopyIn {
                 )),
             },
             held: running.memory.nothing(),
+            gathered: running.memory.nothing(),
             unchecked: Pending::new(&running.memory),
             pending_bytes: 0,
             running,
@@ -166,7 +167,7 @@ impl CopyIn {
             new_rows,
             load,
             is_staged: false,
-            held_back: None,
+            is_held_back: false,
             pending: Vec::new(),
             lines: 0,
             written: 0,
@@ -217,12 +218,16 @@ impl CopyIn {
 
     /// Has it write nothing until it ends, or [has grown large](CopyIn::has_grown_large). REQUIRES: it has had no data.
     pub fn hold_back(&mut self) {
-        self.held_back = Some(self.running.memory.nothing());
+        self.is_held_back = true;
     }
 
     /// Whether it takes no more rows until it is told to [go on](CopyIn::go_on).
     pub fn has_grown_large(&self) -> bool {
-        self.held_back.is_some() && (self.pending.len() >= LARGE_ROWS || self.pending_memory() >= LARGE_BYTES)
+        self.is_held_back && self.has_many()
+    }
+
+    fn has_many(&self) -> bool {
+        are_many(self.pending.len(), self.pending_memory())
     }
 
     /// Writes the rows that were held back, and all later ones: into a copy of its table whose indexes nobody else sees, if one is given.
@@ -271,9 +276,9 @@ impl CopyIn {
             self.pending_bytes += fields.bytes();
             self.pending.push(fields);
             if self.pending.len() >= BATCH_ROWS || self.pending_bytes >= PIECE_BYTES {
-                // Where there is no room to hold them back, they are written as few would be.
-                let memory = self.pending_memory();
-                if self.held_back.as_mut().is_none_or(|held| held.resize(memory).is_err()) {
+                let gathers = self.is_held_back || (self.load.is_none() && !self.has_many());
+                // Where there is no room to gather them, they are written as few would be.
+                if !gathers || self.gathered.resize(self.pending_memory()).is_err() {
                     // Boxed: some clients send a message a row, and this future is moved for each.
                     Box::pin(self.flush()).await?;
                 }
@@ -309,39 +314,53 @@ impl CopyIn {
     }
 
     async fn flush(&mut self) -> Result<(), SqlError> {
-        let (pending, _held) = (std::mem::take(&mut self.pending), self.held_back.take());
-        let mut slice = TimeSlice::begin();
-        self.pending_bytes = 0;
+        let pending = std::mem::take(&mut self.pending);
+        (self.pending_bytes, self.is_held_back) = (0, false);
         self.new_rows.rules.begin(&self.running, &mut self.unchecked).await?;
-        for lines in pending.chunks(self.new_rows.batch_rows()) {
-            let mut rows = Vec::with_capacity(lines.len());
-            for fields in lines {
-                self.lines += 1;
-                rows.push(self.row(fields).map_err(|error| self.in_line(error, fields))?);
-                slice.give_way().await;
-            }
-            let (completed, mut rows) =
-                (self.new_rows.complete(&self.running, rows).await?, Vec::with_capacity(lines.len()));
-            self.lines -= lines.len() as u64;
-            for (mut row, fields) in completed.into_iter().zip(lines) {
-                self.lines += 1;
-                if let Some(condition) = &self.condition
-                    && Box::pin(condition.apply(&self.running, vec![row.clone()])).await?[0] != [Datum::Bool(true)]
-                {
-                    continue;
-                }
-                let admitted = self.new_rows.rules.admit(&self.running, None, &mut row).await;
-                rows.extend(admitted.map_err(|error| self.in_line(error, fields))?.then_some(row));
-            }
+        let is_at_once = self.load.is_none() && !self.new_rows.rules.go_row_by_row();
+        for lines in pending.chunks(if is_at_once { usize::MAX } else { self.new_rows.batch_rows() }) {
+            let (rows, numbers) = self.admit(lines).await?;
             self.written += rows.len() as u64;
             let mut writer = Writer::new(&self.running, &self.new_rows.rules, &mut self.unchecked);
             let written = match &mut self.load {
                 Some(load) => writer.load(load, &rows).await,
                 None => writer.insert(&rows).await,
             };
-            written.map_err(|error| self.in_last_lines(error, lines.len() as u64))?;
+            let at_fault = match writer.duplicate_at() {
+                Some(at) => numbers[at]..=numbers[at],
+                None => self.lines + 1 - lines.len() as u64..=self.lines,
+            };
+            written.map_err(|error| self.in_lines(error, at_fault))?;
         }
-        Ok(())
+        self.gathered.resize(0)
+    }
+
+    /// The rows of the next lines that are to be written, and which of all rows each is.
+    async fn admit(&mut self, lines: &[Fields]) -> Result<(Vec<Row>, Vec<u64>), SqlError> {
+        let (mut given, mut slice) = (Vec::with_capacity(lines.len()), TimeSlice::begin());
+        for fields in lines {
+            self.lines += 1;
+            given.push(self.row(fields).map_err(|error| self.in_line(error, fields))?);
+            slice.give_way().await;
+        }
+        let completed = self.new_rows.complete(&self.running, given).await?;
+        let (mut rows, mut numbers) = (Vec::with_capacity(lines.len()), Vec::with_capacity(lines.len()));
+        self.lines -= lines.len() as u64;
+        for (mut row, fields) in completed.into_iter().zip(lines) {
+            self.lines += 1;
+            if let Some(condition) = &self.condition
+                && Box::pin(condition.apply(&self.running, vec![row.clone()])).await?[0] != [Datum::Bool(true)]
+            {
+                continue;
+            }
+            let admitted = self.new_rows.rules.admit(&self.running, None, &mut row).await;
+            if admitted.map_err(|error| self.in_line(error, fields))? {
+                rows.push(row);
+                numbers.push(self.lines);
+            }
+            slice.give_way().await;
+        }
+        Ok((rows, numbers))
     }
 
     /// A row's line in the data: a header counts.
@@ -349,13 +368,13 @@ impl CopyIn {
         row + u64::from(self.header)
     }
 
-    /// An error of the writing of so many lines. A load finds a key twice when it has forgotten where that came.
-    fn in_last_lines(&self, error: SqlError, count: u64) -> SqlError {
-        let (table, last) = (&self.table.name, self.line_number(self.lines));
-        let context = match count {
+    /// An error of the writing of these rows. A load finds a key twice when it has forgotten where that came.
+    fn in_lines(&self, error: SqlError, rows: RangeInclusive<u64>) -> SqlError {
+        let (table, first, last) = (&self.table.name, self.line_number(*rows.start()), self.line_number(*rows.end()));
+        let context = match first == last {
             _ if self.load.is_some() && error.code == code::UNIQUE_VIOLATION => format!("COPY {table}"),
-            1 => format!("COPY {table}, line {last}"),
-            _ => format!("COPY {table}, lines {} to {last}", last + 1 - count),
+            true => format!("COPY {table}, line {last}"),
+            false => format!("COPY {table}, lines {first} to {last}"),
         };
         error.context(context)
     }

@@ -11,7 +11,7 @@ use txn::{GetOptions, ReadKind, ScanRequest, Transaction};
 
 use super::exclusion::unique_violation;
 use super::rules::Rules;
-use crate::codec::{Entry, decode_row, index_entries, row_key, row_key_of_entry, row_value};
+use crate::codec::{decode_row, index_entries, row_key_of_entry};
 use crate::{Duplicate, IndexLoad, Running};
 
 /// A query whose first batch is smaller has mostly no second, and its rows go with the commit.
@@ -56,11 +56,7 @@ impl BulkLoad {
     /// Adds a row that the rules have admitted.
     pub(super) async fn put(&mut self, running: &Running, rules: &Rules, row: &Row) -> Result<(), SqlError> {
         let (table, transaction) = (&*rules.table, &running.transaction);
-        let entry = Entry { key: row_key(table, row)?, value: row_value(table, row), is_exclusive: true };
-        if let Some(duplicate) = self.indexes[0].put(transaction, &entry).await? {
-            return Err(Box::pin(self.violation(running, rules, 0, duplicate)).await?);
-        }
-        for (index, at) in table.indexes.iter().zip(1..) {
+        for (at, index) in table.all_indexes().enumerate() {
             for entry in index_entries(table, index, row)? {
                 if let Some(duplicate) = self.indexes[at].put(transaction, &entry).await? {
                     return Err(Box::pin(self.violation(running, rules, at, duplicate)).await?);

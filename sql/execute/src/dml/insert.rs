@@ -7,10 +7,11 @@ use sql_bind::tree::{Expr, Rel};
 use sql_bind::{Binder, Clause, Query, Written, is_bare, normalize};
 use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
+use sql_context::memory::Hold;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_plan::QueryPlan;
-use sql_types::Datum;
+use sql_types::{Datum, row_bytes};
 use sqlparser::ast::{self, SetExpr, TableObject};
 
 use super::bulk_load::BulkLoad;
@@ -21,9 +22,15 @@ use super::row_change::BATCH_ROWS;
 use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::OnConflict;
 use super::writer::Writer;
-use crate::Running;
 use crate::codec::row_key;
 use crate::executor::{Projection, execute};
+use crate::{RowStream, Running};
+
+/// Whether so many rows, of so many bytes, are as many as are written at a time by a large statement: enough to be
+/// [put on condition](txn::Transaction::insert), and for a COPY to be worth new indexes.
+pub(crate) fn are_many(rows: usize, bytes: usize) -> bool {
+    rows >= 16 * BATCH_ROWS || bytes >= 4 << 20
+}
 
 /// A planned INSERT.
 pub struct InsertPlan {
@@ -75,11 +82,12 @@ impl NewRows {
 
     /// The same, ready to be written.
     pub(super) async fn admitted(&self, running: &Running, given: Vec<Row>) -> Result<Vec<Row>, SqlError> {
-        let mut admitted = Vec::with_capacity(given.len());
+        let (mut admitted, mut slice) = (Vec::with_capacity(given.len()), TimeSlice::begin());
         for mut row in self.complete(running, given).await? {
             if self.rules.admit(running, None, &mut row).await? {
                 admitted.push(row);
             }
+            slice.give_way().await;
         }
         Ok(admitted)
     }
@@ -161,7 +169,9 @@ impl InsertPlan {
             if running.may_load && changed.rows == 0 && self.conflict.is_none() {
                 load = Box::pin(BulkLoad::for_query(&self.table, running, &given)).await?;
             }
-            for given in given.chunks_mut(self.new_rows.batch_rows()) {
+            let gathers = changed.rows > 0 && load.is_none() && self.conflict.is_none() && running.routines.is_none();
+            let _held = if gathers { Some(Box::pin(gather(running, &mut stream, &mut given)).await?) } else { None };
+            for given in given.chunks_mut(if gathers { usize::MAX } else { self.new_rows.batch_rows() }) {
                 let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
                     // Its triggers have taken them.
@@ -189,6 +199,21 @@ impl InsertPlan {
         }
         Ok(changed)
     }
+}
+
+/// Adds the next rows until they [are many](are_many), or there is no room for more. Answers what they take.
+async fn gather(running: &Running, stream: &mut RowStream, rows: &mut Vec<Row>) -> Result<Hold, SqlError> {
+    let bytes_of = |rows: &[Row]| rows.iter().map(|row| row_bytes(row)).sum::<usize>();
+    let (mut held, mut bytes) = (running.memory.nothing(), bytes_of(rows));
+    while !are_many(rows.len(), bytes) && held.resize(bytes).is_ok() {
+        let Some(mut more) = stream.next().await? else {
+            *stream = RowStream::empty();
+            break;
+        };
+        bytes += bytes_of(&more);
+        rows.append(&mut more);
+    }
+    Ok(held)
 }
 
 /// The columns that rows of so many values are for. One may be named several times, if each time in part.

@@ -15,7 +15,7 @@ use super::foreign_key::{check_references, note_removal};
 use super::pending::Pending;
 use super::rules::Rules;
 use crate::Running;
-use crate::codec::{Entry, index_entries, row_key, row_value};
+use crate::codec::{Entry, index_entries, row_entry};
 use crate::cursor_position::Departure;
 use crate::deferred::{Check, Subject};
 
@@ -25,6 +25,8 @@ pub struct Writer<'a> {
     table: &'a Table,
     rules: &'a Rules,
     pending: &'a mut Pending,
+    /// See [`Writer::duplicate_at`].
+    duplicate_at: Option<usize>,
 }
 
 /// A row that is replaced.
@@ -40,6 +42,7 @@ pub struct Replacement {
 /// A unique key that a new row takes.
 struct Claim<'r> {
     key: Bytes,
+    value: Bytes,
     index: &'r IndexDescriptor,
     row: &'r [Datum],
 }
@@ -47,7 +50,12 @@ struct Claim<'r> {
 impl<'a> Writer<'a> {
     /// For a statement that writes rows of a table which others may see.
     pub fn new(running: &'a Running, rules: &'a Rules, pending: &'a mut Pending) -> Self {
-        Writer { running, table: &rules.table, rules, pending }
+        Writer { running, table: &rules.table, rules, pending, duplicate_at: None }
+    }
+
+    /// The place of the row for whose key [`Writer::insert`] has failed, if that is why.
+    pub(crate) fn duplicate_at(&self) -> Option<usize> {
+        self.duplicate_at
     }
 
     /// Writes new rows. Of each row's unique keys none may exist.
@@ -61,7 +69,10 @@ impl<'a> Writer<'a> {
                     .for_each(|entry| add_entry(entry, index, row, &mut claims, &mut puts));
             }
         }
-        self.put(&claims, puts).await?;
+        if let Some(taken) = self.put(&claims, puts).await? {
+            self.duplicate_at = rows.iter().position(|row| std::ptr::eq(&row[..], taken.row));
+            return Err(self.violation(taken));
+        }
         self.count(rows.len());
         self.relate(rows.iter().map(|row| (None, row))).await
     }
@@ -112,7 +123,9 @@ impl<'a> Writer<'a> {
             self.forget(&key);
             self.running.transaction.delete(key).await?;
         }
-        self.put(&claims, puts).await?;
+        if let Some(taken) = self.put(&claims, puts).await? {
+            return Err(self.violation(taken));
+        }
         self.count(changes.len());
         self.relate(changes.iter().map(|change| (Some(&change.old), &change.new))).await
     }
@@ -158,24 +171,45 @@ impl<'a> Writer<'a> {
     where
         'a: 'r,
     {
-        let (table, key) = (self.table, row_key(self.table, row)?);
+        let (table, mut entry) = (self.table, row_entry(self.table, row)?);
         for index in table.indexes.iter().filter(|index| index.is_checked_afterwards()) {
             let subject = Subject { table: table.id, constraint: index.id, check: Check::Exclusion };
-            self.pending.check_later(subject, vec![Datum::Bytea(key.to_vec())])?;
+            self.pending.check_later(subject, vec![Datum::Bytea(entry.key.to_vec())])?;
         }
-        let is_new = former != Some(&key);
-        let entry = Entry { key, value: row_value(table, row), is_exclusive: is_new && table.has_primary_key };
+        let is_new = former != Some(&entry.key);
+        entry.is_exclusive &= is_new;
         add_entry(entry, &table.primary, row, claims, puts);
         Ok(is_new)
     }
 
-    async fn put(&mut self, claims: &[Claim<'_>], puts: Vec<(Bytes, Bytes)>) -> Result<(), SqlError> {
-        self.verify_unique(claims).await?;
-        for (key, value) in puts {
-            self.forget(&key);
-            self.running.transaction.put(key, value).await?;
+    /// Answers a claim whose key exists, or is claimed twice; the statement must fail then.
+    async fn put<'c, 'r>(
+        &mut self,
+        claims: &'c [Claim<'r>],
+        mut puts: Vec<(Bytes, Bytes)>,
+    ) -> Result<Option<&'c Claim<'r>>, SqlError> {
+        if let Some(twice) = first_repeated(claims) {
+            return Ok(Some(twice));
         }
-        Ok(())
+        let transaction = &self.running.transaction;
+        let mut unique = Vec::from_iter(claims.iter().map(|claim| (claim.key.clone(), claim.value.clone())));
+        if let Some(known) = &self.pending.prefetched
+            && claims.iter().all(|claim| known.get(&claim.key, transaction.lock_for_insert()) == Some(&None))
+        {
+            puts.append(&mut unique);
+        }
+        puts.iter().chain(&unique).for_each(|(key, _)| self.forget(key));
+        match transaction.insert(unique, puts).await {
+            Ok(()) => Ok(None),
+            Err(txn::Error::KeyExists(key)) if let Some(taken) = claims.iter().find(|claim| claim.key == key) => {
+                Ok(Some(taken))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn violation(&self, taken: &Claim<'_>) -> SqlError {
+        unique_violation(self.table, taken.index, taken.row, &self.running.view)
     }
 
     /// Looks for the rows that new ones refer to, and notes the triggers that are to fire for them.
@@ -191,32 +225,11 @@ impl<'a> Writer<'a> {
         }
         Box::pin(check_references(self.running, self.table, rows, self.pending)).await
     }
-
-    /// Reads the keys that new rows take; none may exist, and none may be taken twice.
-    async fn verify_unique(&self, claims: &[Claim<'_>]) -> Result<(), SqlError> {
-        let transaction = &self.running.transaction;
-        let taken = match claims {
-            [] => None,
-            _ if let Some(known) = &self.pending.prefetched
-                && claims.iter().all(|claim| known.get(&claim.key, transaction.lock_for_insert()) == Some(&None)) =>
-            {
-                first_repeated(claims)
-            }
-            [claim] => transaction.get(claim.key.clone(), transaction.lock_for_insert()).await?.map(|_| claim),
-            _ if let Some(twice) = first_repeated(claims) => Some(twice),
-            _ => {
-                let keys = claims.iter().map(|claim| claim.key.clone()).collect();
-                let found = transaction.get_many(keys, transaction.lock_for_insert()).await?;
-                claims.iter().zip(found).find_map(|(claim, found)| found.map(|_| claim))
-            }
-        };
-        taken.map_or(Ok(()), |claim| Err(unique_violation(self.table, claim.index, claim.row, &self.running.view)))
-    }
 }
 
 fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {
     let mut seen = BTreeSet::new();
-    claims.iter().find(|claim| !seen.insert(&claim.key))
+    claims.iter().find(|claim| claims.len() > 1 && !seen.insert(&claim.key))
 }
 
 fn add_entry<'r>(
@@ -226,6 +239,5 @@ fn add_entry<'r>(
     claims: &mut Vec<Claim<'r>>,
     puts: &mut Vec<(Bytes, Bytes)>,
 ) {
-    claims.extend(is_exclusive.then(|| Claim { key: key.clone(), index, row }));
-    puts.push((key, value));
+    if is_exclusive { claims.push(Claim { key, value, index, row }) } else { puts.push((key, value)) }
 }

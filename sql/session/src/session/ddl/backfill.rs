@@ -7,7 +7,7 @@ use sql_bind::Binder;
 use sql_bind::tree::Expr;
 use sql_catalog::{ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_error::SqlError;
-use sql_execute::codec::{Entry, index_entries, row_key, row_value};
+use sql_execute::codec::{Entry, index_entries};
 use sql_execute::dml::rules::{Rules, default_of};
 use sql_execute::executor::Projection;
 use sql_execute::{Duplicate, IndexLoad, Running};
@@ -58,16 +58,14 @@ impl Session {
         );
         let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
         let filling = |index| Filling::new(&running, index, 1 + new.indexes.len());
-        let (mut primary, mut pages) = (filling(&new.primary), Pages::new(&running, old, &old.primary));
-        let mut secondary: Vec<_> = new.indexes.iter().map(filling).collect();
+        let mut fillings = Vec::from_iter(new.all_indexes().map(filling));
+        let mut pages = Pages::new(&running, old, &old.primary);
         let written = Box::pin(async {
             while let Some(rows) = pages.next_rows().await? {
                 running.catalog.statistics.count_modified(new.id, rows.len());
                 for mut row in projection.apply(&running, rows.into_iter().map(|(_, row)| row).collect()).await? {
                     rules.admit(&running, None, &mut row).await.map_err(|error| of_existing_row(error, &new))?;
-                    let entry = Entry { key: row_key(&new, &row)?, value: row_value(&new, &row), is_exclusive: true };
-                    primary.put(&running, entry).await?;
-                    for filling in &mut secondary {
+                    for filling in &mut fillings {
                         for entry in index_entries(&new, filling.index, &row)? {
                             filling.put(&running, entry).await?;
                         }
@@ -77,7 +75,7 @@ impl Session {
             Ok(())
         });
         self.serve_alteration(&running, new.id, written).await?;
-        for mut filling in std::iter::once(primary).chain(secondary) {
+        for mut filling in fillings {
             filling.finish(&running).await?;
             self.verify_exclusion(&new, filling.index).await?;
         }
