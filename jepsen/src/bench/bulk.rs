@@ -23,10 +23,14 @@ const QUERIES: [(&str, &str); 7] = [
     ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
 ];
 
+/// Odd, so that no two of its multiples are the same modulo 2³²; and each is far from the one before.
+const SCATTER: u32 = 0x9e37_79b1;
+
 /// Each with the table that it writes, and what it is called.
-const WRITES: [(&str, &str, &str); 3] = [
+const WRITES: [(&str, &str, &str); 4] = [
     ("made", "CREATE TABLE AS", "CREATE TABLE made AS SELECT * FROM copied"),
     ("keyed", "INSERT", "CREATE TABLE keyed (LIKE copied, PRIMARY KEY (id)); INSERT INTO keyed SELECT * FROM copied"),
+    ("selected", "INSERT beside a row", "INSERT INTO selected SELECT * FROM added WHERE id >= 0 ORDER BY amount"),
     ("copied", "UPDATE", "UPDATE copied SET amount = amount + 1"),
 ];
 
@@ -50,26 +54,21 @@ pub(super) async fn on_accounts([port, other_port]: [u16; 2], system: System, re
     Ok(())
 }
 
-/// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then has the server copy and change those rows.
+/// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then with keys in no order into one that
+/// has a row; then has the server copy and change those rows.
 pub(super) async fn copy_csv(port: u16, mebibytes: usize, system: System, report: &mut Report) -> Result<()> {
     let client = connect(port).await?;
-    client
-        .batch_execute("CREATE TABLE copied (id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text)")
-        .await?;
-    let begun = Instant::now();
-    let sink = client.copy_in("COPY copied FROM STDIN (FORMAT csv)").await?;
-    tokio::pin!(sink);
-    let mut lines = (0_u64..).map(|id| format!("{id},{}.50,2026-01-{},\"{id:x>100}, and\"\n", id % 9_973, 1 + id % 31));
-    for _ in 0..16 * mebibytes {
-        let mut text = String::new();
-        while text.len() < 64 << 10 {
-            text.extend(lines.next());
-        }
-        sink.send(Bytes::from(text)).await?;
+    for table in ["copied", "added", "selected"] {
+        let columns = "id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text";
+        client.batch_execute(&format!("CREATE TABLE {table} ({columns})")).await?;
     }
-    let rows = sink.finish().await?;
-    report.add_time(&format!("COPY of {mebibytes} MiB of CSV, {rows} rows"), system, begun);
-    count_afterwards(&client, ("copied", "COPY"), system, report).await?;
+    client.batch_execute("INSERT INTO added VALUES (-1); INSERT INTO selected VALUES (-1)").await?;
+    for (table, factor, verb) in [("copied", 1, "COPY"), ("added", SCATTER, "COPY in no order beside a row")] {
+        let begun = Instant::now();
+        let rows = send_csv(&client, table, mebibytes, factor).await?;
+        report.add_time(&format!("{verb} of {mebibytes} MiB of CSV, {rows} rows"), system, begun);
+        count_afterwards(&client, (table, verb), system, report).await?;
+    }
     for (table, verb, statement) in WRITES {
         let begun = Instant::now();
         client.batch_execute(statement).await?;
@@ -77,6 +76,22 @@ pub(super) async fn copy_csv(port: u16, mebibytes: usize, system: System, report
         count_afterwards(&client, (table, verb), system, report).await?;
     }
     Ok(())
+}
+
+/// The keys are the multiples of `factor`, modulo 2³². Answers how many rows there were.
+async fn send_csv(client: &Client, table: &str, mebibytes: usize, factor: u32) -> Result<u64> {
+    let sink = client.copy_in(&format!("COPY {table} FROM STDIN (FORMAT csv)")).await?;
+    tokio::pin!(sink);
+    let ids = (0_u32..).map(|at| at.wrapping_mul(factor));
+    let mut lines = ids.map(|id| format!("{id},{}.50,2026-01-{},\"{id:x>100}, and\"\n", id % 9_973, 1 + id % 31));
+    for _ in 0..16 * mebibytes {
+        let mut text = String::new();
+        while text.len() < 64 << 10 {
+            text.extend(lines.next());
+        }
+        sink.send(Bytes::from(text)).await?;
+    }
+    Ok(sink.finish().await?)
 }
 
 /// The first reader pays for what a writer has left to be done.
