@@ -195,6 +195,16 @@ enum Subject<'a> {
     Postgres(System, &'a Server),
 }
 
+impl Subject<'_> {
+    /// Those of its servers.
+    fn processes(self) -> Vec<u32> {
+        match self {
+            Subject::Meridian(cluster) => (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect(),
+            Subject::Postgres(_, server) => server.processes(),
+        }
+    }
+}
+
 /// All pieces, on one system.
 struct Bench<'a> {
     subject: Subject<'a>,
@@ -236,7 +246,7 @@ impl Bench<'_> {
             definitions::measure(name, port).await?;
         }
         if self.arguments.includes(Piece::Copy) {
-            bulk::copy_csv(port, self.arguments.copy_mib, system, self.report).await?;
+            bulk::copy_csv(port, &self.subject.processes(), self.arguments.copy_mib, system, self.report).await?;
         }
         self.print_resident("at the end");
         Ok(())
@@ -334,10 +344,9 @@ impl Bench<'_> {
                 )]);
             }
         };
-        let processes = || (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect();
         let target = |index: usize| Target {
             port: cluster.node(index % cluster.len()).ports().sql,
-            processes: processes(),
+            processes: self.subject.processes(),
             http_ports: (0..cluster.len()).map(|index| cluster.node(index).ports().http).collect(),
         };
         let leaseholder = cluster.leaseholder(table).await?;

@@ -1,8 +1,8 @@
 //! Work on many rows at once: queries over pgbench's million accounts, an index on them, a large COPY, and statements that write all of its rows.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use futures::SinkExt;
 use tokio_postgres::Client;
@@ -10,6 +10,7 @@ use tokio_postgres::Client;
 use super::queries::ask;
 use super::report::{Report, System};
 use crate::cluster::connect;
+use crate::cluster::usage::processor_time;
 
 const TITLE: &str = "Queries over pgbench's 1,000,000 accounts";
 
@@ -22,6 +23,10 @@ const QUERIES: [(&str, &str); 7] = [
     ("sort by three keys", "SELECT aid FROM pgbench_accounts ORDER BY abalance, bid DESC, aid OFFSET 999999"),
     ("self-join", "SELECT count(*) FROM pgbench_accounts a JOIN pgbench_accounts b USING (aid)"),
 ];
+
+/// Servers are at rest when they have used less than a quarter of a processor for so long; and they may take so long to get there.
+const REST: Duration = Duration::from_millis(500);
+const BUSY_MAX: Duration = Duration::from_secs(1_800);
 
 /// Odd, so that no two of its multiples are the same modulo 2³²; and each is far from the one before.
 const SCATTER: u32 = 0x9e37_79b1;
@@ -56,7 +61,13 @@ pub(super) async fn on_accounts([port, other_port]: [u16; 2], system: System, re
 
 /// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then with keys in no order into one that
 /// has a row; then has the server copy and change those rows.
-pub(super) async fn copy_csv(port: u16, mebibytes: usize, system: System, report: &mut Report) -> Result<()> {
+pub(super) async fn copy_csv(
+    port: u16,
+    servers: &[u32],
+    mebibytes: usize,
+    system: System,
+    report: &mut Report,
+) -> Result<()> {
     let client = connect(port).await?;
     for table in ["copied", "added", "selected"] {
         let columns = "id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text";
@@ -67,13 +78,13 @@ pub(super) async fn copy_csv(port: u16, mebibytes: usize, system: System, report
         let begun = Instant::now();
         let rows = send_csv(&client, table, mebibytes, factor).await?;
         report.add_time(&format!("{verb} of {mebibytes} MiB of CSV, {rows} rows"), system, begun);
-        count_afterwards(&client, (table, verb), system, report).await?;
+        afterwards(&client, servers, (table, verb), system, report).await?;
     }
     for (table, verb, statement) in WRITES {
         let begun = Instant::now();
         client.batch_execute(statement).await?;
         report.add_time(statement, system, begun);
-        count_afterwards(&client, (table, verb), system, report).await?;
+        afterwards(&client, servers, (table, verb), system, report).await?;
     }
     Ok(())
 }
@@ -94,9 +105,10 @@ async fn send_csv(client: &Client, table: &str, mebibytes: usize, factor: u32) -
     Ok(sink.finish().await?)
 }
 
-/// The first reader pays for what a writer has left to be done.
-async fn count_afterwards(
+/// What a writer has left to be done is paid for by the first reader, and by the servers: not by the next writer, who waits for them.
+async fn afterwards(
     client: &Client,
+    servers: &[u32],
     (table, verb): (&str, &str),
     system: System,
     report: &mut Report,
@@ -104,5 +116,14 @@ async fn count_afterwards(
     let begun = Instant::now();
     client.batch_execute(&format!("SELECT count(*) FROM {table}")).await?;
     report.add_time(&format!("to count the rows right after {verb}"), system, begun);
-    Ok(())
+    let used = || servers.iter().filter_map(|id| processor_time(*id)).sum::<Duration>();
+    loop {
+        let before = used();
+        tokio::time::sleep(REST).await;
+        if used().saturating_sub(before) < REST / 4 {
+            report.add_time(&format!("until the servers rest after {verb}"), system, begun + REST);
+            return Ok(());
+        }
+        ensure!(begun.elapsed() < BUSY_MAX, "the servers do not come to rest after {verb}");
+    }
 }
