@@ -35,6 +35,7 @@ use raft_groups::Transport;
 use self::cache::{CachedRange, RangeCache};
 use self::circuit_breaker::CircuitBreaker;
 use self::request_state::RequestState;
+pub(crate) use self::spans::span_of;
 use crate::Settings;
 use crate::api::{BatchRequest, BatchResponse, KvError, Sender};
 use crate::descriptor::RangeDescriptor;

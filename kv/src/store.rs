@@ -62,7 +62,7 @@ use crate::consistency::CheckLimits;
 use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::engine::{Engine, EngineError, EngineWriter, WriteBatch};
 use crate::replica::{GroupCommit, Replica, RequestCounts};
-use crate::router::{LocalRanges, Router};
+use crate::router::{LocalRanges, Router, span_of};
 use crate::settings::ClusterSettings;
 
 /// What a store is made of.
@@ -275,11 +275,17 @@ impl Store {
                 held.replica.serve(batch).await
             }
             _ => {
-                let detail =
-                    error_detail::NotLeaseholder { range_id, node: self.parts.node_id, holder: 0, descriptor: None };
-                Err(KvError::NotLeaseholder(detail))
+                let (node, descriptor) = (self.parts.node_id, self.range_in_place_of(batch));
+                Err(KvError::NotLeaseholder(error_detail::NotLeaseholder { range_id, node, holder: 0, descriptor }))
             }
         }
+    }
+
+    /// The range that has the first key of a batch here. After a merge the directory may not name it yet.
+    fn range_in_place_of(&self, batch: &BatchRequest) -> Option<RangeDescriptor> {
+        let key = span_of(&batch.header, batch.requests.first()?).ok()?.start;
+        let held = self.held(self.claims.range_at(&key)?).filter(Held::is_initialized)?;
+        Some(held.replica.descriptor())
     }
 }
 

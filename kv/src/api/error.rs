@@ -199,7 +199,7 @@ pub mod error_detail {
         /// The node that probably holds the lease; 0 for unknown.
         #[prost(uint64, tag = "3")]
         pub holder: u64,
-        /// The newest descriptor the node knows, if it has the range at all.
+        /// The descriptor of the node's replica of the range; without one, that of its replica that has the batch's first key.
         #[prost(message, optional, tag = "4")]
         pub descriptor: Option<RangeDescriptor>,
     }

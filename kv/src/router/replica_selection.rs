@@ -320,7 +320,9 @@ impl Router {
             if descriptor.generation > range.descriptor.generation && !same_bounds(descriptor, &range.descriptor) {
                 return Verdict::Replan;
             }
-            self.cache.lock().set_leaseholder(descriptor, holder);
+            if descriptor.range_id == range.descriptor.range_id {
+                self.cache.lock().set_leaseholder(descriptor, holder);
+            }
         }
         Verdict::Elsewhere(holder)
     }

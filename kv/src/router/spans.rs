@@ -9,7 +9,7 @@ use crate::descriptor::RangeDescriptor;
 ///
 /// # Errors
 /// `Invalid` for a request of an unknown kind, or one without the anchor it needs.
-pub(super) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, KvError> {
+pub(crate) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, KvError> {
     let point = |key: &Bytes| Ok(Span { start: key.clone(), end: Bytes::new() });
     let anchor = |txn: Option<&crate::api::TxnMeta>| match txn {
         Some(txn) if !txn.anchor.is_empty() => Ok(Span { start: txn.anchor.clone(), end: Bytes::new() }),
@@ -117,7 +117,7 @@ pub(super) fn may_repeat(header: &BatchHeader, request: &Request) -> bool {
 
 /// Whether the request takes room on disk that a full one cannot give. What frees room, or ends what others wait
 /// for, is let through.
-pub(crate) fn needs_room(request: &Request) -> bool {
+pub(super) fn needs_room(request: &Request) -> bool {
     matches!(
         request.kind.as_ref(),
         Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Ingest(_) | RequestKind::Increment(_))

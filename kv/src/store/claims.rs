@@ -207,6 +207,12 @@ impl Claims {
         }
     }
 
+    /// The range whose data lies at a key, or did. It looks at all claims.
+    pub fn range_at(&self, key: &[u8]) -> Option<u64> {
+        let has_key = |span: &KeySpan| span.start <= key && (span.end.is_empty() || key < &span.end[..]);
+        self.state.lock().ranges.iter().find(|(_, claim)| claim.spans.iter().any(has_key)).map(|(range, _)| *range)
+    }
+
     /// Takes a range's place for a replica that comes into being by a message. Not while anything else of the range is here,
     /// or a split is about to make it: who sent the message sends another one.
     pub fn start(&self, range_id: u64, replica_id: u64) -> Option<Starting<'_>> {

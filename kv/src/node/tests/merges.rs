@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use raft_groups::NodeId;
 
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
 use crate::api::{BatchHeader, BatchRequest, DecideMerge, FrozenRange, KvError, Put, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
-use crate::directory;
+use crate::{directory, keys};
 
 /// So many nodes, with a range and a row for each of the keys.
 async fn split(seed: u64, nodes: u64, keys: &[&str]) -> Cluster {
@@ -173,5 +174,22 @@ fn nothing_is_written_below_what_the_right_range_has_served() {
         let requests = vec![RequestKind::Put(Put { key: row("n"), ..Put::default() }).into()];
         let written = cluster.send_batch(1, BatchRequest { header, requests }).await;
         assert!(matches!(written, Err(KvError::CommitPushed(_))), "{written:?}");
+    });
+}
+
+#[test]
+fn the_keys_of_a_merged_range_are_found_while_the_directory_still_names_it() {
+    simulate(406, async {
+        let cluster = split(406, 3, &["m"]).await;
+        let right = cluster.ranges().await.remove(1).descriptor;
+        freeze(&cluster).await;
+        pass(2).await;
+        let merged = cluster.ranges().await.remove(0).descriptor;
+        assert_eq!(merged.end, right.end);
+        let entry = Put { key: keys::meta(&right.end), value: right.encode_to_vec().into(), ..Put::default() };
+        cluster.send(1, RequestKind::Put(entry)).await.expect("written");
+        cluster.node(2).shared.router.forget(&merged);
+        let found = tokio::time::timeout(Duration::from_millis(200), cluster.get(2, "m")).await;
+        assert_eq!(found.expect("at once").expect("read").as_deref(), Some("m"));
     });
 }
