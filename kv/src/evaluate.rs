@@ -295,7 +295,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),
             RequestKind::Put(put) => self.put(put).map(|()| done()),
             RequestKind::Delete(delete) => {
-                self.write(&delete.key, None, delete.sequence, delete.read_at).map(|()| done())
+                self.write(&delete.key, None, delete.sequence, delete.read_at).map(|_| done())
             }
             RequestKind::AcquireLock(lock) => self.acquire_lock(lock).map(|()| done()),
             RequestKind::Increment(increment) => self.increment(increment),

@@ -14,22 +14,22 @@ use crate::mvcc::{self, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 impl Evaluation<'_> {
     /// A condition is judged last: only a write that meets neither a lock nor a newer version knows that its snapshot has what it found.
     pub(super) fn put(&mut self, put: &Put) -> Result<(), Refusal> {
-        let found = match put.expects_absent && !mutation::is(Mutant::ConditionUnchecked) {
-            true => mvcc::live_since(&self.overlay, &put.key, self.txn, put.sequence)?,
-            false => None,
-        };
-        self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at)?;
-        let exists = |actual| KvError::KeyExists(error_detail::Conflict { key: put.key.clone(), actual, other: None });
-        found.map_or(Ok(()), |since| Err(exists(since).into()))
+        match self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at)? {
+            Some(actual) if put.expects_absent && !mutation::is(Mutant::ConditionUnchecked) => {
+                Err(KvError::KeyExists(error_detail::Conflict { key: put.key.clone(), actual, other: None }).into())
+            }
+            _ => Ok(()),
+        }
     }
 
+    /// Answers since when the key had a value, as [`WriteOutcome::Written`] does.
     pub(super) fn write(
         &mut self,
         key: &Bytes,
         value: Option<Bytes>,
         sequence: u32,
         read_at: Option<Timestamp>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<Option<Timestamp>, Refusal> {
         self.heed_locks(key, LockStrength::of_write(value.is_none()))?;
         if let Some(read_at) = read_at.filter(|_| !mutation::is(Mutant::OverwriteUnchecked)) {
             self.check_unwritten_since(key, read_at)?;
@@ -49,7 +49,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn write_direct(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<(), Refusal> {
+    fn write_direct(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<Option<Timestamp>, Refusal> {
         let writable = self.first_writable(key);
         if writable > self.stand.write {
             return Err(Refusal::Later { key: key.clone(), at: writable, cause: LaterCause::Read });
@@ -58,10 +58,10 @@ impl Evaluation<'_> {
         let commit_timestamp = self.stand.write;
         let mode = WriteMode::Committed { commit_timestamp, relaxed, txn: self.txn };
         match mvcc::write(&mut self.overlay, &mut self.stats, key, value, mode)? {
-            WriteOutcome::Written { .. } => {
+            WriteOutcome::Written { live_since, .. } => {
                 self.check_placement(key, commit_timestamp);
                 self.written.push(key.clone());
-                Ok(())
+                Ok(live_since)
             }
             WriteOutcome::TooOld { newest } => {
                 Err(Refusal::Later { key: key.clone(), at: newest.next(), cause: LaterCause::Version })
@@ -71,7 +71,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn write_intent(&mut self, key: &Bytes, value: Option<Bytes>, sequence: u32) -> Result<(), Refusal> {
+    fn write_intent(&mut self, key: &Bytes, value: Option<Bytes>, sequence: u32) -> Result<Option<Timestamp>, Refusal> {
         let Some(txn) = self.txn else {
             return Err(Refusal::Error(KvError::invalid("an intent needs a transaction")));
         };
@@ -89,7 +89,7 @@ impl Evaluation<'_> {
                 let conflict = error_detail::Conflict { key: key.clone(), actual: newest.next(), other: None };
                 Err(Refusal::Error(KvError::WriteTooOld(conflict)))
             }
-            WriteOutcome::Written { write_timestamp, .. } => {
+            WriteOutcome::Written { write_timestamp, live_since, .. } => {
                 if !is_held {
                     self.check_placement(key, write_timestamp);
                 }
@@ -98,7 +98,7 @@ impl Evaluation<'_> {
                     self.out.lock_updates.push(LockUpdate::Intent { key: key.clone(), txn: txn.id });
                 }
                 self.written.push(key.clone());
-                Ok(())
+                Ok(live_since)
             }
             WriteOutcome::TooOld { newest } => {
                 let conflict = error_detail::Conflict { key: key.clone(), actual: newest.next(), other: None };

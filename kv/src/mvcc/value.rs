@@ -118,10 +118,15 @@ impl Intent {
     /// What a reader of the same transaction sees: the newest write at or below its sequence, of its epoch, that counts. `None`
     /// when there is none, so that it sees what is committed.
     pub(super) fn own_value(&self, reader: &TxnMeta) -> Option<Option<&Bytes>> {
+        self.own_value_through(reader, reader.sequence)
+    }
+
+    /// The same for another sequence number than the reader's.
+    pub(super) fn own_value_through(&self, reader: &TxnMeta, sequence: u32) -> Option<Option<&Bytes>> {
         if self.txn.epoch != reader.epoch {
             return None;
         }
-        self.newest(reader.sequence, &reader.ignored)
+        self.newest(sequence, &reader.ignored)
     }
 
     /// The newest write through a sequence number that is not ignored: `None` when none of them counts.

@@ -41,6 +41,8 @@ pub enum WriteOutcome {
         /// The newest committed version below it, tombstones included; `MIN` for none. When it lies above the
         /// transaction's read timestamp, the transaction must refresh to it, or restart.
         newest: Timestamp,
+        /// Since when the key had a value for this writer: `MIN` for one of its own, `None` if it had none.
+        live_since: Option<Timestamp>,
     },
     /// A version stands at or above the commit timestamp. Nothing was written.
     TooOld {
@@ -84,6 +86,19 @@ impl KeyState {
 
     pub(super) fn newest_timestamp(&self) -> Timestamp {
         self.newest.map_or(Timestamp::MIN, |(timestamp, ..)| timestamp)
+    }
+
+    /// See [`WriteOutcome::Written`]. REQUIRES: the intent, if there is one, is the writer's.
+    fn live_since(&self, mode: WriteMode<'_>) -> Option<Timestamp> {
+        let own = self.intent.as_ref().and_then(|(intent, _)| match mode {
+            // Not the write itself, which may have come before.
+            WriteMode::Intent { txn, sequence } => intent.own_value_through(txn, sequence.checked_sub(1)?),
+            WriteMode::Committed { txn, .. } => intent.own_value(txn?),
+        });
+        match own {
+            Some(value) => value.map(|_| Timestamp::MIN),
+            None => self.newest.and_then(|(timestamp, is_live, _)| is_live.then_some(timestamp)),
+        }
     }
 
     /// Sets the intent.
@@ -139,28 +154,6 @@ impl KeyState {
     }
 }
 
-/// Since when a key has the value that a transaction's write of this number would replace; `MIN` for one of its own, `None` if there is
-/// none. The intents of others are passed over.
-///
-/// # Errors
-/// [`EngineError`] when the store cannot be read.
-pub fn live_since(
-    reader: &dyn Reader,
-    key: &[u8],
-    txn: Option<&TxnMeta>,
-    sequence: u32,
-) -> Result<Option<Timestamp>, EngineError> {
-    let state = KeyState::load(reader, key)?;
-    if let (Some((intent, _)), Some(txn)) = (&state.intent, txn)
-        && (intent.txn.id, intent.txn.epoch) == (txn.id, txn.epoch)
-        // Not the write itself, which may have come before.
-        && let Some(own) = sequence.checked_sub(1).and_then(|before| intent.newest(before, &txn.ignored))
-    {
-        return Ok(own.map(|_| Timestamp::MIN));
-    }
-    Ok(state.newest.and_then(|(timestamp, is_live, _)| is_live.then_some(timestamp)))
-}
-
 /// Writes a key; without a value it deletes it. The statistics are adjusted by what changed.
 ///
 /// # Errors
@@ -189,14 +182,14 @@ pub fn write(
             }
         }
     }
-    let newest = state.newest_timestamp();
+    let (newest, live_since) = (state.newest_timestamp(), state.live_since(mode));
     match mode {
         WriteMode::Committed { commit_timestamp, relaxed, .. } => {
             if commit_timestamp <= newest {
                 return Ok(WriteOutcome::TooOld { newest });
             }
             state.put_version(overlay, stats, commit_timestamp, value.as_deref(), relaxed);
-            Ok(WriteOutcome::Written { write_timestamp: commit_timestamp, newest })
+            Ok(WriteOutcome::Written { write_timestamp: commit_timestamp, newest, live_since })
         }
         WriteMode::Intent { txn, sequence } => {
             let before = state.intent.as_ref().map(|(intent, _)| intent);
@@ -217,7 +210,7 @@ pub fn write(
             intent.txn.ignored = Vec::new();
             intent.txn.held_since = None;
             state.put_intent(overlay, stats, intent);
-            Ok(WriteOutcome::Written { write_timestamp, newest })
+            Ok(WriteOutcome::Written { write_timestamp, newest, live_since })
         }
     }
 }

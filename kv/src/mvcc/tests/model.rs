@@ -105,7 +105,8 @@ impl World {
         } else if newest >= at {
             assert_eq!(outcome, WriteOutcome::TooOld { newest });
         } else {
-            assert_eq!(outcome, WriteOutcome::Written { write_timestamp: at, newest });
+            let live_since = model.versions.get(&newest).and_then(|(value, _)| value.map(|_| newest));
+            assert_eq!(outcome, WriteOutcome::Written { write_timestamp: at, newest, live_since });
             model.versions.insert(at, (value, relaxed));
         }
     }
@@ -130,7 +131,11 @@ impl World {
         };
         let above = if newest.is_min() { newest } else { newest.next() };
         let write_timestamp = txn.write_timestamp.max(before).max(above);
-        assert_eq!(outcome, WriteOutcome::Written { write_timestamp, newest });
+        let live_since = match written.iter().rfind(|(at, _)| !txn.ignored.iter().any(|span| span.contains(**at))) {
+            Some((_, own)) => own.map(|_| Timestamp::MIN),
+            None => model.versions.get(&newest).and_then(|(value, _)| value.map(|_| newest)),
+        };
+        assert_eq!(outcome, WriteOutcome::Written { write_timestamp, newest, live_since });
         written.insert(txn.sequence, value);
         model.intent = Some((TxnMeta { write_timestamp, ..txn }, written));
     }

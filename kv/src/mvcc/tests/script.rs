@@ -157,10 +157,10 @@ impl Runner {
         };
         let outcome = self.change(|overlay, stats| write(overlay, stats, key.as_bytes(), value, mode))?;
         Ok(match outcome {
-            WriteOutcome::Written { write_timestamp, newest } if newest.is_min() => {
+            WriteOutcome::Written { write_timestamp, newest, .. } if newest.is_min() => {
                 format!("written {}", show(write_timestamp))
             }
-            WriteOutcome::Written { write_timestamp, newest } => {
+            WriteOutcome::Written { write_timestamp, newest, .. } => {
                 format!("written {} above {}", show(write_timestamp), show(newest))
             }
             WriteOutcome::TooOld { newest } => format!("too old: newest {}", show(newest)),
