@@ -15,8 +15,8 @@
 //! - Before keys are deleted past the journal, by a run or with their tables, the tree gets a write to [`SENTINEL_KEY`], which is never
 //!   deleted. Otherwise its newest writes could be compacted away or dropped, and the journal would bring those keys back.
 //!
-//! So does a memtable that would end with nothing but deletions, for want of which fjall would keep its journal for ever. No other does:
-//! the sentinel is the lowest key, so its table overlaps all before it, and has them rewritten.
+//! A memtable that would end with nothing but deletions gets that write too, or fjall would keep its journal for ever. Other memtables do
+//! not: the sentinel is the lowest key, so its table overlaps all earlier ones, and has them rewritten.
 //!
 //! Commits are serialised by fjall's journal lock, which fjall holds over a sync, too. [`Engine::sync`] therefore syncs the
 //! journal by itself before it asks fjall to, and leaves next to nothing to be written under the lock:
