@@ -37,6 +37,7 @@ scripts! {
     as_of,
     bulk_load,
     commit_wait,
+    first_intent_alone,
     heartbeat,
     insert_finds_absent,
     isolation_levels,

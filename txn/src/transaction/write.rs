@@ -72,15 +72,21 @@ impl Transaction {
     /// Makes intents of all that is buffered; of what a rewind or a savepoint may go back to as well, when it `may_go_back`. The
     /// buffer is emptied only when all are there: until then, a failure changes nothing but that some intents are known.
     pub(super) async fn write_intents(&self, may_go_back: bool) -> Result<(), Error> {
-        let (batches, through, all_written) = {
+        let (mut batches, is_first, through, all_written) = {
             let mut state = self.state.lock();
             let state = &mut *state;
+            let is_first = state.intents.is_empty();
             self.expect_intents(state);
             let batch_bytes = self.gateway.settings.write_batch_bytes;
             let batches =
                 if may_go_back { state.buffer.to_spill(batch_bytes) } else { state.buffer.to_batches(batch_bytes) };
-            (batches, state.meta.sequence, std::mem::replace(&mut state.all_written, false))
+            (batches, is_first, state.meta.sequence, std::mem::replace(&mut state.all_written, false))
         };
+        if is_first && let [first, _, ..] = &mut batches[..] {
+            // Two who write the same keys meet at the least one, before each can have batches that the other waits for.
+            self.send_writes(vec![first.remove(0)]).await?;
+            batches.retain(|batch| !batch.is_empty());
+        }
         try_join_all(batches.into_iter().map(|batch| self.send_writes(batch))).await?;
         let mut state = self.state.lock();
         state.buffer.forget_through(through);
