@@ -205,7 +205,7 @@ impl InsertPlan {
 async fn gather(running: &Running, stream: &mut RowStream, rows: &mut Vec<Row>) -> Result<Hold, SqlError> {
     let bytes_of = |rows: &[Row]| rows.iter().map(|row| row_bytes(row)).sum::<usize>();
     let (mut held, mut bytes) = (running.memory.nothing(), bytes_of(rows));
-    while !are_many(rows.len(), bytes) && held.resize(bytes).is_ok() {
+    while held.resize(bytes).is_ok() && !are_many(rows.len(), bytes) {
         let Some(mut more) = stream.next().await? else {
             *stream = RowStream::empty();
             break;
