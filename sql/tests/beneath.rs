@@ -186,6 +186,8 @@ impl Both {
 #[test]
 fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
     let insert = |id: i32, seconds: f32| format!("INSERT INTO t VALUES ({id}, 0, pg_sleep({seconds}))");
+    // A transaction that overlaps the COPY may come before it or after it.
+    let all_or_none = format!("SELECT FROM t HAVING count(*) NOT IN (0, {LOADED})");
     // What another session does as the COPY ends, its last line, and: how it fails, whether the indexes are new, and the rows.
     for (meanwhile, last_line, expected) in [
         ("SELECT FROM t".to_owned(), "", (None, true, LOADED)),
@@ -195,8 +197,8 @@ fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
         // It commits while the lock is waited for, and after that was given up.
         (insert(0, 0.3), "", (None, false, LOADED + 1)),
         (insert(0, 3.0), "", (None, false, LOADED + 1)),
-        ("BEGIN; SELECT 1; SELECT pg_sleep(3); SELECT FROM t; COMMIT".to_owned(), "", (None, false, LOADED)),
-        ("SELECT pg_sleep(3); SELECT FROM t".to_owned(), "", (None, false, LOADED)),
+        (format!("BEGIN; SELECT 1; SELECT pg_sleep(3); {all_or_none}; COMMIT"), "", (None, false, LOADED)),
+        (format!("SELECT pg_sleep(3); {all_or_none}"), "", (None, false, LOADED)),
         ("ALTER TABLE t ADD COLUMN c int".to_owned(), "", (None, false, LOADED)),
     ] {
         in_runtime(async {
@@ -327,4 +329,33 @@ fn what_a_lost_node_has_staged_is_cleared() {
         assert_eq!(both.loaded_rows().await, 0);
         drop(copy);
     });
+}
+
+#[test]
+fn what_is_loaded_stays_only_if_it_is_committed() {
+    let load = "INSERT INTO t SELECT i, i, repeat('x', 2000) FROM generate_series(1, 100) AS g(i)";
+    let reloading = format!("TRUNCATE t; {load}");
+    let after_savepoint = format!("SAVEPOINT s; {reloading}; ROLLBACK TO s; {reloading}; SAVEPOINT s; ROLLBACK TO s");
+    let indexing = "DROP INDEX t_expr_idx; CREATE INDEX ON t (u)";
+    for loading in [indexing, "ALTER TABLE t ALTER s TYPE int USING length(s)", &reloading, &after_savepoint] {
+        for commits in [false, true] {
+            in_runtime(async {
+                tokio::time::pause();
+                let is_lost = Arc::new(AtomicBool::new(false));
+                let (mut both, mut other) = Both::with_other(is_lost.clone()).await;
+                both.run(&format!("{LOADED_TABLE}; {load}")).await;
+                let before = both.places().await;
+                // The read has the entries sent, and the sweeps of some seconds pass.
+                let block = format!("BEGIN; {loading}; CHECK TABLE t; SELECT pg_sleep(20)");
+                support::run(&mut other, &block).await.expect(loading);
+                assert_ne!(both.places().await, before, "{loading}");
+                match commits {
+                    true => _ = support::run(&mut other, "COMMIT").await.expect(loading),
+                    false => is_lost.store(true, Ordering::Relaxed),
+                }
+                assert_eq!(both.loaded_rows().await, 100, "{loading}");
+                assert_eq!(both.places().await != before, commits, "{loading}");
+            });
+        }
+    }
 }

@@ -191,8 +191,9 @@ fn a_large_insert_into_a_new_table_leaves_no_intents_unless_it_needs_them() {
             run(&mut a, &format!("BEGIN; {before}")).await.expect(&before);
             let insert = format!("EXPLAIN ANALYZE INSERT INTO t {MANY_ROWS} {condition}");
             let report = run(&mut a, &insert).await.expect(&insert);
-            let has_no_rounds = format!("{report:?}").contains("Consensus Rounds: 0");
-            assert_eq!(has_no_rounds, is_loaded, "{before}; {insert}: {report:?}");
+            // That of the loader's lock on the index.
+            let has_one_round = format!("{report:?}").contains("\"Consensus Rounds: 1\"");
+            assert_eq!(has_one_round, is_loaded, "{before}; {insert}: {report:?}");
             let later = "UPDATE t SET s = 'y' WHERE id = 1; DELETE FROM t WHERE id = 2; COMMIT";
             run(&mut a, later).await.expect(later);
             let rows = run(&mut a, "SELECT count(*), sum(length(s)) FROM t").await.expect("read");

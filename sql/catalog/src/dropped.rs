@@ -53,7 +53,7 @@ pub async fn list(database: &Database) -> Result<Vec<DroppedIndex>, SqlError> {
     for (key, value) in store::read_span(&transaction, keys::dropped_span()).await? {
         if value.is_empty() {
             store::write_counter(&transaction, key, transaction.read_timestamp().wall_ns + 1).await?;
-        } else if let Some((table_id, index_id)) = keys::decode_dropped(&key) {
+        } else if let Some((table_id, index_id)) = keys::decode_index(&key) {
             let unused_since = Timestamp::new(store::decode_counter(&value)?, 0);
             dated.push(DroppedIndex { table_id, index_id, unused_since });
         }

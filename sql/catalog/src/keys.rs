@@ -91,15 +91,19 @@ pub fn sequence_offset_key(id: u32) -> Bytes {
     key(b'y', &[&id.to_be_bytes()[..], b"o"].concat())
 }
 
-/// An index that was dropped: empty, or since when as big-endian nanoseconds.
-pub fn dropped_key(table_id: u32, index_id: u32) -> Bytes {
-    key(b'z', &[table_id.to_be_bytes(), index_id.to_be_bytes()].concat())
+fn index_key(kind: u8, table_id: u32, index_id: u32) -> Bytes {
+    key(kind, &[table_id.to_be_bytes(), index_id.to_be_bytes()].concat())
 }
 
-/// The table and the index of such a key.
-pub fn decode_dropped(dropped: &[u8]) -> Option<(u32, u32)> {
-    let (table, index) = dropped.strip_prefix(&key(b'z', &[])[..])?.split_first_chunk()?;
+/// The table and the index of a [`dropped_key`] or a [`staged_key`].
+pub fn decode_index(key: &[u8]) -> Option<(u32, u32)> {
+    let (table, index) = key.get(PREFIX.len() + 1..)?.split_first_chunk()?;
     Some((u32::from_be_bytes(*table), u32::from_be_bytes(index.try_into().ok()?)))
+}
+
+/// An index that was dropped: empty, or since when as big-endian nanoseconds.
+pub fn dropped_key(table_id: u32, index_id: u32) -> Bytes {
+    index_key(b'z', table_id, index_id)
 }
 
 /// The span of all of them, `[start, end)`.
@@ -107,9 +111,14 @@ pub fn dropped_span() -> (Bytes, Bytes) {
     (key(b'z', &[]), key(b'z' + 1, &[]))
 }
 
-/// Indexes that are being loaded aside, by the place of the primary one.
-pub fn staged_key(index_id: u32) -> Bytes {
-    key(b'{', &index_id.to_be_bytes())
+/// What the transaction that loads an index locks. It never has a value.
+pub fn loader_key(table_id: u32, index_id: u32) -> Bytes {
+    [&staged_key(table_id, index_id)[..], b"l"].concat().into()
+}
+
+/// An index that is being loaded, or was a moment ago: empty.
+pub fn staged_key(table_id: u32, index_id: u32) -> Bytes {
+    index_key(b'{', table_id, index_id)
 }
 
 /// The span of all of them, `[start, end)`.

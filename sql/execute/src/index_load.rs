@@ -4,7 +4,7 @@
 //! looked up: there are none unless the index had entries, or the [sort](crate::external_sort) has begun its order anew.
 
 use bytes::Bytes;
-use sql_catalog::IndexDescriptor;
+use sql_catalog::{IndexDescriptor, staged};
 use sql_error::SqlError;
 use txn::{BulkBatch, GetOptions, ReadKind, Transaction};
 
@@ -21,6 +21,8 @@ const KEYS_AT_ONCE: usize = 1_024;
 /// See the module. Entries are certain to be there, and to be checked, only after [`IndexLoad::flush`].
 pub struct IndexLoad {
     is_unique: bool,
+    /// The table's ID and the index's, until it is [recorded](staged) that the index is being loaded.
+    unrecorded: Option<(u32, u32)>,
     sort: ExternalSort,
     /// The greatest key that the index has; empty if it has none.
     greatest: Vec<u8>,
@@ -32,30 +34,32 @@ pub struct Duplicate(pub Bytes);
 
 impl IndexLoad {
     /// For one of so many indexes that are loaded together, whose keys so far end with `greatest`.
-    pub fn new(running: &Running, index: &IndexDescriptor, among: usize, greatest: &[u8]) -> Self {
+    pub fn new(running: &Running, table_id: u32, index: &IndexDescriptor, among: usize, greatest: &[u8]) -> Self {
         let sort = ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES / among);
-        IndexLoad { is_unique: index.has_unique_keys(), sort, greatest: greatest.to_vec() }
+        let unrecorded = Some((table_id, index.index_id));
+        IndexLoad { is_unique: index.has_unique_keys(), unrecorded, sort, greatest: greatest.to_vec() }
     }
 
     /// Adds an entry. A duplicate may be of any earlier one.
     ///
     /// # Errors
     /// As any read or write; 58030 when a temporary file cannot be read back.
-    pub async fn put(&mut self, transaction: &Transaction, entry: &Entry) -> Result<Option<Duplicate>, SqlError> {
+    pub async fn put(&mut self, running: &Running, entry: &Entry) -> Result<Option<Duplicate>, SqlError> {
         self.sort.push(&entry.key, &entry.value);
-        if self.sort.is_full() { Box::pin(self.load_sorted(transaction)).await } else { Ok(None) }
+        if self.sort.is_full() { Box::pin(self.load_sorted(running)).await } else { Ok(None) }
     }
 
     /// Hands all entries so far to the transaction. More may follow.
     ///
     /// # Errors
     /// As [`IndexLoad::put`].
-    pub async fn flush(&mut self, transaction: &Transaction) -> Result<Option<Duplicate>, SqlError> {
+    pub async fn flush(&mut self, running: &Running) -> Result<Option<Duplicate>, SqlError> {
         self.sort.end();
-        self.load_sorted(transaction).await
+        self.load_sorted(running).await
     }
 
-    async fn load_sorted(&mut self, transaction: &Transaction) -> Result<Option<Duplicate>, SqlError> {
+    async fn load_sorted(&mut self, running: &Running) -> Result<Option<Duplicate>, SqlError> {
+        let transaction = &running.transaction;
         while let Some(batch) = self.sort.next().await? {
             if self.is_unique
                 && let Some(value) = self.first_duplicate(transaction, &batch).await?
@@ -64,6 +68,10 @@ impl IndexLoad {
             }
             for (key, value) in batch.iter() {
                 transaction.put_invisible(key, value).await?;
+                // Not before the first entry, which keeps the statement from being rewound.
+                if let Some((table_id, index_id)) = self.unrecorded.take() {
+                    staged::begin(&running.resources.database, transaction, table_id, index_id).await?;
+                }
             }
             if let Some((last, _)) = batch.iter().next_back().filter(|(last, _)| **last > *self.greatest) {
                 last.clone_into(&mut self.greatest);

@@ -42,7 +42,7 @@ impl BulkLoad {
                 true => last_key(&running.transaction, ScanRequest::over(start, end)).await?,
                 false => Bytes::new(),
             };
-            indexes.push(IndexLoad::new(running, index, 1 + table.indexes.len(), &greatest));
+            indexes.push(IndexLoad::new(running, table.id, index, 1 + table.indexes.len(), &greatest));
         }
         Ok(Some(BulkLoad { indexes }))
     }
@@ -55,10 +55,10 @@ impl BulkLoad {
 
     /// Adds a row that the rules have admitted.
     pub(super) async fn put(&mut self, running: &Running, rules: &Rules, row: &Row) -> Result<(), SqlError> {
-        let (table, transaction) = (&*rules.table, &running.transaction);
+        let table = &*rules.table;
         for (at, index) in table.all_indexes().enumerate() {
             for entry in index_entries(table, index, row)? {
-                if let Some(duplicate) = self.indexes[at].put(transaction, &entry).await? {
+                if let Some(duplicate) = self.indexes[at].put(running, &entry).await? {
                     return Err(Box::pin(self.violation(running, rules, at, duplicate)).await?);
                 }
             }
@@ -69,7 +69,7 @@ impl BulkLoad {
     /// Has all rows so far checked, and seen by the reads of the transaction.
     pub(crate) async fn flush(&mut self, running: &Running, rules: &Rules) -> Result<(), SqlError> {
         for at in 0..self.indexes.len() {
-            if let Some(duplicate) = self.indexes[at].flush(&running.transaction).await? {
+            if let Some(duplicate) = self.indexes[at].flush(running).await? {
                 return Err(self.violation(running, rules, at, duplicate).await?);
             }
         }
@@ -87,9 +87,7 @@ impl BulkLoad {
         let (table, transaction) = (&*rules.table, &running.transaction);
         let (index, value) = match at.checked_sub(1) {
             None => (&table.primary, value),
-            Some(_) if let Some(Duplicate(value)) = self.indexes[0].flush(transaction).await? => {
-                (&table.primary, value)
-            }
+            Some(_) if let Some(Duplicate(value)) = self.indexes[0].flush(running).await? => (&table.primary, value),
             Some(at) => {
                 let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
                 let found = transaction.get_within(&[row_key_of_entry(table, &value)], options, usize::MAX).await?;

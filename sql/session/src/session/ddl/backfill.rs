@@ -22,7 +22,7 @@ impl Session {
         let running = self.running(Arc::from([]));
         let (rules, mut pages) =
             (Rules::bind(table, running.functions())?, Pages::new(&running, table, &table.primary));
-        let mut filling = Filling::new(&running, index, 1);
+        let mut filling = Filling::new(&running, table.id, index, 1);
         let ids = index.column_ids().chain(table.primary.column_ids());
         let needed: Vec<_> = ids.filter_map(|id| table.position_of_id(id)).collect();
         let is_computed = needed.iter().any(|position| table.columns[*position].is_virtual());
@@ -57,7 +57,7 @@ impl Session {
             Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) },
         );
         let (projection, rules) = (new_rows(&running, old, &new, values)?, Rules::of_valid(&new, running.functions())?);
-        let filling = |index| Filling::new(&running, index, 1 + new.indexes.len());
+        let filling = |index| Filling::new(&running, new.id, index, 1 + new.indexes.len());
         let mut fillings = Vec::from_iter(new.all_indexes().map(filling));
         let mut pages = Pages::new(&running, old, &old.primary);
         let written = Box::pin(async {
@@ -108,17 +108,17 @@ struct Filling<'i> {
 
 impl<'i> Filling<'i> {
     /// For one of so many that are filled together.
-    fn new(running: &Running, index: &'i IndexDescriptor, among: usize) -> Self {
-        Filling { index, load: IndexLoad::new(running, index, among, &[]) }
+    fn new(running: &Running, table_id: u32, index: &'i IndexDescriptor, among: usize) -> Self {
+        Filling { index, load: IndexLoad::new(running, table_id, index, among, &[]) }
     }
 
     async fn put(&mut self, running: &Running, entry: Entry) -> Result<(), SqlError> {
-        let duplicate = self.load.put(&running.transaction, &entry).await?;
+        let duplicate = self.load.put(running, &entry).await?;
         self.refuse(duplicate)
     }
 
     async fn finish(&mut self, running: &Running) -> Result<(), SqlError> {
-        let duplicate = self.load.flush(&running.transaction).await?;
+        let duplicate = self.load.flush(running).await?;
         self.refuse(duplicate)
     }
 

@@ -15,7 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql_catalog::{IndexDescriptor, Table, TableDescriptor, staged};
+use sql_catalog::{IndexDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::dml::pending::Pending;
 use sql_execute::dml::rules::Rules;
@@ -56,8 +56,6 @@ impl Session {
         }
         let mut descriptor = table.descriptor().clone();
         self.give_new_places(&mut descriptor).await?;
-        let transaction = self.open_handle().transaction.clone();
-        staged::begin(&self.shared.database, &transaction, &descriptor).await?;
         Ok(Some(Arc::new(Table::new(descriptor))))
     }
 
@@ -74,8 +72,7 @@ impl Session {
         std::mem::take(&mut self.open.locked).release().await;
         transaction.set_isolation(isolation);
         transaction.set_lock_timeout(self.settings.timeouts().lock);
-        self.insert_staged(&table, staged).await?;
-        staged::abandon(&transaction, staged).await
+        self.insert_staged(&table, staged).await
     }
 
     /// Whether somebody has laid out ranges for its rows.
