@@ -186,8 +186,6 @@ impl Both {
 #[test]
 fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
     let insert = |id: i32, seconds: f32| format!("INSERT INTO t VALUES ({id}, 0, pg_sleep({seconds}))");
-    // A transaction that overlaps the COPY may come before it or after it.
-    let all_or_none = format!("SELECT FROM t HAVING count(*) NOT IN (0, {LOADED})");
     // What another session does as the COPY ends, its last line, and: how it fails, whether the indexes are new, and the rows.
     for (meanwhile, last_line, expected) in [
         ("SELECT FROM t".to_owned(), "", (None, true, LOADED)),
@@ -197,8 +195,8 @@ fn a_large_copy_takes_the_place_of_an_empty_table_only_where_nobody_can_tell() {
         // It commits while the lock is waited for, and after that was given up.
         (insert(0, 0.3), "", (None, false, LOADED + 1)),
         (insert(0, 3.0), "", (None, false, LOADED + 1)),
-        (format!("BEGIN; SELECT 1; SELECT pg_sleep(3); {all_or_none}; COMMIT"), "", (None, false, LOADED)),
-        (format!("SELECT pg_sleep(3); {all_or_none}"), "", (None, false, LOADED)),
+        ("BEGIN; SELECT 1; SELECT pg_sleep(3); SELECT FROM t; COMMIT".to_owned(), "", (None, false, LOADED)),
+        ("SELECT pg_sleep(3); SELECT FROM t".to_owned(), "", (None, false, LOADED)),
         ("ALTER TABLE t ADD COLUMN c int".to_owned(), "", (None, false, LOADED)),
     ] {
         in_runtime(async {

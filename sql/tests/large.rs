@@ -191,9 +191,9 @@ fn a_large_insert_into_a_new_table_leaves_no_intents_unless_it_needs_them() {
             run(&mut a, &format!("BEGIN; {before}")).await.expect(&before);
             let insert = format!("EXPLAIN ANALYZE INSERT INTO t {MANY_ROWS} {condition}");
             let report = run(&mut a, &insert).await.expect(&insert);
-            // That of the loader's lock on the index.
-            let has_one_round = format!("{report:?}").contains("\"Consensus Rounds: 1\"");
-            assert_eq!(has_one_round, is_loaded, "{before}; {insert}: {report:?}");
+            let has_rounds = |rounds: u32| format!("{report:?}").contains(&format!("\"Consensus Rounds: {rounds}\""));
+            // A load has one, for its lock on the index; intents take more.
+            assert_eq!((has_rounds(0), has_rounds(1)), (false, is_loaded), "{before}; {insert}: {report:?}");
             let later = "UPDATE t SET s = 'y' WHERE id = 1; DELETE FROM t WHERE id = 2; COMMIT";
             run(&mut a, later).await.expect(later);
             let rows = run(&mut a, "SELECT count(*), sum(length(s)) FROM t").await.expect("read");

@@ -72,6 +72,8 @@ impl Session {
         std::mem::take(&mut self.open.locked).release().await;
         transaction.set_isolation(isolation);
         transaction.set_lock_timeout(self.settings.timeouts().lock);
+        // Its snapshot may be as old as the load. The rows are not to appear to those who have begun since.
+        transaction.refresh_to_now().await?;
         self.insert_staged(&table, staged).await
     }
 
