@@ -61,6 +61,8 @@ mutants! {
     CommitTwice = "commit-twice",
     /// A proposal that nothing was heard of for a while counts as rejected.
     SilenceIsRejection = "silence-is-rejection",
+    /// A command joins a log entry that is on its way already, and so is applied by its proposer alone.
+    JoinsSealedEntry = "joins-sealed-entry",
     /// A commit whose answer was lost is reported as failed.
     LostAnswerIsFailure = "lost-answer-is-failure",
     /// The intent of a transaction without a record is taken as aborted.

@@ -43,6 +43,20 @@ pub struct Command {
 }
 
 impl Command {
+    /// Whether the two can be one: they only write, and whatever rejects one rejects the other.
+    pub fn may_append(&self, later: &Command) -> bool {
+        self.trigger.is_none() && later.trigger.is_none() && self.lease_sequence == later.lease_sequence
+    }
+
+    /// Takes on the effects of another, after its own. REQUIRES: [it may](Command::may_append).
+    pub fn append(&mut self, later: Command) {
+        self.batch.append(later.batch);
+        if let Some(delta) = &later.stats_delta {
+            self.stats_delta.get_or_insert_default().add(delta);
+        }
+        self.closed_timestamp = self.closed_timestamp.max(later.closed_timestamp);
+    }
+
     /// The proposal ID of an encoded command, which is its first field.
     pub fn proposal_of(encoded: &[u8]) -> Option<u64> {
         /// Field 1, of 64 bits.

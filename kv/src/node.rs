@@ -429,6 +429,7 @@ async fn open_store(
         router: router.clone(),
         hlc: config.hlc.clone(),
         tasks: config.tasks.clone(),
+        raft_tasks: config.raft_tasks.clone(),
         random: config.random.fork(&format!("store {node_id}")),
         settings: config.settings.clone(),
         disk,

@@ -79,6 +79,8 @@ pub struct StoreParts {
     pub hlc: Arc<Hlc>,
     /// Where its tasks run.
     pub tasks: Tasks,
+    /// Where its Raft groups run. Proposals are handed to them there, which wakes no other thread.
+    pub raft_tasks: Tasks,
     /// Its stream of random numbers.
     pub random: Random,
     /// The numbers.

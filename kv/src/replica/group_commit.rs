@@ -6,13 +6,15 @@
 //!                      d  e f  g   [d e f g] ──────▶
 //! ```
 //!
-//! One Raft group batches by itself under load. The same load over many groups gives each too little for that.
+//! One Raft group batches by itself under load. The same load over many groups gives each too little for that. The commands that gather
+//! for one range [share a log entry](super::propose).
 //!
 //! A proposal counts as in flight for a moment only, so that a range that is far away or has lost its quorum holds up no other for longer.
 //! It waits under its latches, as it would on a slow way to its log: no rule depends on when it arrives there.
 //!
 //! Source: PostgreSQL's `commit_siblings`; Nagle's algorithm.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use clock::Tasks;
@@ -20,44 +22,63 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 /// For how long a proposal counts as in flight at most.
 const PATIENCE: Duration = Duration::from_millis(3);
 
-/// Hands a command to its log when it is first polled, and ends with its outcome.
-type Proposal = BoxFuture<'static, ()>;
+/// Called when its turn has come; `None` if there is nothing to propose any more.
+type Proposal = Box<dyn FnOnce() -> Option<Flight> + Send>;
+
+/// A log entry on its way.
+pub(super) struct Flight {
+    /// How many commands share it.
+    pub commands: usize,
+    /// Hands it to its log when it is first polled, and ends with its outcome.
+    pub replicated: BoxFuture<'static, ()>,
+}
+
+/// Entries that went together, while they count as in flight.
+struct Counted {
+    number: u64,
+    commands: usize,
+    until: Instant,
+}
 
 /// See the module. Clones share it.
 #[derive(Clone)]
 pub struct GroupCommit(mpsc::UnboundedSender<Proposal>);
 
 impl GroupCommit {
-    /// Proposals gather while `siblings` are in flight, at least one. They run among these tasks, and end with them.
+    /// Proposals gather while `siblings` commands are in flight, at least one. They run among these tasks, and end with them.
     pub fn start(tasks: &Tasks, siblings: usize) -> Self {
         let (submit, submitted) = mpsc::unbounded_channel();
-        tasks.spawn("group commit", run(tasks.clone(), submitted, siblings.max(1)));
+        tasks.spawn("group commit", run(submitted, siblings.max(1)));
         GroupCommit(submit)
     }
 
-    pub(super) fn submit(&self, proposal: impl Future<Output = ()> + Send + 'static) {
+    pub(super) fn submit(&self, proposal: impl FnOnce() -> Option<Flight> + Send + 'static) {
         // Only a node that stops takes none.
-        let _ = self.0.send(proposal.boxed());
+        let _ = self.0.send(Box::new(proposal));
     }
 }
 
-async fn run(tasks: Tasks, mut submitted: mpsc::UnboundedReceiver<Proposal>, siblings: usize) {
-    let (mut groups, mut in_flight) = (FuturesUnordered::new(), 0);
-    loop {
-        let mut group = Vec::new();
+async fn run(mut submitted: mpsc::UnboundedReceiver<Proposal>, siblings: usize) {
+    let (mut groups, mut counted, mut gathered) = (FuturesUnordered::new(), VecDeque::<Counted>::new(), Vec::new());
+    for number in 0.. {
+        let are_many = counted.iter().map(|group| group.commands).sum::<usize>() >= siblings;
         tokio::select! {
             biased;
-            Some(count) = groups.next() => in_flight -= count,
-            count = submitted.recv_many(&mut group, usize::MAX), if in_flight < siblings => {
+            Some(ended) = groups.next() => counted.retain(|group| group.number != ended),
+            () = async { sleep_until(counted[0].until).await }, if are_many => drop(counted.pop_front()),
+            count = submitted.recv_many(&mut gathered, usize::MAX), if !are_many => {
                 if count == 0 {
                     return;
                 }
-                in_flight += count;
-                groups.push(tokio::time::timeout(PATIENCE, tasks.spawn("propose", join_all(group))).map(move |_| count));
+                let flights = Vec::from_iter(gathered.drain(..).filter_map(|proposal| proposal()));
+                let commands = flights.iter().map(|flight| flight.commands).sum();
+                counted.push_back(Counted { number, commands, until: Instant::now() + PATIENCE });
+                groups.push(join_all(flights.into_iter().map(|flight| flight.replicated)).map(move |_| number));
             }
         }
     }
@@ -66,7 +87,7 @@ async fn run(tasks: Tasks, mut submitted: mpsc::UnboundedReceiver<Proposal>, sib
 #[cfg(test)]
 mod tests {
     use tokio::sync::oneshot;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::sleep;
 
     use super::*;
 
@@ -76,11 +97,12 @@ mod tests {
         let (begun, mut all) = (Instant::now(), Vec::new());
         for takes in takes_ms.map(Duration::from_millis) {
             let (end, ended) = oneshot::channel();
-            group_commit.submit(async move {
+            let replicated = Box::pin(async move {
                 let start = begun.elapsed().as_millis();
                 sleep(takes).await;
                 end.send(start).expect("it is waited for");
             });
+            group_commit.submit(|| Some(Flight { commands: 1, replicated }));
             all.push(ended);
             sleep(Duration::from_millis(1)).await;
         }

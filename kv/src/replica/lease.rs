@@ -26,10 +26,8 @@ use std::time::Duration;
 
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
-use prost::Message;
-use raft_groups::ProposeError;
 
-use super::propose::{Pending, ProposalOutcome};
+use super::propose::ProposalOutcome;
 use super::{Proposer, Replica};
 use crate::api::{KvError, error_detail};
 use crate::command::{Command, Trigger};
@@ -499,13 +497,7 @@ impl Replica {
         let trigger = Some(Trigger::Lease(change));
         let command = Command { proposal, lease_sequence: change.expected_sequence, trigger, ..Command::default() };
         let Some(proposer) = self.proposer.get().cloned() else { return ProposalOutcome::Rejected };
-        let outcome = self.register(proposal, Pending::of_lease_change(change.expected_sequence));
-        match proposer.propose(command.encode_to_vec().into(), term).await {
-            Ok(()) | Err(ProposeError::Unknown) => {}
-            Err(ProposeError::NotLeader { .. } | ProposeError::ShuttingDown) => {
-                self.finish_proposal(proposal, ProposalOutcome::Rejected)
-            }
-        }
+        let outcome = self.propose_at_once(proposer, &command, term).await;
         // Unknown: decided by the log, at the latest by the next change that applies.
         match tokio::time::timeout(self.lease_duration(), outcome).await {
             Ok(Ok(outcome)) => outcome,

@@ -7,10 +7,14 @@
 //!                                       └ outcome unknown ─▶ kept until a newer lease sequence applies
 //! ```
 //!
+//! While a proposal waits for [its turn](super::GroupCommit), later commands join it, if they only write and were evaluated under the same
+//! lease. They become one command in one log entry, and have one outcome. Their latches keep them from depending on each other.
+//!
 //! Who waits may give up (its client is gone, its time is up): the registered command keeps the latches.
-//! Invariants: `propose_once`, `latches_until_outcome`.
+//! Invariants: `propose_once`, `latches_until_outcome`, `sealed_is_final`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::mutation::{self, Mutant};
@@ -18,8 +22,9 @@ use prost::Message;
 use raft_groups::ProposeError;
 use tokio::sync::oneshot;
 
-use super::Replica;
+use super::group_commit::Flight;
 use super::lease::HeldLease;
+use super::{Proposer, Replica};
 use crate::api::KvError;
 use crate::command::Command;
 use crate::concurrency::LockUpdate;
@@ -29,6 +34,7 @@ use crate::concurrency::latches::LatchGuard;
 const COMMAND_LIMIT_BYTES: usize = 48 << 20;
 
 /// A command up to this size is kept until it applies, so that its proposer need not decode it. A larger one is not held twice.
+/// Commands that share an entry stay within it, too.
 const KEPT_COMMAND_BYTES: usize = 256 << 10;
 
 /// What became of a command.
@@ -42,26 +48,69 @@ pub(super) enum ProposalOutcome {
     Unknown,
 }
 
-/// A command whose outcome is open.
+/// A proposal whose outcome is open.
 #[derive(Debug)]
-pub(super) struct Pending {
+struct Pending {
     lease_sequence: u64,
     command: Option<Command>,
+    /// One for each command that went into it.
+    waiters: Vec<Waiter>,
+}
+
+/// What the outcome of a command is awaited with.
+#[derive(Debug)]
+struct Waiter {
     latches: Option<LatchGuard>,
     lock_updates: Vec<LockUpdate>,
-    done: Option<oneshot::Sender<ProposalOutcome>>,
+    done: oneshot::Sender<ProposalOutcome>,
 }
 
-impl Pending {
-    pub fn of_lease_change(lease_sequence: u64) -> Self {
-        Pending { lease_sequence, command: None, latches: None, lock_updates: Vec::new(), done: None }
-    }
-}
-
-/// The commands of this replica whose outcome is open, by proposal ID.
+/// The proposals of this replica whose outcome is open, by ID.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
     open: BTreeMap<u64, Pending>,
+    /// The newest, while commands may join it.
+    gathering: Option<Gathering>,
+}
+
+#[derive(Debug)]
+struct Gathering {
+    proposal: u64,
+    term: u64,
+    bytes: usize,
+}
+
+impl Proposals {
+    fn insert(&mut self, proposal: u64, pending: Pending) {
+        let former = self.open.insert(proposal, pending);
+        assert!(former.is_none(), "propose_once: proposal {proposal:x} is on its way already");
+    }
+
+    /// Enters a small command, of so many bytes, that is to be appended in a term. Answers the ID of the proposal that it is part of.
+    fn keep(&mut self, command: Command, bytes: usize, term: u64, waiter: Waiter) -> u64 {
+        let Command { proposal, lease_sequence, .. } = command;
+        if let Some(gathering) = &mut self.gathering
+            && gathering.term == term
+            && gathering.bytes + bytes <= KEPT_COMMAND_BYTES
+            && let Some(Pending { command: Some(shared), waiters, .. }) = self.open.get_mut(&gathering.proposal)
+            && shared.may_append(&command)
+        {
+            gathering.bytes += bytes;
+            shared.append(command);
+            waiters.push(waiter);
+            return gathering.proposal;
+        }
+        self.gathering = Some(Gathering { proposal, term, bytes });
+        self.insert(proposal, Pending { lease_sequence, command: Some(command), waiters: vec![waiter] });
+        proposal
+    }
+
+    /// Lets no more commands join a proposal. Answers its entry, and how many share that; `None` if it has its outcome already.
+    fn seal(&mut self, proposal: u64) -> Option<(Bytes, usize)> {
+        self.gathering.take_if(|gathering| gathering.proposal == proposal && !mutation::is(Mutant::JoinsSealedEntry));
+        let Pending { command, waiters, .. } = self.open.get(&proposal)?;
+        Some((command.as_ref()?.encode_to_vec().into(), waiters.len()))
+    }
 }
 
 /// How long a mutant waits to hear of a proposal.
@@ -80,28 +129,27 @@ impl Replica {
         command.proposal = self.random.next_u64();
         command.lease_sequence = held.sequence;
         command.closed_timestamp = Some(self.closed_timestamp()).filter(|closed| !closed.is_min());
-        let bytes = command.encode_to_vec();
-        if bytes.len() > COMMAND_LIMIT_BYTES {
-            return Err(KvError::too_large(bytes.len(), COMMAND_LIMIT_BYTES));
+        let bytes = command.encoded_len();
+        if bytes > COMMAND_LIMIT_BYTES {
+            return Err(KvError::too_large(bytes, COMMAND_LIMIT_BYTES));
         }
-        let proposal = command.proposal;
-        let command = Some(command).filter(|_| bytes.len() <= KEPT_COMMAND_BYTES);
-        let pending =
-            Pending { lease_sequence: held.sequence, command, latches: Some(latches), lock_updates, done: None };
-        let mut outcome = self.register(proposal, pending);
-        let replica = self.handle();
-        // In another task, so that a client that goes away does not take the proposal with it half-way.
-        self.group_commit.submit(async move {
-            match proposer.propose(bytes.into(), held.term).await {
-                Ok(()) => {}
-                Err(ProposeError::Unknown) => {
-                    tracing::debug!(range = replica.range_id, proposal, "the fate of a proposal is unknown");
-                }
-                Err(ProposeError::NotLeader { .. } | ProposeError::ShuttingDown) => {
-                    replica.finish_proposal(proposal, ProposalOutcome::Rejected);
-                }
-            }
-        });
+        let (done, mut outcome) = oneshot::channel();
+        let (own, waiter) = (command.proposal, Waiter { latches: Some(latches), lock_updates, done });
+        let (proposal, encoded) = if bytes <= KEPT_COMMAND_BYTES {
+            (self.proposals.lock().keep(command, bytes, held.term, waiter), None)
+        } else {
+            self.register(&command, waiter);
+            (own, Some((Bytes::from({ command }.encode_to_vec()), 1)))
+        };
+        if proposal == own {
+            let replica = self.handle();
+            // In another task, so that a client that goes away does not take the proposal with it half-way.
+            self.group_commit.submit(move || {
+                let (entry, commands) = encoded.or_else(|| replica.proposals.lock().seal(proposal))?;
+                let replicated = async move { replica.replicate(proposer, proposal, entry, held.term).await };
+                Some(Flight { commands, replicated: Box::pin(replicated) })
+            });
+        }
         if mutation::is(Mutant::SilenceIsRejection) {
             if let Ok(told) = tokio::time::timeout(MUTANT_PATIENCE, &mut outcome).await {
                 return Ok(told.unwrap_or(ProposalOutcome::Unknown));
@@ -111,18 +159,43 @@ impl Replica {
         Ok(outcome.await.unwrap_or(ProposalOutcome::Unknown))
     }
 
-    /// Enters a command whose outcome is open. REQUIRES: it was not handed to the log yet.
-    pub(super) fn register(&self, proposal: u64, mut pending: Pending) -> oneshot::Receiver<ProposalOutcome> {
+    /// Replicates a command that needs no latches, and waits for no turn. Its outcome may be open still when this returns.
+    pub(super) async fn propose_at_once(
+        &self,
+        proposer: Arc<dyn Proposer>,
+        command: &Command,
+        term: u64,
+    ) -> oneshot::Receiver<ProposalOutcome> {
         let (done, outcome) = oneshot::channel();
-        pending.done = Some(done);
-        let former = self.proposals.lock().open.insert(proposal, pending);
-        assert!(former.is_none(), "propose_once: proposal {proposal:x} is on its way already");
+        self.register(command, Waiter { latches: None, lock_updates: Vec::new(), done });
+        self.replicate(proposer, command.proposal, command.encode_to_vec().into(), term).await;
         outcome
+    }
+
+    /// Enters a command that is not kept. REQUIRES: it was not handed to the log yet.
+    fn register(&self, &Command { proposal, lease_sequence, .. }: &Command, waiter: Waiter) {
+        self.proposals.lock().insert(proposal, Pending { lease_sequence, command: None, waiters: vec![waiter] });
+    }
+
+    async fn replicate(&self, proposer: Arc<dyn Proposer>, proposal: u64, entry: Bytes, term: u64) {
+        match proposer.propose(entry, term).await {
+            Ok(()) => {}
+            Err(ProposeError::Unknown) => {
+                tracing::debug!(range = self.range_id, proposal, "the fate of a proposal is unknown");
+            }
+            Err(ProposeError::NotLeader { .. } | ProposeError::ShuttingDown) => {
+                self.finish_proposal(proposal, ProposalOutcome::Rejected);
+            }
+        }
     }
 
     /// The command of a log entry: as it was kept, if this process proposed it.
     pub(super) fn command_of(&self, entry: Bytes) -> Result<Command, prost::DecodeError> {
         let kept = Command::proposal_of(&entry).and_then(|id| self.proposals.lock().open.get_mut(&id)?.command.take());
+        debug_assert!(
+            kept.as_ref().is_none_or(|kept| kept.encoded_len() == entry.len()),
+            "sealed_is_final: a command has joined an entry that was in the log already"
+        );
         kept.map_or_else(|| Command::decode(entry), Ok)
     }
 
@@ -172,12 +245,53 @@ impl Replica {
             outcome != ProposalOutcome::Unknown || self.lease.lock().held().is_none(),
             "latches_until_outcome: latches of a command that may yet apply were to be left"
         );
-        if outcome == ProposalOutcome::Applied {
-            self.concurrency.update_locks(&pending.lock_updates);
-        }
-        drop(pending.latches);
-        if let Some(done) = pending.done {
+        for Waiter { latches, lock_updates, done } in pending.waiters {
+            if outcome == ProposalOutcome::Applied {
+                self.concurrency.update_locks(&lock_updates);
+            }
+            drop(latches);
             let _ = done.send(outcome);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Trigger;
+
+    fn keep(proposals: &mut Proposals, command: Command, bytes: usize, term: u64) -> u64 {
+        let waiter = Waiter { latches: None, lock_updates: Vec::new(), done: oneshot::channel().0 };
+        proposals.keep(command, bytes, term, waiter)
+    }
+
+    fn write(proposal: u64) -> Command {
+        Command { proposal, lease_sequence: 7, ..Command::default() }
+    }
+
+    #[test]
+    fn only_small_writes_of_one_lease_and_term_share_an_entry() {
+        let shares = |first, second, bytes, term| {
+            let mut proposals = Proposals::default();
+            keep(&mut proposals, first, 100, 1) == keep(&mut proposals, second, bytes, term)
+        };
+        let clear = |proposal| Command { trigger: Some(Trigger::Clear(Default::default())), ..write(proposal) };
+        assert!(shares(write(1), write(2), 100, 1));
+        assert!(!shares(write(1), Command { lease_sequence: 6, ..write(2) }, 100, 1), "lease_sequence");
+        assert!(!shares(write(1), write(2), 100, 2));
+        assert!(!shares(write(1), write(2), KEPT_COMMAND_BYTES, 1));
+        assert!(!shares(clear(1), write(2), 100, 1));
+        assert!(!shares(write(1), clear(2), 100, 1));
+    }
+
+    #[test]
+    fn nothing_joins_a_proposal_that_is_sealed_or_has_its_outcome() {
+        let mut proposals = Proposals::default();
+        assert_eq!([1, 2].map(|id| keep(&mut proposals, write(id), 100, 1)), [1, 1]);
+        assert_eq!(proposals.seal(1).map(|(_, commands)| commands), Some(2));
+        assert_eq!(keep(&mut proposals, write(3), 100, 1), 3);
+        proposals.open.remove(&3);
+        assert_eq!(keep(&mut proposals, write(4), 100, 1), 4);
+        assert_eq!(proposals.seal(3), None);
     }
 }

@@ -72,7 +72,7 @@ impl Store {
         let (work, worker) = mpsc::unbounded_channel();
         let store = Arc::new_cyclic(|this: &Weak<Store>| Store {
             cleanups: parts.tasks.scope(),
-            group_commit: GroupCommit::start(&parts.tasks, parts.settings.commit_siblings),
+            group_commit: GroupCommit::start(&parts.raft_tasks, parts.settings.commit_siblings),
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
             settings: Arc::new(parts.settings.clone()),
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),

@@ -151,7 +151,11 @@ fn pair() -> Pair {
 }
 
 fn put(value: &str) -> BatchRequest {
-    let put = Put { key: Bytes::from("\x04k"), value: value.to_owned().into(), sequence: 0, ..Put::default() };
+    put_at("k", value)
+}
+
+fn put_at(key: &str, value: &str) -> BatchRequest {
+    let put = Put { key: format!("\x04{key}").into(), value: value.to_owned().into(), sequence: 0, ..Put::default() };
     BatchRequest { requests: vec![RequestKind::Put(put).into()], ..BatchRequest::default() }
 }
 
@@ -290,4 +294,17 @@ async fn a_restarted_holder_starts_a_new_sequence() {
     log.elect(1);
     one.send(put("z")).await.expect("a new term needs a new sequence");
     assert_eq!(one.lease().sequence, 3, "each sequence is tied to its term");
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_writers_share_an_entry() {
+    let Pair { log, replicas: [one, two] } = pair();
+    one.send(put("x")).await.expect("the leader serves");
+    let before = log.entries.lock().len();
+    let writes = ["a", "b", "k", "c"].map(|key| one.send(put_at(key, "y")));
+    futures::future::try_join_all(writes).await.expect("each is answered");
+    assert_eq!(log.entries.lock().len(), before + 1);
+    assert_eq!(value(one.send(get()).await.expect("no latch is left")), Some("y".into()));
+    assert_eq!((two.stats().live_count, two.stats().version_count), (4, 5), "stats_exact");
+    assert_eq!(one.digest().expect("it reads"), two.digest().expect("it reads"), "replica_equality");
 }

@@ -52,6 +52,7 @@ pub async fn open(engine: Arc<dyn Engine>) -> Arc<Store> {
         multi_raft: multi_raft.expect("the settings are sound"),
         router,
         hlc,
+        raft_tasks: tasks.clone(),
         tasks,
         random,
         disk: Arc::new(DiskGuard::new(disk, &settings)),
