@@ -369,8 +369,8 @@ impl Group {
 
     /// Returns once the group's core has ended, whoever ended it, with the reason if nobody stopped it.
     pub(crate) async fn ended(&self) -> GroupEnd {
-        // These change seldom, and close with the core. The others would wake this task several times for each entry.
-        let mut changes = self.inner.raft.server_metrics();
+        // The vote changes seldom, and its channel closes with the core. Any of the metrics would wake this task for each entry.
+        let mut changes = self.inner.raft.watch_vote_progress();
         while changes.changed().await.is_ok() {}
         let words = match &self.inner.metrics.borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),

@@ -140,8 +140,11 @@ pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result
 async fn watch_leadership(group: Group) {
     let mut changes = group.inner.raft.server_metrics();
     let mut metrics = group.inner.metrics.clone();
+    let mut told = None;
     loop {
-        let newest = changes.borrow_and_update().clone();
+        let mut newest = changes.borrow_and_update().clone();
+        // At a follower it changes with every append.
+        newest.last_leader_contact = None;
         let is_current = {
             let seen = metrics.borrow_and_update();
             seen.vote == newest.vote
@@ -149,7 +152,7 @@ async fn watch_leadership(group: Group) {
                 && seen.current_leader == newest.current_leader
                 && seen.membership_config == newest.membership_config
         };
-        if is_current {
+        if is_current && told.replace(newest) != told {
             group.inner.state_machine.leadership(&group.status());
         }
         // The metrics that the status is made of are published after the ones that announce a change.

@@ -33,3 +33,18 @@ fn heartbeats_between_two_nodes_are_one_message_whatever_one_group_does() {
         }
     });
 }
+
+#[test]
+fn appends_and_heartbeats_are_no_change_of_leadership() {
+    simulate(62, async {
+        let mut cluster = Cluster::new(62, 3);
+        cluster.create_group(GroupId(1), &[1, 2, 3]).await;
+        let mut told = Vec::new();
+        for command in ["first", "second"] {
+            cluster.propose(GroupId(1), command).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            told.push([1, 2, 3].map(|replica| cluster.machine(replica, GroupId(1)).store.lock().told.len()));
+        }
+        assert_eq!(told[0], told[1]);
+    });
+}
