@@ -124,3 +124,41 @@ fn engines_agree() {
         }
     });
 }
+
+#[test]
+fn a_row_by_its_key_is_what_a_scan_would_find() {
+    in_runtime(async {
+        let node = support::nodes(1, 24, SqlSettings::default()).await.remove(0);
+        let mut a = session(&node).await;
+        for key in ["(i, s)", "(s, i) USING HASH"] {
+            let table = format!(
+                "DROP TABLE IF EXISTS p; CREATE TABLE p (v int, i smallint, s text, PRIMARY KEY {key});
+                INSERT INTO p VALUES (10, 1, 'a'), (20, 2, 'a'), (NULL, 2, 'b'); ALTER TABLE p ADD late int DEFAULT 7"
+            );
+            run(&mut a, &table).await.expect(key);
+            for (condition, count) in [
+                ("i = 2 AND s = 'a'", 1),
+                ("i = 2.0 AND s = 'a' AND v = 20", 1),
+                ("i = 2 AND s = 'a' AND v = 10", 0),
+                ("i = 2 AND s = 'b' AND v > 0", 0),
+                ("i = 1.6 AND s = 'a'", 0),
+                ("i = 1e30 AND s = 'a'", 0),
+                ("i = 65538 AND s = 'a'", 0),
+                ("i = 2 AND s = nullif(current_user::text, current_user::text)", 0),
+                (&format!("i = 2 AND s = '{}'", "a".repeat(70_000)), 0),
+            ] {
+                let expected = vec![vec![Datum::Int4(9)]; count];
+                for statement in [
+                    format!("SELECT i + late FROM p WHERE {condition}"),
+                    format!("SET LOCAL vectorize = always; SELECT i + late FROM p WHERE {condition}"),
+                    format!("UPDATE p SET late = i + late WHERE {condition} RETURNING late"),
+                    format!("DELETE FROM p WHERE {condition} RETURNING i + late"),
+                ] {
+                    let found = run(&mut a, &format!("BEGIN; {statement}")).await.expect(&statement);
+                    assert_eq!(found, expected, "{statement:.120}");
+                    run(&mut a, "ROLLBACK").await.expect("rolled back");
+                }
+            }
+        }
+    });
+}

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   plan ─▶ row by row, on the session's thread, within a budget ─ done ─▶ rows
+//!              ├ one row by its key: without operators
 //!              └ budget spent, or costly ─▶ anew on a thread of its own ─▶ rows as they come
 //!                                              └ large sorts, aggregates and hash joins ─▶ DataFusion
 //!                                              └ large scans, with what makes their rows fewer ─▶ their leaseholders
@@ -29,6 +30,7 @@ mod kernels;
 mod lock;
 mod lookup;
 mod pipeline;
+mod point;
 mod projection;
 mod query;
 mod reader;
@@ -43,6 +45,8 @@ mod window;
 
 pub use distributed::serve_fragment;
 pub use explain::{analyze, explain};
+pub(crate) use expression::all_hold;
+pub(crate) use point::PointRead;
 pub use projection::Projection;
 pub use query::execute;
 pub use reader::Reader;

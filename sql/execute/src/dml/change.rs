@@ -16,7 +16,7 @@ use sql_catalog::{Command, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
-use sql_types::{Datum, row_bytes};
+use sql_types::row_bytes;
 use sqlparser::ast;
 use txn::{Isolation, KeyValue, LockStrength};
 
@@ -27,7 +27,7 @@ use super::policies::select_if;
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::Running;
 use crate::codec::{decode_row, row_key_of};
-use crate::executor::{Execution, Projection, Reader, execute};
+use crate::executor::{Execution, PointRead, Projection, Reader, all_hold, execute};
 
 /// A row that is changed is there as it was, as it becomes, and as it is written.
 const COPIES: usize = 3;
@@ -145,7 +145,13 @@ impl ChangePlan {
             }
         };
         match &self.direct {
-            Some(new_values) => self.execute_directly(running, new_values, &mut changed, pending).await?,
+            Some(new_values) if let Some(point) = PointRead::of(&self.source) => {
+                let stored = point.get(self.change.strength(), running).await?;
+                let mut found = Vec::from_iter(stored.map_or(Ok(None), |stored| self.select(stored, running))?);
+                self.assign(running, new_values, &mut found).await?;
+                self.change(running, found, &mut changed, pending).await?;
+            }
+            Some(new_values) => Box::pin(self.execute_directly(running, new_values, &mut changed, pending)).await?,
             None => Box::pin(self.execute_by_query(running, &mut changed, pending)).await?,
         }
         Ok(changed)
@@ -158,7 +164,7 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        let (conditions, rel) = self.source.rel.unfiltered();
+        let (_, rel) = self.source.rel.unfiltered();
         let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("one table is not read by a scan")) };
         // Below SERIALIZABLE nobody expects to wait for a row that the conditions leave alone, or to keep others from it.
         let locks_all = scan.access.is_point(&self.table) || running.transaction.isolation() == Isolation::Serializable;
@@ -172,27 +178,37 @@ impl ChangePlan {
             });
         let (mut found, mut held) = (Vec::new(), running.memory.nothing());
         while !reader.is_done() {
-            for KeyValue { key, value } in reader.next().await? {
-                let old = decode_row(&self.table, &value)?;
-                if all_hold(conditions, &EvalContext { row: &old, ..running.eval_context() })? {
-                    if !stays_put {
-                        held.grow(COPIES * (key.len() + row_bytes(&old)))?;
-                    }
-                    found.push(Found { key, old, values: Vec::new() });
+            for stored in reader.next().await? {
+                let Some(row) = self.select(stored, running)? else { continue };
+                if !stays_put {
+                    held.grow(COPIES * (row.key.len() + row_bytes(&row.old)))?;
                 }
+                found.push(row);
             }
             if stays_put || reader.is_done() {
                 for some in found.chunks(BATCH_ROWS).filter(|_| !locks_all) {
                     let keys = some.iter().map(|found| found.key.clone()).collect();
                     running.transaction.get_many(keys, self.change.strength()).await?;
                 }
-                if self.change.assignments.is_some() {
-                    let values =
-                        new_values.apply(running, found.iter().map(|found| found.old.clone()).collect()).await?;
-                    found.iter_mut().zip(values).for_each(|(found, values)| found.values = values);
-                }
+                self.assign(running, new_values, &mut found).await?;
                 self.change(running, std::mem::take(&mut found), changed, pending).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// A row that was read directly, if it meets the conditions.
+    fn select(&self, KeyValue { key, value }: KeyValue, running: &Running) -> Result<Option<Found>, SqlError> {
+        let old = decode_row(&self.table, &value)?;
+        let holds = all_hold(self.source.rel.unfiltered().0, &EvalContext { row: &old, ..running.eval_context() })?;
+        Ok(holds.then(|| Found { key, old, values: Vec::new() }))
+    }
+
+    /// Gives such rows their new values.
+    async fn assign(&self, running: &Running, new_values: &Projection, found: &mut [Found]) -> Result<(), SqlError> {
+        if self.change.assignments.is_some() {
+            let values = new_values.apply(running, found.iter().map(|found| found.old.clone()).collect()).await?;
+            found.iter_mut().zip(values).for_each(|(found, values)| found.values = values);
         }
         Ok(())
     }
@@ -255,8 +271,4 @@ impl ChangePlan {
 /// The positions of the columns by which a query tells of a row that it has found: a table's key, or all that a view's triggers get.
 fn identifying(table: &Table) -> &[usize] {
     if table.is_plain_view() { &table.visible_positions } else { &table.primary_positions }
-}
-
-fn all_hold(conditions: &[Expr], context: &EvalContext<'_>) -> Result<bool, SqlError> {
-    conditions.iter().try_fold(true, |holds, condition| Ok(holds && condition.eval(context)? == Datum::Bool(true)))
 }

@@ -131,7 +131,7 @@ impl RowChange {
                 _ if !is_stored => {}
                 Some(new) if is_row_by_row => Box::pin(writer.update(&mut [Replacement { key, old, new }])).await?,
                 Some(new) => changes.push(Replacement { key, old, new }),
-                None => writer.delete(&key, &mut old).await?,
+                None => Box::pin(writer.delete(&key, &mut old)).await?,
             }
         }
         writer.update(&mut changes).await.map(|()| (count, returned))

@@ -16,6 +16,25 @@ use super::{Execution, Result, aside, aside_async};
 use crate::advisory::Caller;
 use crate::routines::Invocation;
 
+/// Whether conditions are all true. REQUIRES: none of them waits.
+pub(crate) fn all_hold(conditions: &[Expr], context: &EvalContext<'_>) -> Result<bool> {
+    for condition in conditions {
+        if condition.eval_ref(context)?.as_bool() != Some(true) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// The values of expressions. REQUIRES: none of them waits.
+pub(super) fn values_of(exprs: &[Expr], context: &EvalContext<'_>) -> Result<Vec<Datum>> {
+    let mut values = Vec::with_capacity(exprs.len());
+    for expr in exprs {
+        values.push(expr.eval(context)?);
+    }
+    Ok(values)
+}
+
 impl<'p> Execution<'p> {
     pub(super) fn context<'a>(&'a self, operands: &'a [Datum]) -> EvalContext<'a> {
         EvalContext { row: &self.row, operands, ..self.running.eval_context() }
@@ -57,12 +76,7 @@ impl<'p> Execution<'p> {
     /// The same for conditions none of which waits.
     pub(super) fn all_hold_now(&mut self, conditions: &[Expr]) -> Result<bool> {
         self.steps += conditions.len();
-        for condition in conditions {
-            if condition.eval_ref(&self.context(&[]))?.as_bool() != Some(true) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        all_hold(conditions, &self.context(&[]))
     }
 
     /// The sum of a count of rows and an offset; `None` where there is no limit.

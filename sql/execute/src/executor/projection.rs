@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use sql_bind::ColumnInfo;
-use sql_bind::tree::{ColumnId, Expr, Rel, Traits};
+use sql_bind::tree::{ColumnId, EvalContext, Expr, Rel, Traits};
 use sql_context::{Row, interrupt};
 use sql_error::stack::contained_async;
 use sql_plan::QueryPlan;
+use sql_types::Datum;
 
+use super::expression::values_of;
 use super::{Execution, Result};
 use crate::Running;
 
@@ -41,6 +43,23 @@ impl Projection {
 
     /// What is costly is computed on a thread of its own, which writes nothing, so that it can be left behind at any time.
     pub async fn apply(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>> {
+        match self.plan.traits.has(Traits::WAITS | Traits::COSTLY) || !self.computed.is_empty() {
+            true => Box::pin(self.execute(running, rows)).await,
+            false => self.evaluate(running, rows),
+        }
+    }
+
+    /// Plain expressions of the given values need no execution.
+    fn evaluate(&self, running: &Running, mut rows: Vec<Row>) -> Result<Vec<Row>> {
+        let mut columns = vec![Datum::Null; self.plan.columns.len()];
+        for row in &mut rows {
+            self.inputs.iter().zip(row.drain(..)).for_each(|(id, value)| columns[*id] = value);
+            *row = values_of(&self.plan.outputs, &EvalContext { row: &columns, ..running.eval_context() })?;
+        }
+        Ok(rows)
+    }
+
+    async fn execute(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>> {
         if rows.len() > 1 {
             Box::pin(running.prepare_sequences(&self.plan.outputs, rows.len())).await?;
         }

@@ -13,9 +13,10 @@ use sql_error::stack::DeepStream;
 use sql_plan::QueryPlan;
 use sql_types::{PgType, row_bytes};
 use tokio::sync::Semaphore;
+use txn::LockStrength;
 
 use super::cursor::{Cursor, opens_with_batches};
-use super::{Execution, Result, aside};
+use super::{Execution, PointRead, Result, aside};
 use crate::columns::{BatchBuilder, ColumnRows};
 use crate::{Batch, RowStream, Running};
 
@@ -27,6 +28,16 @@ const SENT_BYTES: usize = PIECE_BYTES / 2;
 
 /// Starts a query.
 pub async fn execute(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
+    let Some(point) = PointRead::of(plan).filter(|_| is_before_writes(running) && vectorize(running) != "always")
+    else {
+        return Box::pin(start_operators(plan, running)).await;
+    };
+    let Some(stored) = point.get(LockStrength::None, running).await? else { return Ok(RowStream::empty()) };
+    let rows = Vec::from_iter(point.output(&stored.value, running)?);
+    Ok(RowStream::ready(Batch::counted(rows, &running.memory)?))
+}
+
+async fn start_operators(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
     if let Some(mut run) = here(plan, running) {
         match run.rows(&mut Cursor::new(&plan.rel), usize::MAX).await {
             Err(_) if run.is_over_budget() => {}
@@ -58,9 +69,14 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
     let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
     (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
         budget,
-        is_before_writes: running.steps.is_empty() && running.is_outermost && running.routines.is_none(),
+        is_before_writes: is_before_writes(running),
         ..Execution::new(running, plan)
     })
+}
+
+/// Whether a query that ends on its session's thread does so before its statement writes anything.
+fn is_before_writes(running: &Running) -> bool {
+    running.steps.is_empty() && running.is_outermost && running.routines.is_none()
 }
 
 /// Whether a plan begins by reading all of a table that had more rows than the budget when it was analyzed. A try would cost two round trips.

@@ -119,7 +119,7 @@ impl<'p> TableScan<'p> {
     }
 }
 
-fn codec_of(scan: &Scan, is_wanted: impl Fn(&ColumnId) -> bool) -> RowCodec {
+pub(super) fn codec_of(scan: &Scan, is_wanted: impl Fn(&ColumnId) -> bool) -> RowCodec {
     scan.table.codec.only(|position| is_wanted(&(scan.first + position)))
 }
 

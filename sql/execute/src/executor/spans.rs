@@ -183,13 +183,21 @@ fn limit(
     Ok(limit)
 }
 
-/// A value as a key of a column, and whether it is exact rather than rounded to the column's type; `None` if it is out of its range.
-fn encode(
+/// What [`put_value`] appends and answers.
+fn encode(table: &Table, part: &IndexColumn, value: Datum, settings: &TypeSettings) -> Result<Option<(Vec<u8>, bool)>> {
+    let mut key = Vec::new();
+    Ok(put_value(&mut key, table, part, value, settings)?.map(|is_exact| (key, is_exact)))
+}
+
+/// Appends a value as a key of a column. Answers whether it is exact rather than rounded to the column's type; `None` if it is out of
+/// its range.
+pub(super) fn put_value(
+    key: &mut Vec<u8>,
     table: &Table,
     part: &IndexColumn,
     mut value: Datum,
     settings: &TypeSettings,
-) -> Result<Option<(Vec<u8>, bool)>> {
+) -> Result<Option<bool>> {
     let ty = table.column_by_id(part.column_id).map_or(PgType::Unknown, |column| column.ty);
     let from = value.natural_type().unwrap_or(ty);
     let is_rounded = (ty.is_integer() && matches!(from, PgType::Numeric | PgType::Float4 | PgType::Float8))
@@ -198,8 +206,7 @@ fn encode(
         let Ok(rounded) = cast(value, from, ty, -1, CastContext::Explicit, settings) else { return Ok(None) };
         value = rounded;
     }
-    let mut key = Vec::new();
-    put_key(&mut key, &value, ty, part).map(|()| Some((key, !is_rounded)))
+    put_key(key, &value, ty, part).map(|()| Some(!is_rounded))
 }
 
 /// The least key above all that begin with this one.

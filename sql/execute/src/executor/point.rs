@@ -1,0 +1,62 @@
+//! One row by its primary key: the commonest statement there is, which needs no operators, spans or pages.
+//!
+//! It reads what a [`Reader`](super::Reader) of the same scan would. The setting `vectorize = always` has queries go that way instead,
+//! so that tests hold the two against each other.
+
+use bytes::Bytes;
+use sql_bind::tree::{Equal, EvalContext, Node, Scan, Traits};
+use sql_context::Row;
+use sql_plan::QueryPlan;
+use sql_types::Datum;
+use txn::{KeyValue, LockStrength};
+
+use super::Result;
+use super::expression::{all_hold, values_of};
+use super::scan::codec_of;
+use super::spans::put_value;
+use crate::Running;
+use crate::codec::is_possible;
+
+/// The scan of a plan that finds one row by its primary key, whatever conditions it tests on that.
+#[derive(Clone, Copy)]
+pub(crate) struct PointRead<'p> {
+    plan: &'p QueryPlan,
+    scan: &'p Scan,
+}
+
+impl<'p> PointRead<'p> {
+    /// If that is all the plan does, and none of its expressions waits or takes long.
+    pub fn of(plan: &'p QueryPlan) -> Option<Self> {
+        let Node::Scan(scan) = &plan.rel.unfiltered().1.node else { return None };
+        let is_by_key =
+            scan.table.view.is_none() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
+        (is_by_key && !plan.traits.has(Traits::WAITS | Traits::COSTLY)).then_some(PointRead { plan, scan })
+    }
+
+    /// The stored row, locked so. REQUIRES: its statement has written nothing yet.
+    pub async fn get(self, lock: LockStrength, running: &Running) -> Result<Option<KeyValue>> {
+        let Some(key) = self.key(running)? else { return Ok(None) };
+        Ok(running.transaction.get(key.clone(), lock).await?.map(|value| KeyValue { key, value }))
+    }
+
+    /// `None` if no row can have those values.
+    fn key(self, running: &Running) -> Result<Option<Bytes>> {
+        let (table, context) = (&*self.scan.table, running.eval_context());
+        let (mut key, mut can_exist) = (table.keys(&table.primary).prefix(), true);
+        for (equal, part) in self.scan.access.paths[0].equal.iter().zip(&table.primary.columns) {
+            let Equal::Value(value) = equal else { unreachable!("a point has one value for each column") };
+            let value = value.eval(&context)?;
+            can_exist &= !value.is_null() && put_value(&mut key, table, part, value, &running.view.types)?.is_some();
+        }
+        Ok((can_exist && is_possible(&key)).then(|| table.keys(&table.primary).stored(key).into()))
+    }
+
+    /// What the plan makes of the stored row; `None` if that does not meet its conditions.
+    pub fn output(self, stored: &[u8], running: &Running) -> Result<Option<Row>> {
+        let (conditions, scanned) = self.plan.rel.unfiltered();
+        let mut row = vec![Datum::Null; self.plan.columns.len()];
+        codec_of(self.scan, |id| scanned.columns.contains(id)).decode_into(stored, &mut row[self.scan.first..])?;
+        let context = EvalContext { row: &row, ..running.eval_context() };
+        all_hold(conditions, &context)?.then(|| values_of(&self.plan.outputs, &context)).transpose()
+    }
+}
