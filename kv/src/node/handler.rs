@@ -9,14 +9,21 @@ use prost::Message;
 use raft_groups::{Class, Handler, NodeId};
 
 use super::Shared;
-use crate::api::{BatchHeader, BatchRequest, Increment, KvError, RequestKind, ResponseKind, Sender, WireError};
+use crate::api::{
+    BatchHeader, BatchRequest, BatchResponse, Increment, KvError, RequestKind, ResponseKind, Sender, WireError,
+};
 use crate::keys;
 use crate::liveness::NODE_ID_COUNTER;
 use crate::message::{
     ClockReading, Join, Joined, Known, Measure, Measured, MembershipSet, NodeAnswer, NodeAnswerKind, NodeRequest,
     NodeRequestKind, Pong,
 };
+use crate::router::span_of;
 use crate::store::FORMAT_VERSION;
+
+/// See [`is_short`].
+const SHORT_REQUESTS: usize = 32;
+const SHORT_PAGE_BYTES: u64 = 32 << 10;
 
 /// The handler of class `Kv`.
 pub(super) struct KvHandler {
@@ -36,7 +43,7 @@ impl Handler for KvHandler {
         let request = NodeRequest::decode(body).map_err(|error| format!("unreadable request: {error}"))?;
         let kind = request.kind.ok_or("a request of an unknown kind; is a node of a newer version about?")?;
         let answer = match kind {
-            NodeRequestKind::Batch(batch) => match node.store.serve(from.0, &batch).await {
+            NodeRequestKind::Batch(batch) => match node.serve_remote(from, batch).await {
                 Ok(response) => NodeAnswerKind::Batch(response),
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
@@ -94,7 +101,25 @@ impl Handler for KvHandler {
     }
 }
 
+/// Whether a batch takes some hundreds of microseconds at most to evaluate: it is of a few single keys, or of a small page.
+fn is_short(BatchRequest { header, requests }: &BatchRequest) -> bool {
+    let is_of_key = |request| span_of(header, request).is_ok_and(|span| span.end.is_empty());
+    requests.len() <= SHORT_REQUESTS
+        && ((1..=SHORT_PAGE_BYTES).contains(&header.max_bytes) || requests.iter().all(is_of_key))
+}
+
 impl Shared {
+    /// Serves a short batch where it has arrived, on Raft's threads; any other on those of clients. There it holds up neither Raft nor
+    /// the requests behind it, and several run side by side.
+    async fn serve_remote(&self, from: NodeId, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        if is_short(&batch) {
+            return self.store.serve(from.0, &batch).await;
+        }
+        let store = self.store.clone();
+        let served = self.tasks.spawn("long request", async move { store.serve(from.0, &batch).await });
+        served.await.unwrap_or_else(|ended| Err(KvError::ambiguous(format!("the request was cut short: {ended}"))))
+    }
+
     /// Gives a new node its identity.
     async fn let_in(&self, join: Join) -> Result<Joined, KvError> {
         if join.format_version != FORMAT_VERSION {
@@ -157,5 +182,23 @@ impl Shared {
             busy_ms: held.replica.served().busy_ms,
             gc_threshold: held.replica.gc_threshold(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::{Get, Scan};
+
+    #[test]
+    fn a_few_keys_or_a_small_page_are_short() {
+        let batch = |kind: &RequestKind, count, max_bytes| BatchRequest {
+            header: BatchHeader { max_bytes, ..BatchHeader::default() },
+            requests: vec![kind.clone().into(); count],
+        };
+        let get = RequestKind::Get(Get { key: "a".into(), lock: 0 });
+        let scan = RequestKind::Scan(Scan { start: "a".into(), end: "z".into(), ..Scan::default() });
+        assert_eq!([1, 1_000].map(|count| is_short(&batch(&get, count, 0))), [true, false]);
+        assert_eq!([1 << 10, 1 << 20, 0].map(|max_bytes| is_short(&batch(&scan, 1, max_bytes))), [true, false, false]);
     }
 }

@@ -1,10 +1,13 @@
 //! Where everything of a process runs.
 //!
 //! ```text
-//!   raft     Raft, its log, its messages, the port for other nodes          a thread a processor
+//!   raft     Raft, its log, its messages, the port for other nodes          a thread for two processors
 //!   clients  connections, transactions, their calls to other nodes' ranges  a thread a processor
 //!   queries  planning and DataFusion's operators                            a thread a query, of lower priority
 //! ```
+//!
+//! An entry passes through a dozen short tasks of Raft's, one after the other. Each thread that is idle beside them is woken to look for
+//! work, and mostly finds none; so Raft has no more threads than its share of a write keeps busy.
 //!
 //! A query computes for long between the places where it waits. With a thread of its own it delays nobody by more than its share of a
 //! processor; with a lower priority it yields its processor at once to whatever serves clients or replicates.
@@ -48,8 +51,9 @@ impl Runtimes {
         };
         let mut queries = Builder::new_multi_thread();
         queries.max_blocking_threads(MOST_QUERIES).thread_stack_size(QUERY_STACK_BYTES).on_thread_start(give_way);
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(Runtimes {
-            raft: start(&mut Builder::new_multi_thread(), "raft")?,
+            raft: start(Builder::new_multi_thread().worker_threads(processors.div_ceil(2)), "raft")?,
             clients: start(&mut Builder::new_multi_thread(), "sql")?,
             queries: start(&mut queries, "query")?,
         })
