@@ -244,10 +244,10 @@ impl Hlc {
     /// # Errors
     /// As [`Hlc::wait_until_past`].
     pub async fn commit_wait(&self, effect: Timestamp) -> Result<Duration, HlcError> {
-        if self.is_past_for_all(effect) {
+        if self.is_past_for_all(effect) || effect.wall_ns < self.source.now().earliest_ns {
             return self.check_fence().map(|()| Duration::ZERO);
         }
-        self.wait_until_past(effect).await
+        Box::pin(self.wait_until_past(effect)).await
     }
 
     /// Returns once true time is strictly past the timestamp's wall time. Answers how long that was to take.

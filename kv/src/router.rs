@@ -23,6 +23,7 @@ mod replica_selection;
 mod request_state;
 mod spans;
 
+use std::pin::pin;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -139,8 +140,10 @@ impl Router {
 
     /// Routes until every request has been answered. The header is addressed anew for each attempt.
     async fn route(&self, batch: &mut BatchRequest, state: &RequestState) -> Result<BatchResponse, KvError> {
-        let spans = batch.requests.iter().map(|request| spans::span_of(&batch.header, request));
-        let spans = spans.collect::<Result<Vec<_>, _>>()?;
+        let mut spans = Vec::with_capacity(batch.requests.len());
+        for request in &batch.requests {
+            spans.push(spans::span_of(&batch.header, request)?);
+        }
         let Some(first) = spans.first() else { return Err(KvError::invalid("a batch without requests")) };
         let mut backoff = request_state::Backoff::new();
         let mut replans = 0_u32;
@@ -221,12 +224,12 @@ impl Sender for Router {
             timeout_ms => Duration::from_millis(timeout_ms),
         };
         let state = RequestState::new(timeout);
-        let routed = async {
+        let routed = pin!(async {
             match self.route(&mut batch, &state).await {
-                Err(error) if state.perhaps_applied() => outcome::find(self, &batch, error, &state).await,
+                Err(error) if state.perhaps_applied() => Box::pin(outcome::find(self, &batch, error, &state)).await,
                 result => result,
             }
-        };
+        });
         tokio::select! {
             biased;
             result = routed => result,

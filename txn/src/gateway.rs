@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks};
+use futures::future::BoxFuture;
 use kv::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
 use parking_lot::Mutex;
 
@@ -42,7 +43,7 @@ impl Gateway {
         }
     }
 
-    pub async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
-        self.sender.send(BatchRequest { header, requests }).await
+    pub fn send(&self, header: BatchHeader, requests: Vec<Request>) -> BoxFuture<'_, Result<BatchResponse, KvError>> {
+        self.sender.send(BatchRequest { header, requests })
     }
 }

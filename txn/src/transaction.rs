@@ -283,13 +283,21 @@ impl Transaction {
         *self.cost.lock()
     }
 
-    async fn send(&self, header: BatchHeader, requests: Vec<Request>) -> Result<BatchResponse, KvError> {
-        let (round, begun) = (self.rounds().saturating_add(1), self.cost());
-        let abandoned = Abandoned(self);
-        let answer = self.gateway.send(header, requests).await;
-        std::mem::forget(abandoned);
-        self.rounds.fetch_max(round, Ordering::Relaxed);
-        answer.inspect(|response| self.cost.lock().add(begun, response.cost))
+    fn send(
+        &self,
+        header: BatchHeader,
+        requests: Vec<Request>,
+    ) -> impl Future<Output = Result<BatchResponse, KvError>> {
+        // Outside of the future, which would else hold the header twice, and have each of its callers copy that.
+        let sent = self.gateway.send(header, requests);
+        async move {
+            let (round, begun) = (self.rounds().saturating_add(1), self.cost());
+            let abandoned = Abandoned(self);
+            let answer = sent.await;
+            std::mem::forget(abandoned);
+            self.rounds.fetch_max(round, Ordering::Relaxed);
+            answer.inspect(|response| self.cost.lock().add(begun, response.cost))
+        }
     }
 
     /// Ends the search of bounded staleness: from here on, what the nearest replica cannot serve is read at the leaseholder.

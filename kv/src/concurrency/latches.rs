@@ -27,6 +27,9 @@ use tokio::sync::Notify;
 /// From so many latches on, those on single keys are kept as a list.
 const LISTED_MIN: usize = 64;
 
+/// Until so many are held, latches on single keys stand among those on spans: to look through a few costs less than to keep a tree.
+const UNSORTED_MAX: usize = 8;
+
 /// What is done under a latch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LatchAccess {
@@ -236,7 +239,7 @@ impl Inner {
 
     fn insert(&mut self, sequence: u64, span: &LatchSpan, released: &Arc<Released>) {
         let released = released.clone();
-        if span.end.is_some() {
+        if span.end.is_some() || self.spans.len() < UNSORTED_MAX {
             self.spans.push(HeldSpan { sequence, span: span.clone(), released });
         } else {
             let held = Held { sequence, access: span.access, released };
@@ -246,9 +249,7 @@ impl Inner {
 
     fn remove(&mut self, sequence: u64, spans: &[LatchSpan]) {
         self.lists.retain(|list| list.sequence != sequence);
-        if spans.iter().any(|span| span.end.is_some()) {
-            self.spans.retain(|held| held.sequence != sequence);
-        }
+        self.spans.retain(|held| held.sequence != sequence);
         for span in spans.iter().filter(|span| span.end.is_none()) {
             if let Some(held) = self.points.get_mut(&span.start) {
                 held.retain(|held| held.sequence != sequence);

@@ -50,7 +50,7 @@ const PAGE_ENTRIES: usize = 32_768;
 /// Entries of one age.
 #[derive(Debug, Default)]
 struct Page {
-    points: HashMap<Box<[u8]>, ReadMark>,
+    points: HashMap<Box<[u8]>, ReadMark, foldhash::fast::RandomState>,
     /// Disjoint spans by start: their end (empty: the end of the keyspace), and the mark.
     spans: BTreeMap<Bytes, (Bytes, ReadMark)>,
     newest: Timestamp,

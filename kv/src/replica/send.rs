@@ -8,12 +8,14 @@
 //! Timestamps are absorbed before the lease is looked at, so that whoever takes a start from this clock afterwards
 //! takes one above everything served.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::Timestamp;
 use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
+use tokio::task::unconstrained;
 
 use super::lease::HeldLease;
 use super::propose::ProposalOutcome;
@@ -109,9 +111,14 @@ impl Replica {
         self.absorb(batch)?;
         let timeout = self.timeout_of(batch);
         let phase = Mutex::new(Phase::Begun);
-        match tokio::time::timeout(timeout, self.run(batch, &phase)).await {
-            Ok(result) => result,
-            Err(_) => Err(self.timed_out(phase.into_inner(), timeout)),
+        let run = pin!(self.run(batch, &phase));
+        tokio::select! {
+            biased;
+            result = run => result,
+            // Most reads are answered at once, and need no timer.
+            () = async { unconstrained(tokio::time::sleep(timeout)).await } => {
+                Err(self.timed_out(std::mem::replace(&mut phase.lock(), Phase::Begun), timeout))
+            }
         }
     }
 
@@ -180,20 +187,21 @@ impl Replica {
         batch: &BatchRequest,
         phase: &Mutex<Phase>,
     ) -> Result<BatchResponse, KvError> {
-        let (mut batch, mut cost) = (std::borrow::Cow::Borrowed(batch), Cost::default());
+        let (mut left, mut cost) = (None::<Box<BatchRequest>>, Cost::default());
         loop {
+            let batch = left.as_deref().unwrap_or(batch);
             let mut attempt = Attempt { cost, ..Attempt::default() };
             let rest = loop {
-                match self.round(&batch, &mut attempt, phase).await? {
+                match self.round(batch, &mut attempt, phase).await? {
                     Round::Answer(response) => {
-                        self.audit_pushes(&batch, &response);
+                        self.audit_pushes(batch, &response);
                         return Ok(BatchResponse { cost: attempt.cost, ..response });
                     }
                     Round::Rest(rest) => break rest,
                     Round::Again => {}
                 }
             };
-            (batch, cost) = (std::borrow::Cow::Owned(*rest), attempt.cost);
+            (left, cost) = (Some(rest), attempt.cost);
         }
     }
 
@@ -345,8 +353,8 @@ impl Replica {
         if batch.requests.len() <= EVALUATED_INLINE && !batch.requests.iter().any(is_long) {
             return self.evaluate(batch, times, known);
         }
-        let (replica, batch, known) = (self.handle(), batch.clone(), known.to_vec());
-        self.tasks.blocking(move || replica.evaluate(&batch, times, &known)).await
+        let (replica, batch, known) = (self.handle(), Box::new(batch.clone()), known.to_vec());
+        Box::pin(self.tasks.blocking(move || replica.evaluate(&batch, times, &known))).await
     }
 
     fn evaluate(&self, batch: &BatchRequest, times: Times, known: &[Resolution]) -> Result<Evaluated, Refusal> {

@@ -153,7 +153,7 @@ impl Router {
         let result = if node == self.transport.node_id().0 {
             self.try_local(batch).await
         } else {
-            self.try_remote(node, batch, state).await
+            Box::pin(self.try_remote(node, batch, state)).await
         };
         match result {
             Ok(answer) => {

@@ -139,9 +139,13 @@ impl Transaction {
             self.deadline().await?;
             return Ok(self.commit_reads());
         }
+        Box::pin(self.commit_writes(spilled)).await
+    }
+
+    async fn commit_writes(&self, spilled: bool) -> Result<CommitOutcome, Error> {
         self.rise_above_closed();
-        Box::pin(self.catch_up()).await?;
-        let in_one = if spilled { None } else { Box::pin(self.one_phase()).await? };
+        self.catch_up().await?;
+        let in_one = if spilled { None } else { self.one_phase().await? };
         let committed = match in_one {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,
@@ -339,6 +343,10 @@ impl Transaction {
             if let Some(Error::Retry(conflict) | Error::Deadlock(conflict)) = &state.failure {
                 *self.gateway.counts.lock().restarts.entry(conflict.reason.word()).or_default() += 1;
             }
+            if state.meta.held_since.is_none() && state.holds_nothing() {
+                // It has only read.
+                return;
+            }
             state.take_leftovers()
         };
         self.gateway.heartbeats.remove(leftovers.meta.id);
@@ -352,7 +360,7 @@ impl Transaction {
     pub(super) async fn wait_for_release(&self) {
         let release = self.state.lock().release.take();
         if let Some(release) = release {
-            release.wait().await;
+            Box::pin(release.wait()).await;
         }
     }
 

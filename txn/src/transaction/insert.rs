@@ -39,8 +39,10 @@ impl Transaction {
         if !unique.is_empty() {
             let way = self.state.lock().way_to_insert(&unique, &others, &self.gateway.settings);
             match way {
-                Way::ReadSpans => _ = self.check_absent(&unique, ReadKind::Snapshot).await?,
-                Way::ReadAt => condition.read_at = Some(self.check_absent(&unique, ReadKind::Unverified).await?),
+                Way::ReadSpans => _ = Box::pin(self.check_absent(&unique, ReadKind::Snapshot)).await?,
+                Way::ReadAt => {
+                    condition.read_at = Some(Box::pin(self.check_absent(&unique, ReadKind::Unverified)).await?)
+                }
                 Way::Conditional => return Box::pin(self.put_conditionally(unique, others)).await,
             }
         }

@@ -34,6 +34,11 @@ impl Drop for Transaction {
 }
 
 impl State {
+    /// Whether it has no record, no intent and no lock.
+    pub(super) fn holds_nothing(&self) -> bool {
+        !self.has_record && self.intents.is_empty() && self.replicated_locks.is_empty() && self.locks.is_empty()
+    }
+
     /// What is to be cleaned up, taken out of the state.
     pub(super) fn take_leftovers(&mut self) -> Leftovers {
         let leftovers = Leftovers {

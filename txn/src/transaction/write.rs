@@ -45,7 +45,7 @@ impl Transaction {
 
     pub(super) async fn write(&self, key: Bytes, value: Option<Bytes>, condition: Condition) -> Result<(), Error> {
         let is_full = self.buffer(key, value, condition)? > self.gateway.settings.write_buffer_bytes;
-        if is_full { self.spill().await } else { Ok(()) }
+        if is_full { Box::pin(self.spill()).await } else { Ok(()) }
     }
 
     /// Answers how many bytes are buffered with it.
