@@ -444,6 +444,11 @@ impl TableDescriptor {
         std::iter::once(&self.primary).chain(&self.indexes)
     }
 
+    /// Whether one of its indexes lies at this place in the keyspace.
+    pub fn has_index_at(&self, index_id: u32) -> bool {
+        self.all_indexes().any(|index| index.index_id == index_id)
+    }
+
     /// The primary key index as a user sees it: none for a table that has only the hidden row ID.
     pub fn primary_key(&self) -> Option<&IndexDescriptor> {
         self.has_primary_key.then_some(&self.primary)

@@ -54,7 +54,7 @@ async fn drop_if_abandoned(database: &Database, table_id: u32, index_id: u32) ->
     transaction.get(keys::loader_key(table_id, index_id), LockStrength::Exclusive).await?;
     // Both are locking reads, which find the newest version: the loader may have committed above this snapshot.
     let is_in_use = matches!(store::get(&transaction, table_id).await?,
-        Some(Descriptor::Table(table)) if table.all_indexes().any(|index| index.index_id == index_id));
+        Some(Descriptor::Table(table)) if table.has_index_at(index_id));
     if !is_in_use && transaction.get(keys::dropped_key(table_id, index_id), LockStrength::Exclusive).await?.is_none() {
         dropped::record_unused(&transaction, table_id, index_id).await?;
     }

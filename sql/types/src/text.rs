@@ -78,7 +78,7 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Text(value) => {
             out.push_str(value);
             if ty == PgType::Bpchar {
-                out.extend(std::iter::repeat_n(' ', padding(value, typmod)));
+                out.push_str(&" ".repeat(padding(value, typmod)));
             }
             Ok(())
         }

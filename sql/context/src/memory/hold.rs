@@ -58,6 +58,9 @@ impl ClientMemory {
 
 impl Client {
     fn change(&self, from: usize, to: usize) -> Result<(), SqlError> {
+        if from == to {
+            return Ok(());
+        }
         let mut sum = self.sum.lock();
         let bytes = (sum.bytes - from).saturating_add(to);
         sum.reservation.try_resize(bytes.saturating_sub(FREE_BYTES), 0)?;

@@ -86,20 +86,18 @@ impl Session {
         options: &ExecuteOptions,
     ) -> Result<Outcome, SqlError> {
         match &**prepared.statement.kind {
-            StatementKind::Empty => Ok(Outcome::Empty),
+            StatementKind::Empty => return Ok(Outcome::Empty),
             StatementKind::Sql(statement) => {
-                match self.control(statement, &prepared.statement.annotations, options).await {
-                    Some(done) => done,
-                    None => self.attempt(prepared, params.into(), options).await,
+                if let Some(done) = self.control(statement, &prepared.statement.annotations, options).await {
+                    return done;
                 }
             }
-            kind => {
-                if let StatementKind::Cursor(CursorStatement::Declare { options: cursor, .. }) = kind {
-                    self.check_cursor_lasts(*cursor, options)?;
-                }
-                self.attempt(prepared, params.into(), options).await
+            StatementKind::Cursor(CursorStatement::Declare { options: cursor, .. }) => {
+                self.check_cursor_lasts(*cursor, options)?;
             }
+            _ => {}
         }
+        self.attempt(prepared, params.into(), options).await
     }
 
     /// The end of a batch of statements: commits what is left of the implicit transaction.
@@ -112,7 +110,15 @@ impl Session {
             Box::pin(self.roll_back()).await;
             return Err(reason);
         }
-        let committed = if self.open.explicit { Ok(None) } else { self.commit().await };
+        let committed = match &self.open {
+            Open { explicit: true, .. } => Ok(None),
+            // Mostly the last statement has committed by itself.
+            Open { handle: None, cursors, .. } if cursors.is_empty() && self.advisory_locks.is_empty() => {
+                self.end_open();
+                Ok(None)
+            }
+            _ => Box::pin(self.commit()).await,
+        };
         self.rest();
         let Err(error) = committed else { return Ok(()) };
         self.release_advisory_locks().await;
@@ -191,7 +197,7 @@ impl Session {
                 }
                 if failed {
                     Box::pin(self.roll_back()).await;
-                } else if let Err(error) = self.commit_in_turn().await {
+                } else if let Err(error) = Box::pin(self.commit_in_turn()).await {
                     return Some(Err(error));
                 }
                 self.open = next;
@@ -337,7 +343,8 @@ impl Session {
             deadline.hold(&options.cancel, contained_async(planned.levels, run)).await
         };
         if result.is_ok()
-            && let Err(error) = deadline.hold(&options.cancel, pin!(self.hold_writes())).await
+            && self.count_writes().is_err()
+            && let Err(error) = deadline.hold(&options.cancel, Box::pin(self.hold_writes())).await
         {
             result = Err(error);
         }
@@ -458,15 +465,18 @@ async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcom
         Box::pin(planned.with.before_query(&mut running)).await?;
     }
     let mut rows = sql_execute::executor::execute(source, &running).await?;
-    // Until the first rows are there, the statement can still be executed again.
-    rows.prime().await?;
-    if planned.is_eager {
-        Box::pin(rows.materialize(&running.memory)).await?;
+    if !rows.is_ready() {
+        // Until the first rows are there, the statement can still be executed again.
+        rows.prime().await?;
+        if planned.is_eager {
+            Box::pin(rows.materialize(&running.memory)).await?;
+        }
+        // A client may have other statements executed before it has taken them all.
+        rows = rows.holding(running.transaction.read_on());
     }
     let Some(columns) = planned.columns.clone() else { return super::done("CALL") };
     let tag = if planned.call_targets.is_some() { RowsTag::Fixed("CALL") } else { RowsTag::Counted("SELECT") };
-    // A client may have other statements executed before it has taken them all.
-    Ok(Outcome::Rows { columns, rows: rows.holding(running.transaction.read_on()), tag })
+    Ok(Outcome::Rows { columns, rows, tag })
 }
 
 fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {

@@ -199,7 +199,7 @@ async fn still_there(
 ) -> Result<Option<Arc<Table>>, SqlError> {
     for table in tables.iter().filter_map(|id| past.table(*id)) {
         let now = current.table(table.id);
-        let has = |index_id| now.is_some_and(|now| now.all_indexes().any(|index| index.index_id == index_id));
+        let has = |index_id| now.is_some_and(|now| now.has_index_at(index_id));
         if !has(table.primary.index_id) {
             if dropped::is_kept(database, table.id, table.primary.index_id).await? {
                 continue;

@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt;
 use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, dropped};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
@@ -111,9 +112,7 @@ impl DdlState {
     /// After the commit: the indexes (table, index) that nobody has ever seen, those of statements that were repeated among them.
     fn unused(mut self) -> BTreeSet<(u32, u32)> {
         let catalog = &self.writer.catalog;
-        let is_used = |table: u32, index: u32| {
-            catalog.table(table).is_some_and(|table| table.all_indexes().any(|used| used.index_id == index))
-        };
+        let is_used = |table: u32, index: u32| catalog.table(table).is_some_and(|table| table.has_index_at(index));
         self.fresh.retain(|(table, index)| !is_used(*table, *index));
         self.fresh
     }
@@ -168,14 +167,18 @@ impl Session {
         Ok(handle)
     }
 
-    /// Counts what the transaction's writes hold. Where there is no room for them here, the ranges take them.
-    pub(super) async fn hold_writes(&mut self) -> Result<(), SqlError> {
+    /// Counts what the transaction's writes hold; 53200 if there is no room for them.
+    pub(super) fn count_writes(&mut self) -> Result<(), SqlError> {
         let Some(handle) = &mut self.open.handle else { return Ok(()) };
-        if handle.buffered.resize(handle.transaction.buffered_bytes()).is_ok() {
-            return Ok(());
-        }
-        Box::pin(handle.transaction.spill()).await?;
         handle.buffered.resize(handle.transaction.buffered_bytes())
+    }
+
+    /// The same, but where there is no room for them here, the ranges take them.
+    pub(super) async fn hold_writes(&mut self) -> Result<(), SqlError> {
+        if self.count_writes().is_err() {
+            Box::pin(self.open_handle().transaction.spill()).await?;
+        }
+        self.count_writes()
     }
 
     /// What a statement runs in. REQUIRES: the transaction has begun.
@@ -220,19 +223,32 @@ impl Session {
 
     /// The rest of [`Session::commit_open`], once all that was put off until then is done.
     pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
-        self.deferred.clear();
-        let Open { failed, handle, mut locked, abandoned, .. } = std::mem::take(&mut self.open);
-        self.settings.end_transaction(!failed, &mut self.parameter_changes);
-        let Some(mut handle) = handle else { return Ok(None) };
-        let ddl = handle.ddl.take();
+        let Open { handle: Some(handle), locked, abandoned, .. } = self.end_open() else { return Ok(None) };
         handle.transaction.rely_on(handle.pin.leased_reads(|table| locked.contains(table)));
-        if ddl.is_none() && locked.is_empty() {
-            let result = contained_commit(pin!(async { Ok(handle.transaction.commit().await?) })).await;
-            drop(handle);
-            self.clear(abandoned);
-            return Ok(Some(result?));
+        if handle.ddl.is_some() || !locked.is_empty() {
+            return Box::pin(self.commit_and_publish(handle, locked, abandoned)).await.map(|()| None);
         }
-        let (result, ddl) = Box::pin(self.commit_ddl(&handle.transaction, ddl, &locked)).await;
+        let result = contained_commit(pin!(handle.transaction.commit()).err_into()).await;
+        drop(handle);
+        self.clear(abandoned);
+        Ok(Some(result?))
+    }
+
+    /// The session's part of a commit. Answers what was open.
+    pub(super) fn end_open(&mut self) -> Open {
+        self.deferred.clear();
+        self.settings.end_transaction(!self.open.failed, &mut self.parameter_changes);
+        std::mem::take(&mut self.open)
+    }
+
+    /// Commits a transaction that has changed the catalog, or locked tables.
+    async fn commit_and_publish(
+        &mut self,
+        mut handle: Handle,
+        mut locked: TableLocks,
+        abandoned: BTreeSet<(u32, u32)>,
+    ) -> Result<(), SqlError> {
+        let (result, ddl) = self.commit_ddl(&handle.transaction, handle.ddl.take(), &locked).await;
         drop(handle);
         self.clear(abandoned);
         match &result {
@@ -252,7 +268,7 @@ impl Session {
                 self.clear(fresh);
             }
         }
-        result.map(|()| None)
+        result
     }
 
     /// Has all nodes read the catalog that was just committed.
@@ -279,7 +295,7 @@ impl Session {
         locked: &TableLocks,
     ) -> (Result<(), SqlError>, Option<DdlState>) {
         let Some(mut ddl) = ddl else {
-            return (contained_commit(pin!(async { Ok(transaction.commit().await?) })).await.map(drop), None);
+            return (contained_commit(pin!(transaction.commit()).err_into()).await.map(drop), None);
         };
         let sealed = async {
             for id in locked.tables() {
