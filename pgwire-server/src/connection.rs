@@ -20,6 +20,7 @@
 mod authentication;
 mod copy;
 mod extended;
+mod portals;
 mod rows;
 mod shutdown;
 mod simple;
@@ -27,7 +28,6 @@ mod startup;
 #[cfg(test)]
 mod testing;
 
-use std::collections::HashMap;
 use std::future::Future;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
@@ -35,7 +35,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use clock::{Tasks, TimeSlice};
-use futures::FutureExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use pgwire::messages::response::{NotificationResponse, ReadyForQuery, TransactionStatus as WireStatus};
 use pgwire::messages::startup::ParameterStatus;
 use sql::{CancelToken, Session, SqlError, SqlNode, TransactionStatus};
@@ -45,6 +47,7 @@ use crate::access::Access;
 use crate::metrics::Metrics;
 use crate::wire::{Framed, Frontend, WireError, backend};
 use extended::Portal;
+use portals::Portals;
 use rows::Scratch;
 pub use shutdown::Shutdown;
 use shutdown::ShutdownListener;
@@ -108,7 +111,9 @@ struct Connection<S> {
     session: Session,
     shared: Arc<Shared>,
     shutdown_listener: ShutdownListener,
-    portals: HashMap<String, Portal>,
+    /// What wakes it when it is dismissed: waited for once, and not anew beside each message.
+    dismissals: FuturesUnordered<BoxFuture<'static, ()>>,
+    portals: Portals<Portal>,
     scratch: Scratch,
     /// When the statement at hand began.
     begun: tokio::time::Instant,
@@ -124,12 +129,16 @@ pub async fn serve(socket: impl startup::Socket, address: IpAddr, shared: Arc<Sh
     let started = Box::pin(startup::start(Box::new(socket), address, &shared, &mut shutdown_listener)).await;
     let Some((mut framed, session)) = started else { return };
     framed.give_up_at(session.termination().clone());
+    let (mut shutdown, termination) = (shared.shutdown.listen(), session.termination().clone());
+    let dismissals =
+        [async move { shutdown.announced().await }.boxed(), async move { termination.cancelled().await }.boxed()];
     let mut connection = Connection {
+        dismissals: dismissals.into_iter().collect(),
         framed,
         session,
         shared: Arc::clone(&shared),
         shutdown_listener,
-        portals: HashMap::new(),
+        portals: Portals::new(),
         scratch: Scratch::default(),
         begun: tokio::time::Instant::now(),
         skipping: false,
@@ -147,10 +156,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     async fn run(&mut self) -> Result<(), WireError> {
         startup::welcome(&mut self.framed, &self.session);
         self.ready().await?;
-        let mut slice = TimeSlice::begin();
+        let (mut slice, mut was_sent_ahead) = (TimeSlice::begin(), false);
         while let Some(message) = self.next_message().await? {
-            // However many messages a client sends ahead.
-            slice.give_way().await;
+            if !was_sent_ahead {
+                // Others have had their turn while it waited for its client.
+                slice = TimeSlice::begin();
+            } else if message != Frontend::Sync || self.framed.has_input() {
+                // However many messages a client sends ahead; but not between its last statement and the answer.
+                slice.give_way().await;
+            }
+            was_sent_ahead = self.framed.has_input();
             if message == Frontend::Terminate {
                 return Ok(());
             }
@@ -209,6 +224,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.is_ready = false;
             return self.framed.take_buffered();
         }
+        if self.is_dismissed() {
+            return Box::pin(self.dismiss()).await.map(|()| None);
+        }
         let timeouts = self.session.timeouts();
         let (limit, code, name) = match self.session.transaction_status() {
             TransactionStatus::Idle => (timeouts.idle_session, "57P05", "idle-session"),
@@ -225,9 +243,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let message = loop {
             tokio::select! {
                 biased;
-                () = self.shutdown_listener.announced() => break self.dismiss().await.map(|()| None)?,
                 // What the client has sent ahead, a COMMIT perhaps, is not looked at once the session is to end.
-                () = self.session.termination().cancelled() => break self.dismiss().await.map(|()| None)?,
+                _ = self.dismissals.next() => break Box::pin(self.dismiss()).await.map(|()| None)?,
                 error = transaction.reached() => break self.end_with(&error).await.map(|()| None)?,
                 message = self.framed.read() => break message?,
                 () = self.session.notification_arrived(), if self.is_ready => {
@@ -270,7 +287,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Ends a batch of extended-query messages: commits what no statement committed, and says that we are ready.
     async fn sync(&mut self) -> Result<(), Failure> {
         self.skipping = false;
-        self.portals.retain(|_, portal| !portal.is_of_implicit_transaction());
+        self.portals.remove_if(Portal::is_of_implicit_transaction);
         let result = self.session.sync().await;
         if let Err(error) = result {
             Box::pin(self.send_error(&error)).await;

@@ -86,7 +86,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if let Ok(read) = read(&self.session.view().types) {
             return Ok(read);
         }
-        self.session.catch_up(&self.options(false, &Default::default())).await?;
+        Box::pin(self.session.catch_up(&self.options(false, &Default::default()))).await?;
         let settings = &self.session.view().types;
         read(settings).map_err(|error| error.reworded(|text| settings.name_types(text)))
     }
@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) async fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
         let prepared = self.session.prepared(&bind.statement)?;
         if !bind.portal.is_empty()
-            && (self.portals.contains_key(&bind.portal) || self.session.cursor_columns(&bind.portal).is_some())
+            && (self.portals.get(&bind.portal).is_some() || self.session.cursor_columns(&bind.portal).is_some())
         {
             return Err(SqlError::new("42P03", format!("portal \"{}\" already exists", bind.portal)).into());
         }
@@ -117,17 +117,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let prepared = self.session.prepared(name)?;
                 let oids = prepared.params.iter().map(|ty| ty.oid()).collect();
                 self.framed.send(&ParameterDescription::new(oids));
-                (self.session.columns_of(&prepared), Vec::new())
+                (self.session.columns_of(&prepared), &[][..])
             }
             Target::Portal(name) => match self.portals.get(name) {
-                Some(portal) => (self.session.columns_of(&portal.prepared), portal.formats.clone()),
+                Some(portal) => (self.session.columns_of(&portal.prepared), &portal.formats[..]),
                 // To the protocol, a cursor is a portal.
-                None => (Some(self.session.cursor_columns(name).ok_or_else(|| no_portal(name))?), Vec::new()),
+                None => (Some(self.session.cursor_columns(name).ok_or_else(|| no_portal(name))?), &[][..]),
             },
         };
         match &columns {
             Some(columns) => {
-                let formats = Formats::of(&formats, columns.len())?;
+                let formats = Formats::of(formats, columns.len())?;
                 self.framed.send(&describe_columns(columns, &formats));
             }
             None => self.framed.send(&NoData::new()),
@@ -298,9 +298,12 @@ fn decode_parameters(bind: &Bind, types: &[PgType], settings: &TypeSettings) -> 
         return Err(SqlError::new(PROTOCOL_VIOLATION, message));
     }
     let format_of = |index: usize| formats.get(if formats.len() == 1 { 0 } else { index }).copied().unwrap_or(0);
-    let decode = |(index, (value, ty)): (usize, (&Option<Bytes>, &PgType))| match value {
-        None => Ok(Datum::Null),
-        Some(bytes) => types::decode(bytes, format_of(index) == 1, *ty, -1, settings),
-    };
-    bind.parameters.iter().zip(types).enumerate().map(decode).collect()
+    let mut params = Vec::with_capacity(types.len());
+    for (index, (value, ty)) in bind.parameters.iter().zip(types).enumerate() {
+        params.push(match value {
+            None => Datum::Null,
+            Some(bytes) => types::decode(bytes, format_of(index) == 1, *ty, -1, settings)?,
+        });
+    }
+    Ok(params)
 }

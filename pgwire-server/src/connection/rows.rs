@@ -1,7 +1,6 @@
 //! Rows on their way to the client.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use clock::TimeSlice;
@@ -34,15 +33,18 @@ impl Scratch {
 
 /// The format of each column of a result.
 #[derive(Clone, Debug)]
-pub(super) struct Formats(Arc<[i16]>);
+pub(super) enum Formats {
+    All(i16),
+    Each(Vec<i16>),
+}
 
 impl Formats {
     /// The formats a Bind asks for: none for all text, one for all columns, or one each.
     pub fn of(requested: &[i16], columns: usize) -> Result<Self, SqlError> {
         match requested {
-            [] => Ok(Formats(vec![0; columns].into())),
-            [one] => Ok(Formats(vec![*one; columns].into())),
-            each if each.len() == columns => Ok(Formats(each.into())),
+            [] => Ok(Formats::All(0)),
+            [one] => Ok(Formats::All(*one)),
+            each if each.len() == columns => Ok(Formats::Each(each.into())),
             each => {
                 let message = format!("bind message has {} result formats but query has {columns} columns", each.len());
                 Err(SqlError::new(PROTOCOL_VIOLATION, message))
@@ -51,7 +53,10 @@ impl Formats {
     }
 
     fn is_binary(&self, column: usize) -> bool {
-        self.0[column] == 1
+        match self {
+            Formats::All(format) => *format == 1,
+            Formats::Each(formats) => formats[column] == 1,
+        }
     }
 }
 
@@ -140,6 +145,9 @@ pub(super) async fn next_batch<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    if rows.is_ready() {
+        return Ok(rows.next_as_computed().await?);
+    }
     tokio::select! {
         biased;
         batch = rows.next_as_computed() => Ok(batch?),

@@ -205,6 +205,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         }
     }
 
+    /// Whether any part of another message has arrived.
+    pub fn has_input(&self) -> bool {
+        !self.incoming.is_empty()
+    }
+
     /// The type of the next message, if all of it has arrived.
     pub fn peek_kind(&self) -> Option<u8> {
         self.buffered_length().ok().flatten().map(|_| self.incoming[0])

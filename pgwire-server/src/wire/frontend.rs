@@ -189,9 +189,9 @@ impl Body {
 
     fn string(&mut self) -> Result<String, WireError> {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(WireError::Malformed("a string has no end"))?;
-        let bytes = self.0.split_to(end);
-        self.0.advance(1);
-        self.1.decode(&bytes).map(String::from).map_err(WireError::Encoding)
+        let text = self.1.decode(&self.0[..end]).map(String::from).map_err(WireError::Encoding);
+        self.0.advance(end + 1);
+        text
     }
 
     fn target(&mut self) -> Result<Target, WireError> {
