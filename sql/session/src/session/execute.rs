@@ -342,9 +342,9 @@ impl Session {
             let run = pin!(self.run(&planned, &prepared.statement, params));
             deadline.hold(&options.cancel, contained_async(planned.levels, run)).await
         };
+        // Also the last look at the token and the time, which the statement may have computed past.
         if result.is_ok()
-            && self.count_writes().is_err()
-            && let Err(error) = deadline.hold(&options.cancel, Box::pin(self.hold_writes())).await
+            && let Err(error) = deadline.hold(&options.cancel, pin!(self.hold_writes())).await
         {
             result = Err(error);
         }

@@ -167,18 +167,14 @@ impl Session {
         Ok(handle)
     }
 
-    /// Counts what the transaction's writes hold; 53200 if there is no room for them.
-    pub(super) fn count_writes(&mut self) -> Result<(), SqlError> {
-        let Some(handle) = &mut self.open.handle else { return Ok(()) };
-        handle.buffered.resize(handle.transaction.buffered_bytes())
-    }
-
-    /// The same, but where there is no room for them here, the ranges take them.
+    /// Counts what the transaction's writes hold. Where there is no room for them here, the ranges take them.
     pub(super) async fn hold_writes(&mut self) -> Result<(), SqlError> {
-        if self.count_writes().is_err() {
-            Box::pin(self.open_handle().transaction.spill()).await?;
+        let Some(handle) = &mut self.open.handle else { return Ok(()) };
+        if handle.buffered.resize(handle.transaction.buffered_bytes()).is_ok() {
+            return Ok(());
         }
-        self.count_writes()
+        Box::pin(handle.transaction.spill()).await?;
+        handle.buffered.resize(handle.transaction.buffered_bytes())
     }
 
     /// What a statement runs in. REQUIRES: the transaction has begun.
