@@ -56,17 +56,20 @@ struct Running {
     is_stopped: bool,
 }
 
-/// A task of a scope. Its future is in a box, so that it is there once, however often what wraps it is moved.
-struct InScope<F> {
-    future: Pin<Box<F>>,
+/// The future of a task, its type erased: the runtime's code for tasks is compiled once for each type, in several variants.
+type Task<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// A task, and its place in a scope if it has one.
+struct InScope<T> {
+    future: Task<T>,
     /// Dropped last, as fields are: a task leaves once its future is gone.
-    _member: Member,
+    _member: Option<Member>,
 }
 
-impl<F: Future> Future for InScope<F> {
-    type Output = F::Output;
+impl<T> Future for InScope<T> {
+    type Output = T;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
         self.future.as_mut().poll(context)
     }
 }
@@ -96,14 +99,10 @@ impl Scope {
     }
 
     #[allow(clippy::disallowed_methods, reason = "this is the seam")]
-    fn spawn<F>(self: &Arc<Self>, runtime: &Handle, future: F) -> JoinHandle<F::Output>
-    where
-        F: Future + Send + 'static,
-        F::Output: Send + 'static,
-    {
+    fn spawn<T: Send + 'static>(self: &Arc<Self>, runtime: &Handle, future: Task<T>) -> JoinHandle<T> {
         let member = self.enter(&mut self.running.lock());
         let id = member.id;
-        let handle = runtime.spawn(InScope { future: Box::pin(future), _member: member });
+        let handle = runtime.spawn(InScope { future, _member: Some(member) });
         // No lock was held: a runtime that shuts down drops the future, and with it the member, before it returns.
         let mut running = self.running.lock();
         if running.is_stopped {
@@ -169,35 +168,33 @@ impl Tasks {
     }
 
     /// Starts a task. `name` is for people: it shows in traces.
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     pub fn spawn<F>(&self, name: &'static str, future: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
+        self.spawn_boxed(name, Box::pin(future))
+    }
+
+    fn spawn_boxed<T: Send + 'static>(&self, name: &'static str, future: Task<T>) -> JoinHandle<T> {
         tracing::trace!(name, "task started");
         let Some(gate) = &self.gate else { return self.launch(future) };
-        let task = self.launch(gate.guard(future));
+        let task = self.launch(Box::pin(gate.guard(future)));
         gate.remember(task.abort_handle());
         task
     }
 
     #[allow(clippy::disallowed_methods, reason = "this is the seam")]
-    fn launch<F>(&self, future: F) -> JoinHandle<F::Output>
-    where
-        F: Future + Send + 'static,
-        F::Output: Send + 'static,
-    {
+    fn launch<T: Send + 'static>(&self, future: Task<T>) -> JoinHandle<T> {
         match &self.scope {
             Some(scope) => scope.spawn(&self.runtime, future),
-            None => self.runtime.spawn(future),
+            None => self.runtime.spawn(InScope { future, _member: None }),
         }
     }
 
     /// Starts a task that may compute for long between the places where it waits, on a thread of its own: the system shares the
     /// processors out among such threads, where tasks would wait for one another. It cannot be aborted; [`Tasks::stop`] waits for
     /// its end. In simulation it is a task as any other.
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     pub fn compute<F>(&self, name: &'static str, future: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
@@ -217,15 +214,24 @@ impl Tasks {
         }
         tracing::trace!(name, "computing started");
         let runtime = self.runtime.clone();
+        self.launch_blocking(member, Box::new(move || runtime.block_on(future)))
+    }
+
+    /// The work is boxed for the reason that a [`Task`] is.
+    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
+    fn launch_blocking<T: Send + 'static>(
+        &self,
+        member: Option<Member>,
+        work: Box<dyn FnOnce() -> T + Send>,
+    ) -> JoinHandle<T> {
         self.runtime.spawn_blocking(move || {
-            let value = runtime.block_on(future);
+            let value = work();
             drop(member);
             value
         })
     }
 
     /// Runs work that blocks on a disk, and waits for it.
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     pub async fn blocking<T, W>(&self, work: W) -> T
     where
         T: Send + 'static,
@@ -235,12 +241,7 @@ impl Tasks {
             return work();
         }
         let member = self.scope.as_ref().map(|scope| scope.enter(&mut scope.running.lock()));
-        let work = move || {
-            let value = work();
-            drop(member);
-            value
-        };
-        match self.runtime.spawn_blocking(work).await {
+        match self.launch_blocking(member, Box::new(work)).await {
             Ok(value) => value,
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),

@@ -123,7 +123,7 @@ fn a_task_holds_its_future_once() {
         tokio::task::yield_now().await;
         bytes.len()
     };
-    let task = InScope { future: Box::pin(large([0; 4096])), _member: member(&scope) };
+    let task = InScope { future: Box::pin(large([0; 4096])), _member: Some(member(&scope)) };
     assert!(size_of_val(&task) <= 64, "what is moved about is small: {}", size_of_val(&task));
     assert!(size_of_val(&*task.future) < 2 * 4096 + 64, "the box holds what the future itself is");
     let done = scope.spawn("large", large([0; 4096]));
