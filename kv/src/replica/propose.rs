@@ -55,6 +55,8 @@ struct Pending {
     command: Option<Command>,
     /// One for each command that went into it.
     waiters: Vec<Waiter>,
+    /// Its log entry was made.
+    is_sealed: bool,
 }
 
 /// What the outcome of a command is awaited with.
@@ -92,23 +94,29 @@ impl Proposals {
         if let Some(gathering) = &mut self.gathering
             && gathering.term == term
             && gathering.bytes + bytes <= KEPT_COMMAND_BYTES
-            && let Some(Pending { command: Some(shared), waiters, .. }) = self.open.get_mut(&gathering.proposal)
+            && let Some(Pending { command: Some(shared), waiters, is_sealed, .. }) =
+                self.open.get_mut(&gathering.proposal)
             && shared.may_append(&command)
         {
+            assert!(!*is_sealed, "sealed_is_final: a command was to join an entry that is on its way to the log");
             gathering.bytes += bytes;
             shared.append(command);
             waiters.push(waiter);
             return gathering.proposal;
         }
         self.gathering = Some(Gathering { proposal, term, bytes });
-        self.insert(proposal, Pending { lease_sequence, command: Some(command), waiters: vec![waiter] });
+        self.insert(
+            proposal,
+            Pending { lease_sequence, command: Some(command), waiters: vec![waiter], is_sealed: false },
+        );
         proposal
     }
 
     /// Lets no more commands join a proposal. Answers its entry, and how many share that; `None` if it has its outcome already.
     fn seal(&mut self, proposal: u64) -> Option<(Bytes, usize)> {
         self.gathering.take_if(|gathering| gathering.proposal == proposal && !mutation::is(Mutant::JoinsSealedEntry));
-        let Pending { command, waiters, .. } = self.open.get(&proposal)?;
+        let Pending { command, waiters, is_sealed, .. } = self.open.get_mut(&proposal)?;
+        *is_sealed = true;
         Some((command.as_ref()?.encode_to_vec().into(), waiters.len()))
     }
 }
@@ -174,7 +182,8 @@ impl Replica {
 
     /// Enters a command that is not kept. REQUIRES: it was not handed to the log yet.
     fn register(&self, &Command { proposal, lease_sequence, .. }: &Command, waiter: Waiter) {
-        self.proposals.lock().insert(proposal, Pending { lease_sequence, command: None, waiters: vec![waiter] });
+        let pending = Pending { lease_sequence, command: None, waiters: vec![waiter], is_sealed: true };
+        self.proposals.lock().insert(proposal, pending);
     }
 
     async fn replicate(&self, proposer: Arc<dyn Proposer>, proposal: u64, entry: Bytes, term: u64) {
@@ -192,10 +201,6 @@ impl Replica {
     /// The command of a log entry: as it was kept, if this process proposed it.
     pub(super) fn command_of(&self, entry: Bytes) -> Result<Command, prost::DecodeError> {
         let kept = Command::proposal_of(&entry).and_then(|id| self.proposals.lock().open.get_mut(&id)?.command.take());
-        debug_assert!(
-            kept.as_ref().is_none_or(|kept| kept.encoded_len() == entry.len()),
-            "sealed_is_final: a command has joined an entry that was in the log already"
-        );
         kept.map_or_else(|| Command::decode(entry), Ok)
     }
 
@@ -256,42 +261,4 @@ impl Replica {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::command::Trigger;
-
-    fn keep(proposals: &mut Proposals, command: Command, bytes: usize, term: u64) -> u64 {
-        let waiter = Waiter { latches: None, lock_updates: Vec::new(), done: oneshot::channel().0 };
-        proposals.keep(command, bytes, term, waiter)
-    }
-
-    fn write(proposal: u64) -> Command {
-        Command { proposal, lease_sequence: 7, ..Command::default() }
-    }
-
-    #[test]
-    fn only_small_writes_of_one_lease_and_term_share_an_entry() {
-        let shares = |first, second, bytes, term| {
-            let mut proposals = Proposals::default();
-            keep(&mut proposals, first, 100, 1) == keep(&mut proposals, second, bytes, term)
-        };
-        let clear = |proposal| Command { trigger: Some(Trigger::Clear(Default::default())), ..write(proposal) };
-        assert!(shares(write(1), write(2), 100, 1));
-        assert!(!shares(write(1), Command { lease_sequence: 6, ..write(2) }, 100, 1), "lease_sequence");
-        assert!(!shares(write(1), write(2), 100, 2));
-        assert!(!shares(write(1), write(2), KEPT_COMMAND_BYTES, 1));
-        assert!(!shares(clear(1), write(2), 100, 1));
-        assert!(!shares(write(1), clear(2), 100, 1));
-    }
-
-    #[test]
-    fn nothing_joins_a_proposal_that_is_sealed_or_has_its_outcome() {
-        let mut proposals = Proposals::default();
-        assert_eq!([1, 2].map(|id| keep(&mut proposals, write(id), 100, 1)), [1, 1]);
-        assert_eq!(proposals.seal(1).map(|(_, commands)| commands), Some(2));
-        assert_eq!(keep(&mut proposals, write(3), 100, 1), 3);
-        proposals.open.remove(&3);
-        assert_eq!(keep(&mut proposals, write(4), 100, 1), 4);
-        assert_eq!(proposals.seal(3), None);
-    }
-}
+mod tests;
