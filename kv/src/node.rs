@@ -44,6 +44,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clock::{ClockFault, Hlc, Random, Tasks, Timestamp};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use raft_groups::disk::Dir;
 use raft_groups::wal::{Wal, WalError, WalOptions};
@@ -218,7 +219,12 @@ impl Node {
     ///
     /// # Errors
     /// [`NodeError`].
-    pub async fn start(mut config: NodeConfig) -> Result<Node, NodeError> {
+    pub fn start(config: NodeConfig) -> BoxFuture<'static, Result<Node, NodeError>> {
+        // Boxed, so that the store is compiled here, and not in each crate that starts a node.
+        Box::pin(Node::open(config))
+    }
+
+    async fn open(mut config: NodeConfig) -> Result<Node, NodeError> {
         config.tasks = config.tasks.scope();
         config.raft_tasks = config.raft_tasks.scope();
         let (bytes, seed) = (config.settings.row_cache_bytes, config.random.fork("row cache").next_u64());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::{Random, Tasks};
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use parking_lot::Mutex;
@@ -72,7 +73,14 @@ pub(crate) fn raft_config(config: &GroupConfig) -> Result<Arc<Config>, GroupErro
 }
 
 /// Starts a group from what its log and its state machine hold.
-pub(crate) async fn start(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, GroupError> {
+///
+/// The box has openraft's core compiled here. The body of an `async fn`, with all that is generic behind it, is compiled in each crate
+/// that polls it, at that crate's level of optimisation.
+pub(crate) fn start(parts: GroupParts, raft_config: Arc<Config>) -> BoxFuture<'static, Result<Group, GroupError>> {
+    Box::pin(open(parts, raft_config))
+}
+
+async fn open(parts: GroupParts, raft_config: Arc<Config>) -> Result<Group, GroupError> {
     let GroupParts { group, replica, log, state_machine, transport, heartbeats, batching, tasks, random, config } =
         parts;
     let unreadable = |error: std::io::Error| GroupError::Stopped(format!("its log cannot be read: {error}"));
