@@ -55,6 +55,7 @@ impl Projection {
         for row in &mut rows {
             self.inputs.iter().zip(row.drain(..)).for_each(|(id, value)| columns[*id] = value);
             *row = values_of(&self.plan.outputs, &EvalContext { row: &columns, ..running.eval_context() })?;
+            interrupt::check()?;
         }
         Ok(rows)
     }
