@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{Aggregate, ColumnId, Rel};
 use sql_functions::Accumulator;
 use sql_storage::pack;
@@ -148,11 +148,12 @@ impl Group {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Groups<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let group = self.next_group(run).await?;
-        self.give(group, run)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let group = self.next_group(run).await?;
+            self.give(group, run)
+        })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {

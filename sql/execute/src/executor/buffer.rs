@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, SortKey};
 use sql_storage::{KeyColumn, encode_key, pack, unpack, unpack_into};
 use sql_types::{Datum, PgType};
@@ -97,9 +97,10 @@ struct Replay<'p> {
     ids: &'p [ColumnId],
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Replay<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        self.places.next().map_or(Ok(false), |at| self.rows.load(at, self.ids, &mut run.row).map(|()| true))
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            self.places.next().map_or(Ok(false), |at| self.rows.load(at, self.ids, &mut run.row).map(|()| true))
+        })
     }
 }

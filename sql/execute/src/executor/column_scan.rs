@@ -10,8 +10,8 @@ pub(super) use workers::{cuts, is_large, wanted as workers_wanted};
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr, Rel, Scan};
 use sql_context::memory::Account;
 use sql_error::SqlError;
@@ -138,15 +138,16 @@ impl<'p> ColumnScan<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for ColumnScan<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        while self.next_now(run)?.is_none() {
-            if !self.turn_page(run).await? {
-                return Ok(false);
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            while self.next_now(run)?.is_none() {
+                if !self.turn_page(run).await? {
+                    return Ok(false);
+                }
             }
-        }
-        Ok(true)
+            Ok(true)
+        })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
@@ -162,19 +163,24 @@ impl<'p> Operator<'p> for ColumnScan<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Batches<'p> for ColumnScan<'p> {
-    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        let selected = loop {
-            match self.select(run)? {
-                selected if !selected.is_empty() => break selected,
-                _ if self.turn_page(run).await? => {}
-                _ => return builder.finish(),
-            }
-        };
-        let options = RecordBatchOptions::new().with_row_count(Some(selected.len()));
-        let columns = self.given.iter().map(|at| self.page.columns[*at].take(&selected)).collect::<Result<_>>()?;
-        RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
+    fn next_batch<'a>(
+        &'a mut self,
+        builder: &'a mut BatchBuilder,
+        run: &'a mut Execution<'p>,
+    ) -> BoxFuture<'a, Result<RecordBatch>> {
+        Box::pin(async move {
+            let selected = loop {
+                match self.select(run)? {
+                    selected if !selected.is_empty() => break selected,
+                    _ if self.turn_page(run).await? => {}
+                    _ => return builder.finish(),
+                }
+            };
+            let options = RecordBatchOptions::new().with_row_count(Some(selected.len()));
+            let columns = self.given.iter().map(|at| self.page.columns[*at].take(&selected)).collect::<Result<_>>()?;
+            RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
+        })
     }
 }
 

@@ -1,6 +1,5 @@
 //! An operator of a plan under way.
 
-use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use sql_bind::tree::{JoinKind, Node, Rel};
@@ -13,10 +12,13 @@ use super::{
 };
 use crate::columns::BatchBuilder;
 
-#[async_trait]
+/// A running node of a plan.
+///
+/// Its futures are boxed by hand. Under the bounds that `async_trait` adds, rustc proves for each operator anew that all of an
+/// [`Execution`] is `Send`, and takes four times as long to check this crate.
 pub(super) trait Operator<'p>: Send {
     /// Writes the next row's columns into the execution's row; `false` when there is none, after which it is not called again.
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool>;
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>>;
 
     /// The same, if it can be done without waiting, and so without a future. It calls no other operator.
     fn next_now(&mut self, _: &mut Execution<'p>) -> Result<Option<bool>> {
@@ -29,10 +31,13 @@ pub(super) trait Operator<'p>: Send {
     }
 }
 
-#[async_trait]
 pub(super) trait Batches<'p>: Send {
     /// The next rows of the operator's columns, which are also the builder's; none at the end.
-    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch>;
+    fn next_batch<'a>(
+        &'a mut self,
+        builder: &'a mut BatchBuilder,
+        run: &'a mut Execution<'p>,
+    ) -> BoxFuture<'a, Result<RecordBatch>>;
 }
 
 pub(super) type Opened<'p> = Box<dyn Operator<'p> + 'p>;
@@ -134,10 +139,9 @@ pub(super) fn opens_with_batches(rel: &Rel, run: &Execution<'_>) -> bool {
     run.vectorizes && (scan::of(rel).is_some() || vectorized::takes(rel, run.plan))
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Cursor<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        Cursor::next(self, run).await
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { Cursor::next(self, run).await })
     }
 }
 

@@ -27,9 +27,9 @@ pub use serve::serve_fragment;
 
 use std::collections::VecDeque;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use futures::future::BoxFuture;
 use futures::future::try_join_all;
 use sql_bind::tree::{ColumnId, Node, Rel, Scan, Traits};
 use sql_catalog::peer_message;
@@ -206,14 +206,15 @@ fn share_out(parts: Vec<Part>, workers: usize, scan: &Scan, run: &Execution<'_>)
     parts.iter().flat_map(cut).collect()
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for DistributedScan<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        self.fill(run).await?;
-        match &mut self.ordinary {
-            Some(ordinary) => ordinary.next(run).await,
-            None => Ok(self.next_now(run)?.is_some()),
-        }
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            self.fill(run).await?;
+            match &mut self.ordinary {
+                Some(ordinary) => ordinary.next(run).await,
+                None => Ok(self.next_now(run)?.is_some()),
+            }
+        })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
@@ -236,19 +237,24 @@ impl<'p> Operator<'p> for DistributedScan<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Batches<'p> for DistributedScan<'p> {
-    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        self.fill(run).await?;
-        match (self.batches.pop_front(), &mut self.ordinary) {
-            // Its columns share one buffer, all of which DataFusion would count for each.
-            (Some(batch), _) => {
-                let (_, columns, rows) = copy_batch(&batch)?.into_parts();
-                let options = RecordBatchOptions::new().with_row_count(Some(rows));
-                RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
+    fn next_batch<'a>(
+        &'a mut self,
+        builder: &'a mut BatchBuilder,
+        run: &'a mut Execution<'p>,
+    ) -> BoxFuture<'a, Result<RecordBatch>> {
+        Box::pin(async move {
+            self.fill(run).await?;
+            match (self.batches.pop_front(), &mut self.ordinary) {
+                // Its columns share one buffer, all of which DataFusion would count for each.
+                (Some(batch), _) => {
+                    let (_, columns, rows) = copy_batch(&batch)?.into_parts();
+                    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+                    RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
+                }
+                (None, Some(ordinary)) => ordinary.next_batch(builder, run).await,
+                (None, None) => builder.finish(),
             }
-            (None, Some(ordinary)) => ordinary.next_batch(builder, run).await,
-            (None, None) => builder.finish(),
-        }
+        })
     }
 }

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Probe, Rel};
 use sql_types::Datum;
 
@@ -50,32 +50,33 @@ impl<'p> NestedLoop<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for NestedLoop<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        if let Some(right) = &mut self.right
-            && right.next(run).await?
-        {
-            return Ok(true);
-        }
-        while self.next_left(run).await? {
-            let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
-            let has_row = right.next(run).await?;
-            // A scan that was begun for this row is of no use for another.
-            run.looked_up = None;
-            match (self.kind, has_row) {
-                (JoinKind::Semi, true) | (JoinKind::Anti, false) => self.right = None,
-                (JoinKind::Left, false) => run.set_null(&right.rel.columns),
-                (JoinKind::Anti, true) => {
-                    self.right = None;
-                    continue;
-                }
-                (_, false) => continue,
-                (_, true) => {}
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if let Some(right) = &mut self.right
+                && right.next(run).await?
+            {
+                return Ok(true);
             }
-            return Ok(true);
-        }
-        Ok(false)
+            while self.next_left(run).await? {
+                let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
+                let has_row = right.next(run).await?;
+                // A scan that was begun for this row is of no use for another.
+                run.looked_up = None;
+                match (self.kind, has_row) {
+                    (JoinKind::Semi, true) | (JoinKind::Anti, false) => self.right = None,
+                    (JoinKind::Left, false) => run.set_null(&right.rel.columns),
+                    (JoinKind::Anti, true) => {
+                        self.right = None;
+                        continue;
+                    }
+                    (_, false) => continue,
+                    (_, true) => {}
+                }
+                return Ok(true);
+            }
+            Ok(false)
+        })
     }
 }
 
@@ -196,12 +197,13 @@ struct Matches<'p> {
     ids: &'p [ColumnId],
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Matches<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let Some(at) = self.at else { return Ok(false) };
-        self.at = self.table.after(at);
-        self.table.rows.load(at, self.ids, &mut run.row).map(|()| true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let Some(at) = self.at else { return Ok(false) };
+            self.at = self.table.after(at);
+            self.table.rows.load(at, self.ids, &mut run.row).map(|()| true)
+        })
     }
 }
 
@@ -250,21 +252,22 @@ impl<'p> FullJoin<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for FullJoin<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        if self.next_match(run).await? {
-            return Ok(true);
-        }
-        if self.left.next(run).await? {
-            self.at = self.table.first(self.values, run).await?;
-            if !self.next_match(run).await? {
-                run.set_null(self.ids);
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if self.next_match(run).await? {
+                return Ok(true);
             }
-            return Ok(true);
-        }
-        let Some(at) = self.rest.find(|at| !self.is_matched[*at]) else { return Ok(false) };
-        run.set_null(&self.left.rel.columns);
-        self.table.rows.load(at, self.ids, &mut run.row).map(|()| true)
+            if self.left.next(run).await? {
+                self.at = self.table.first(self.values, run).await?;
+                if !self.next_match(run).await? {
+                    run.set_null(self.ids);
+                }
+                return Ok(true);
+            }
+            let Some(at) = self.rest.find(|at| !self.is_matched[*at]) else { return Ok(false) };
+            run.set_null(&self.left.rel.columns);
+            self.table.rows.load(at, self.ids, &mut run.row).map(|()| true)
+        })
     }
 }

@@ -7,8 +7,8 @@
 //! it reads nothing is verified at the commit: the rows that it gives are kept by their locks, and the workers of a queue do not
 //! conflict at any level.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Expr, LockWait, LockedTable, Rel, RowLock};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
@@ -58,26 +58,27 @@ struct LockRows<'p> {
     left_off_at: Vec<Datum>,
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for LockRows<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        loop {
-            if let Some(at) = self.locked.next() {
-                self.wanted = self.wanted.saturating_sub(1);
-                return self.rows.load(at, self.columns, &mut run.row).map(|()| true);
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            loop {
+                if let Some(at) = self.locked.next() {
+                    self.wanted = self.wanted.saturating_sub(1);
+                    return self.rows.load(at, self.columns, &mut run.row).map(|()| true);
+                }
+                let keys = self.read_batch(run).await?;
+                if keys.is_empty() {
+                    return Ok(false);
+                }
+                let mut places: Vec<usize> = (0..keys.len()).collect();
+                for (column, table) in self.tables.iter().enumerate() {
+                    let key_of = |at: usize| &keys[at][column];
+                    let locking = lock(&run.running.transaction, table, self.snapshot, key_of, &mut places);
+                    aside_async(run.account.as_deref(), locking).await?;
+                }
+                self.locked = places.into_iter();
             }
-            let keys = self.read_batch(run).await?;
-            if keys.is_empty() {
-                return Ok(false);
-            }
-            let mut places: Vec<usize> = (0..keys.len()).collect();
-            for (column, table) in self.tables.iter().enumerate() {
-                let key_of = |at: usize| &keys[at][column];
-                let locking = lock(&run.running.transaction, table, self.snapshot, key_of, &mut places);
-                aside_async(run.account.as_deref(), locking).await?;
-            }
-            self.locked = places.into_iter();
-        }
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The operators that look at one row at a time and keep none.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Expr, Rel};
 use sql_error::{SqlError, code};
 
@@ -14,15 +14,16 @@ pub(super) fn filter<'p>(rel: &'p Rel, conditions: &'p [Expr]) -> Opened<'p> {
 
 struct Filter<'p>(Cursor<'p>, &'p [Expr]);
 
-#[async_trait]
 impl<'p> Operator<'p> for Filter<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        while self.0.next(run).await? {
-            if run.all_hold(self.1).await? {
-                return Ok(true);
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            while self.0.next(run).await? {
+                if run.all_hold(self.1).await? {
+                    return Ok(true);
+                }
             }
-        }
-        Ok(false)
+            Ok(false)
+        })
     }
 }
 
@@ -32,16 +33,17 @@ pub(super) fn map<'p>(rel: &'p Rel, columns: &'p [(ColumnId, Expr)]) -> Opened<'
 
 struct Map<'p>(Cursor<'p>, &'p [(ColumnId, Expr)]);
 
-#[async_trait]
 impl<'p> Operator<'p> for Map<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        if !self.0.next(run).await? {
-            return Ok(false);
-        }
-        for (id, expr) in self.1 {
-            run.row[*id] = run.eval(expr).await?;
-        }
-        Ok(true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if !self.0.next(run).await? {
+                return Ok(false);
+            }
+            for (id, expr) in self.1 {
+                run.row[*id] = run.eval(expr).await?;
+            }
+            Ok(true)
+        })
     }
 }
 
@@ -55,15 +57,16 @@ struct Unique<'p> {
     last: Option<Vec<u8>>,
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Unique<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        while self.input.next(run).await? {
-            if self.last.replace(key_of(run.values(self.keys))) != self.last {
-                return Ok(true);
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            while self.input.next(run).await? {
+                if self.last.replace(key_of(run.values(self.keys))) != self.last {
+                    return Ok(true);
+                }
             }
-        }
-        Ok(false)
+            Ok(false)
+        })
     }
 }
 
@@ -98,17 +101,18 @@ struct Limit<'p> {
     last: Option<Vec<u8>>,
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Limit<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        if (self.left == 0 && self.last.is_none()) || !self.input.next(run).await? {
-            return Ok(false);
-        }
-        if let Some(last) = &self.last {
-            return Ok(*last == key_of(run.values(self.ties)));
-        }
-        self.left -= 1;
-        self.last = (self.left == 0 && !self.ties.is_empty()).then(|| key_of(run.values(self.ties)));
-        Ok(true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if (self.left == 0 && self.last.is_none()) || !self.input.next(run).await? {
+                return Ok(false);
+            }
+            if let Some(last) = &self.last {
+                return Ok(*last == key_of(run.values(self.ties)));
+            }
+            self.left -= 1;
+            self.last = (self.left == 0 && !self.ties.is_empty()).then(|| key_of(run.values(self.ties)));
+            Ok(true)
+        })
     }
 }

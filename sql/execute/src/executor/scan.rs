@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
 use sql_context::memory::Account;
 use sql_storage::RowCodec;
@@ -123,15 +123,16 @@ pub(super) fn codec_of(scan: &Scan, is_wanted: impl Fn(&ColumnId) -> bool) -> Ro
     scan.table.codec.only(|position| is_wanted(&(scan.first + position)))
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for TableScan<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        loop {
-            if let Some(has_row) = self.next_now(run)? {
-                return Ok(has_row);
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            loop {
+                if let Some(has_row) = self.next_now(run)? {
+                    return Ok(has_row);
+                }
+                self.turn_page(run).await?;
             }
-            self.turn_page(run).await?;
-        }
+        })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
@@ -144,20 +145,25 @@ impl<'p> Operator<'p> for TableScan<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Batches<'p> for TableScan<'p> {
-    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        let codec = codec_of(self.scan, |id| self.rel.columns.contains(id));
-        let mut column_of = vec![0; codec.width()];
-        self.rel.columns.iter().enumerate().for_each(|(column, id)| column_of[id - self.scan.first] = column);
-        while !builder.is_full() {
-            match self.next_in_page(run)? {
-                Some(at) => builder.push_stored(&codec, &self.page[at].value, &column_of)?,
-                None if self.turn_page(run).await? => {}
-                None => break,
+    fn next_batch<'a>(
+        &'a mut self,
+        builder: &'a mut BatchBuilder,
+        run: &'a mut Execution<'p>,
+    ) -> BoxFuture<'a, Result<RecordBatch>> {
+        Box::pin(async move {
+            let codec = codec_of(self.scan, |id| self.rel.columns.contains(id));
+            let mut column_of = vec![0; codec.width()];
+            self.rel.columns.iter().enumerate().for_each(|(column, id)| column_of[id - self.scan.first] = column);
+            while !builder.is_full() {
+                match self.next_in_page(run)? {
+                    Some(at) => builder.push_stored(&codec, &self.page[at].value, &column_of)?,
+                    None if self.turn_page(run).await? => {}
+                    None => break,
+                }
             }
-        }
-        builder.finish()
+            builder.finish()
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{Rel, SetKind, SetOperation};
 use sql_types::Datum;
 
@@ -49,32 +49,33 @@ impl Combine<'_> {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Combine<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        loop {
-            while self.input.next(run).await? {
-                for (id, source) in self.set.columns.iter().zip(&self.set.sources[self.place]) {
-                    run.row[*id] = run.row[*source].clone();
-                }
-                if self.passes(run) {
-                    if matches!(self.set.kind, SetKind::Recursive(_)) {
-                        run.keep(&self.set.columns, &mut self.round)?;
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            loop {
+                while self.input.next(run).await? {
+                    for (id, source) in self.set.columns.iter().zip(&self.set.sources[self.place]) {
+                        run.row[*id] = run.row[*source].clone();
                     }
-                    return Ok(true);
+                    if self.passes(run) {
+                        if matches!(self.set.kind, SetKind::Recursive(_)) {
+                            run.keep(&self.set.columns, &mut self.round)?;
+                        }
+                        return Ok(true);
+                    }
                 }
+                self.place = match self.set.kind {
+                    SetKind::Union if self.place + 1 < self.rel.inputs.len() => self.place + 1,
+                    SetKind::Recursive(round) if self.round.len() > 0 => {
+                        run.work_tables.insert(round, Arc::new(std::mem::take(&mut self.round)));
+                        // Any value that it never had: what was kept for the former round is stale.
+                        run.row[round] = Datum::Int8(run.steps as i64);
+                        1
+                    }
+                    _ => return Ok(false),
+                };
+                self.input = Cursor::new(&self.rel.inputs[self.place]);
             }
-            self.place = match self.set.kind {
-                SetKind::Union if self.place + 1 < self.rel.inputs.len() => self.place + 1,
-                SetKind::Recursive(round) if self.round.len() > 0 => {
-                    run.work_tables.insert(round, Arc::new(std::mem::take(&mut self.round)));
-                    // Any value that it never had: what was kept for the former round is stale.
-                    run.row[round] = Datum::Int8(run.steps as i64);
-                    1
-                }
-                _ => return Ok(false),
-            };
-            self.input = Cursor::new(&self.rel.inputs[self.place]);
-        }
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Sorting in memory. Rows that are alike stay in their order.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Expr, Rel, SortKey};
 use sql_storage::pack;
 
@@ -57,10 +57,9 @@ pub(super) async fn open<'p>(
 
 struct Sorted<'p>(std::vec::IntoIter<Entry>, &'p [ColumnId]);
 
-#[async_trait]
 impl<'p> Operator<'p> for Sorted<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        Ok(self.next_now(run)? == Some(true))
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { Ok(self.next_now(run)? == Some(true)) })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
 use sql_catalog::pg_catalog::{SystemTable, pg_locks, pg_stat_activity};
 use sql_context::Row;
@@ -24,14 +24,15 @@ pub(super) fn values<'p>(ids: &'p [ColumnId], rows: &'p [Vec<Expr>]) -> Opened<'
 
 struct Values<'p>(&'p [ColumnId], std::slice::Iter<'p, Vec<Expr>>);
 
-#[async_trait]
 impl<'p> Operator<'p> for Values<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let Some(row) = self.1.next() else { return Ok(false) };
-        for (id, expr) in self.0.iter().zip(row) {
-            run.row[*id] = run.eval(expr).await?;
-        }
-        Ok(true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let Some(row) = self.1.next() else { return Ok(false) };
+            for (id, expr) in self.0.iter().zip(row) {
+                run.row[*id] = run.eval(expr).await?;
+            }
+            Ok(true)
+        })
     }
 }
 
@@ -88,20 +89,21 @@ struct Functions {
     count: i64,
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Functions {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let mut has_row = false;
-        for (id, rows) in &mut self.columns {
-            let value = rows.next().transpose()?;
-            has_row |= value.is_some();
-            run.row[*id] = value.unwrap_or_default();
-        }
-        self.count += 1;
-        if let Some(number) = self.number {
-            run.row[number] = Datum::Int8(self.count);
-        }
-        Ok(has_row)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let mut has_row = false;
+            for (id, rows) in &mut self.columns {
+                let value = rows.next().transpose()?;
+                has_row |= value.is_some();
+                run.row[*id] = value.unwrap_or_default();
+            }
+            self.count += 1;
+            if let Some(number) = self.number {
+                run.row[number] = Datum::Int8(self.count);
+            }
+            Ok(has_row)
+        })
     }
 }
 
@@ -111,12 +113,13 @@ pub(super) fn step<'p>(rows: &'p [Row], ids: &'p [ColumnId]) -> Opened<'p> {
 
 struct Step<'p>(&'p [ColumnId], std::slice::Iter<'p, Row>);
 
-#[async_trait]
 impl<'p> Operator<'p> for Step<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let Some(row) = self.1.next() else { return Ok(false) };
-        self.0.iter().zip(row).for_each(|(id, value)| run.row[*id].clone_from(value));
-        run.spend(row_bytes(row)).map(|()| true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let Some(row) = self.1.next() else { return Ok(false) };
+            self.0.iter().zip(row).for_each(|(id, value)| run.row[*id].clone_from(value));
+            run.spend(row_bytes(row)).map(|()| true)
+        })
     }
 }
 
@@ -147,23 +150,24 @@ struct CteReader<'p> {
     at: usize,
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for CteReader<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        let mut spool = run.spools.remove(&self.cte.id).expect("no WITH query reads itself by its name");
-        if self.at == spool.rows.len() {
-            std::mem::swap(&mut run.row, &mut spool.row);
-            if spool.rest.next(run).await? {
-                run.keep(&self.cte.columns, &mut spool.rows)?;
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let mut spool = run.spools.remove(&self.cte.id).expect("no WITH query reads itself by its name");
+            if self.at == spool.rows.len() {
+                std::mem::swap(&mut run.row, &mut spool.row);
+                if spool.rest.next(run).await? {
+                    run.keep(&self.cte.columns, &mut spool.rows)?;
+                }
+                std::mem::swap(&mut run.row, &mut spool.row);
             }
-            std::mem::swap(&mut run.row, &mut spool.row);
-        }
-        let has_row = self.at < spool.rows.len();
-        if has_row {
-            spool.rows.load(self.at, self.ids, &mut run.row)?;
-        }
-        self.at += 1;
-        run.spools.insert(self.cte.id, spool);
-        Ok(has_row)
+            let has_row = self.at < spool.rows.len();
+            if has_row {
+                spool.rows.load(self.at, self.ids, &mut run.row)?;
+            }
+            self.at += 1;
+            run.spools.insert(self.cte.id, spool);
+            Ok(has_row)
+        })
     }
 }

@@ -30,7 +30,6 @@ pub(super) use lower::takes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -38,6 +37,7 @@ use datafusion::logical_expr::LogicalPlanBuilder;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Rel};
 use sql_context::memory::Account;
 use sql_types::Datum;
@@ -175,14 +175,15 @@ impl<'p> Vectorized<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Vectorized<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        while self.next_now(run)?.is_none() {
-            let Some(batch) = Box::pin(self.compute(run)).await? else { return Ok(false) };
-            (self.batch, self.at) = (batch, 0);
-        }
-        Ok(true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            while self.next_now(run)?.is_none() {
+                let Some(batch) = Box::pin(self.compute(run)).await? else { return Ok(false) };
+                (self.batch, self.at) = (batch, 0);
+            }
+            Ok(true)
+        })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
@@ -201,14 +202,19 @@ impl<'p> Operator<'p> for Vectorized<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Batches<'p> for Vectorized<'p> {
-    async fn next_batch(&mut self, builder: &mut BatchBuilder, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        while let Some(batch) = self.compute(run).await? {
-            if batch.num_rows() > 0 {
-                return Ok(batch);
+    fn next_batch<'a>(
+        &'a mut self,
+        builder: &'a mut BatchBuilder,
+        run: &'a mut Execution<'p>,
+    ) -> BoxFuture<'a, Result<RecordBatch>> {
+        Box::pin(async move {
+            while let Some(batch) = self.compute(run).await? {
+                if batch.num_rows() > 0 {
+                    return Ok(batch);
+                }
             }
-        }
-        builder.finish()
+            builder.finish()
+        })
     }
 }

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use sql_bind::tree::{FrameBound, FrameUnits, Rel, SortKey, Window, WindowCall, WindowFunction};
 use sql_error::{SqlError, code};
 use sql_functions::{Accumulator, AggregateFunction};
@@ -107,21 +107,22 @@ impl<'p> Windows<'p> {
     }
 }
 
-#[async_trait]
 impl<'p> Operator<'p> for Windows<'p> {
-    async fn next(&mut self, run: &mut Execution<'p>) -> Result<bool> {
-        if self.partition.at == self.partition.rows.len() {
-            let Some(first) = self.ahead.take() else { return Ok(false) };
-            self.read_partition(&first, run).await?;
-        }
-        let partition = &mut self.partition;
-        partition.rows.load(partition.at, &self.input.rel.columns, &mut run.row)?;
-        for ((id, _), state) in self.window.calls.iter().zip(&mut self.calls) {
-            run.row[*id] = state.value(partition, &self.window.order, run)?;
-        }
-        partition.at += 1;
-        partition.group += usize::from(partition.at == partition.group_start(partition.group + 1));
-        Ok(true)
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if self.partition.at == self.partition.rows.len() {
+                let Some(first) = self.ahead.take() else { return Ok(false) };
+                self.read_partition(&first, run).await?;
+            }
+            let partition = &mut self.partition;
+            partition.rows.load(partition.at, &self.input.rel.columns, &mut run.row)?;
+            for ((id, _), state) in self.window.calls.iter().zip(&mut self.calls) {
+                run.row[*id] = state.value(partition, &self.window.order, run)?;
+            }
+            partition.at += 1;
+            partition.group += usize::from(partition.at == partition.group_start(partition.group + 1));
+            Ok(true)
+        })
     }
 }
 
