@@ -170,6 +170,16 @@ impl BatchRequest {
         })
     }
 
+    /// Whether it works on more than so many keys, or may; what its scans find is not counted.
+    pub fn exceeds_keys(&self, limit: usize) -> bool {
+        let keys = self.requests.iter().map(|request| match &request.kind {
+            Some(RequestKind::EndTxn(end)) => 1 + end.intents.len() + end.locks.len(),
+            Some(RequestKind::Ingest(_)) => usize::MAX,
+            _ => request.span_resolution().map_or(1, |_| usize::MAX),
+        });
+        keys.fold(0, usize::saturating_add) > limit
+    }
+
     /// Whether it does nothing but to refresh.
     pub fn only_refreshes(&self) -> bool {
         self.requests.iter().all(|request| matches!(request.kind, Some(RequestKind::Refresh(_))))

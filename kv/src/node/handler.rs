@@ -22,7 +22,7 @@ use crate::router::span_of;
 use crate::store::FORMAT_VERSION;
 
 /// See [`is_short`].
-const SHORT_REQUESTS: usize = 32;
+const SHORT_KEYS: usize = 32;
 const SHORT_PAGE_BYTES: u64 = 32 << 10;
 
 /// The handler of class `Kv`.
@@ -101,10 +101,11 @@ impl Handler for KvHandler {
     }
 }
 
-/// Whether a batch takes some hundreds of microseconds at most to evaluate: it is of a few single keys, or of a small page.
-fn is_short(BatchRequest { header, requests }: &BatchRequest) -> bool {
+/// Whether a batch is of a few single keys, or of a small page. That takes some hundreds of microseconds to evaluate, unless the values
+/// are very large or the page lies behind many deleted rows.
+fn is_short(batch @ BatchRequest { header, requests }: &BatchRequest) -> bool {
     let is_of_key = |request| span_of(header, request).is_ok_and(|span| span.end.is_empty());
-    requests.len() <= SHORT_REQUESTS
+    !batch.exceeds_keys(SHORT_KEYS)
         && ((1..=SHORT_PAGE_BYTES).contains(&header.max_bytes) || requests.iter().all(is_of_key))
 }
 
@@ -186,19 +187,4 @@ impl Shared {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::api::{Get, Scan};
-
-    #[test]
-    fn a_few_keys_or_a_small_page_are_short() {
-        let batch = |kind: &RequestKind, count, max_bytes| BatchRequest {
-            header: BatchHeader { max_bytes, ..BatchHeader::default() },
-            requests: vec![kind.clone().into(); count],
-        };
-        let get = RequestKind::Get(Get { key: "a".into(), lock: 0 });
-        let scan = RequestKind::Scan(Scan { start: "a".into(), end: "z".into(), ..Scan::default() });
-        assert_eq!([1, 1_000].map(|count| is_short(&batch(&get, count, 0))), [true, false]);
-        assert_eq!([1 << 10, 1 << 20, 0].map(|max_bytes| is_short(&batch(&scan, 1, max_bytes))), [true, false, false]);
-    }
-}
+mod tests;

@@ -93,7 +93,7 @@ impl Attempt<'_> {
     }
 }
 
-/// Requests of a batch that is evaluated where it arrives: some hundreds of microseconds at most.
+/// Keys of a batch that is evaluated where it arrives: some hundreds of microseconds at most.
 const EVALUATED_INLINE: usize = 128;
 
 /// How long a request rests after its command was rejected, so that what rejected it shows.
@@ -347,10 +347,7 @@ impl Replica {
         times: Times,
         known: &[Resolution],
     ) -> Result<Evaluated, Refusal> {
-        let is_long = |request: &Request| {
-            matches!(request.kind, Some(RequestKind::Ingest(_))) || request.span_resolution().is_some()
-        };
-        if batch.requests.len() <= EVALUATED_INLINE && !batch.requests.iter().any(is_long) {
+        if !batch.exceeds_keys(EVALUATED_INLINE) {
             return self.evaluate(batch, times, known);
         }
         let (replica, batch, known) = (self.handle(), Box::new(batch.clone()), known.to_vec());
