@@ -15,6 +15,7 @@
 //! Source: PostgreSQL's `commit_siblings`; Nagle's algorithm.
 
 use std::collections::VecDeque;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use clock::Tasks;
@@ -51,9 +52,12 @@ pub struct GroupCommit(mpsc::UnboundedSender<Proposal>);
 
 impl GroupCommit {
     /// Proposals gather while `siblings` commands are in flight, at least one. They run among these tasks, and end with them.
-    pub fn start(tasks: &Tasks, siblings: usize) -> Self {
+    ///
+    /// `panicked` is called if one of them panics: no range of the node can write after that.
+    pub fn start(tasks: &Tasks, siblings: usize, panicked: impl FnOnce() + Send + 'static) -> Self {
         let (submit, submitted) = mpsc::unbounded_channel();
-        tasks.spawn("group commit", run(submitted, siblings.max(1)));
+        let running = AssertUnwindSafe(run(submitted, siblings.max(1))).catch_unwind();
+        tasks.spawn("group commit", running.map(|ended| ended.unwrap_or_else(|_| panicked())));
         GroupCommit(submit)
     }
 
@@ -93,7 +97,8 @@ mod tests {
 
     /// Submits proposals a millisecond apart that take so long. Answers when each began, once all have ended.
     async fn starts(siblings: usize, takes_ms: [u64; 4]) -> Vec<u128> {
-        let group_commit = GroupCommit::start(&Tasks::deterministic(tokio::runtime::Handle::current()), siblings);
+        let group_commit =
+            GroupCommit::start(&Tasks::deterministic(tokio::runtime::Handle::current()), siblings, || ());
         let (begun, mut all) = (Instant::now(), Vec::new());
         for takes in takes_ms.map(Duration::from_millis) {
             let (end, ended) = oneshot::channel();
@@ -107,6 +112,19 @@ mod tests {
             sleep(Duration::from_millis(1)).await;
         }
         futures::future::try_join_all(all).await.expect("none is dropped")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_panic_is_told_and_a_stop_is_not() {
+        for panics in [true, false] {
+            let tasks = Tasks::deterministic(tokio::runtime::Handle::current()).scope();
+            let (tell, told) = oneshot::channel();
+            let group_commit = GroupCommit::start(&tasks, 1, || tell.send(()).expect("it is waited for"));
+            group_commit.submit(move || panics.then(|| panic!("a broken proposal")));
+            sleep(PATIENCE).await;
+            tasks.stop().await;
+            assert_eq!(told.await.is_ok(), panics);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -75,7 +75,7 @@ pub fn local_range(hlc: Arc<Hlc>, tasks: Tasks, random: Random, settings: Settin
         range_id: 1,
         node_id: 1,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
-        group_commit: GroupCommit::start(&tasks, usize::MAX),
+        group_commit: GroupCommit::start(&tasks, usize::MAX, || ()),
         engine,
         hlc,
         tasks,

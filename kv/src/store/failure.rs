@@ -3,6 +3,7 @@
 //! ```text
 //!   engine: a write or a sync fails ─┐
 //!   a replica's group ends ──────────┼▶ Failure ─▶ leases dropped, not ready any more ─▶ the process ends
+//!   a proposal panics ───────────────┤
 //!   a cleanup, or the worker, fails ─┘
 //! ```
 //!

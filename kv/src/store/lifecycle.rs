@@ -70,9 +70,11 @@ impl Store {
         let failure = Failure::new();
         parts.engine = Arc::new(WatchedEngine { engine: parts.engine, failure: failure.clone() });
         let (work, worker) = mpsc::unbounded_channel();
+        let told = failure.clone();
+        let panicked = move || told.tell(|| "a proposal has panicked".to_owned());
         let store = Arc::new_cyclic(|this: &Weak<Store>| Store {
             cleanups: parts.tasks.scope(),
-            group_commit: GroupCommit::start(&parts.raft_tasks, parts.settings.commit_siblings),
+            group_commit: GroupCommit::start(&parts.raft_tasks, parts.settings.commit_siblings, panicked),
             writer: EngineWriter::new(parts.engine.clone(), parts.tasks.clone()),
             settings: Arc::new(parts.settings.clone()),
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),

@@ -39,7 +39,7 @@ fn open(door: &Arc<Door>, tasks: &Tasks) -> Arc<Replica> {
         range_id: 1,
         node_id: 1,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
-        group_commit: GroupCommit::start(tasks, usize::MAX),
+        group_commit: GroupCommit::start(tasks, usize::MAX, || ()),
         engine,
         hlc: Arc::new(Hlc::new(Arc::new(time), Duration::ZERO, Arc::new(VolatileCeiling), Timestamp::MIN)),
         tasks: tasks.clone(),

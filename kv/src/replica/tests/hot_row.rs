@@ -52,7 +52,7 @@ pub(super) fn open_range(tasks: &Tasks) -> Range {
         range_id: 1,
         node_id: 1,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
-        group_commit: GroupCommit::start(tasks, usize::MAX),
+        group_commit: GroupCommit::start(tasks, usize::MAX, || ()),
         engine,
         hlc: hlc.clone(),
         tasks: tasks.clone(),

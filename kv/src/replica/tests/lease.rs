@@ -130,7 +130,7 @@ fn pair() -> Pair {
             range_id: 1,
             node_id: node,
             writer: EngineWriter::new(engine.clone(), tasks.clone()),
-            group_commit: GroupCommit::start(&tasks, usize::MAX),
+            group_commit: GroupCommit::start(&tasks, usize::MAX, || ()),
             engine,
             hlc: Arc::new(Hlc::new(source, error, Arc::new(VolatileCeiling), Timestamp::MIN)),
             tasks,

@@ -102,7 +102,7 @@ fn open(engine: Arc<dyn Engine>) -> (Arc<Replica>, Arc<AtomicBool>) {
         range_id: 2,
         node_id: 2,
         writer: EngineWriter::new(engine.clone(), tasks.clone()),
-        group_commit: GroupCommit::start(&tasks, usize::MAX),
+        group_commit: GroupCommit::start(&tasks, usize::MAX, || ()),
         engine,
         hlc: Arc::new(hlc),
         tasks,
