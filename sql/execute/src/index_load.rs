@@ -66,13 +66,13 @@ impl IndexLoad {
             {
                 return Ok(Some(Duplicate(Bytes::copy_from_slice(value))));
             }
-            for (key, value) in batch.iter() {
-                transaction.put_invisible(key, value).await?;
-                // Not before the first entry, which keeps the statement from being rewound.
-                if let Some((table_id, index_id)) = self.unrecorded.take() {
-                    staged::begin(&running.resources.database, transaction, table_id, index_id).await?;
-                }
+            let mut entries = batch.iter();
+            if let Some((table_id, index_id)) = self.unrecorded.take() {
+                // The first entry comes before: it keeps the statement from being rewound.
+                transaction.put_invisible(entries.next()).await?;
+                staged::begin(&running.resources.database, transaction, table_id, index_id).await?;
             }
+            transaction.put_invisible(entries).await?;
             if let Some((last, _)) = batch.iter().next_back().filter(|(last, _)| **last > *self.greatest) {
                 last.clone_into(&mut self.greatest);
             }

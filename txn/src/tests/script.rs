@@ -169,7 +169,7 @@ impl Runner {
                 for (key, value) in writes(command)? {
                     match command.name.as_str() {
                         "put" => transaction.put(key, value).await?,
-                        _ => transaction.put_invisible(&key, &value).await?,
+                        _ => transaction.put_invisible([(&key[..], &value[..])]).await?,
                     }
                 }
                 Ok(String::new())

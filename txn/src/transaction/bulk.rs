@@ -35,36 +35,46 @@ struct Load {
 /// A run for each index: what lies between two of them is in use, and must not be latched.
 fn into_runs(mut batch: BulkBatch) -> Vec<Request> {
     batch.sort();
-    let mut rows: Vec<_> = batch.iter().collect();
-    rows.dedup_by_key(|(key, _)| *key);
-    let index = |key| kv::keys::decode_index_prefix(key).map(|(table, index, _)| (table, index));
-    let of_indexes = rows.chunk_by(|(one, _), (next, _)| index(one) == index(next));
-    of_indexes.filter_map(|rows| Ingest::of(rows.iter().copied())).map(|run| RequestKind::Ingest(run).into()).collect()
+    let (mut rows, mut runs) = (batch.iter().peekable(), Vec::new());
+    while let Some(&(first, _)) = rows.peek() {
+        let index = kv::keys::decode_index_prefix(first).map(|(.., rest)| &first[..first.len() - rest.len()]);
+        let is_of_run = |(key, _): &(&[u8], &[u8])| match index {
+            Some(prefix) => key.starts_with(prefix),
+            None => kv::keys::decode_index_prefix(key).is_none(),
+        };
+        let mut last = None;
+        let of_index = std::iter::from_fn(|| rows.next_if(is_of_run));
+        let run = Ingest::of(of_index.filter(|(key, _)| last.replace(*key) != Some(key)));
+        runs.extend(run.map(|run| RequestKind::Ingest(run).into()));
+    }
+    runs
 }
 
 const MAX_ATTEMPTS: u32 = 5;
 
 impl Transaction {
-    /// Writes a row that nobody else can see yet: no buffer, no intent, no undo. A key that is written twice keeps either value.
+    /// Writes rows that nobody else can see yet: no buffer, no intent, no undo. A key that is written twice keeps either value.
     ///
     /// Memory is bounded: the call waits when too many batches are on their way. Errors of a batch appear in a later call, at the
     /// latest in the commit. A statement that has loaded cannot be rewound.
     ///
     /// # Errors
     /// Any [`Error`].
-    pub async fn put_invisible(&self, key: &[u8], value: &[u8]) -> Result<(), Error> {
-        self.check_size(key, Some(value))?;
+    pub async fn put_invisible<'a>(&self, rows: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Result<(), Error> {
         self.state.lock().statement_loaded = true;
         let mut load = self.bulk.load.lock().await;
         self.bulk.busy.store(true, Ordering::Release);
-        load.widen(key);
-        load.batch.push(key, value);
-        if load.batch.bytes() < self.gateway.settings.bulk_batch_bytes {
-            return Ok(());
-        }
-        self.send_batch(&mut load)?;
-        while load.in_flight.len() >= self.gateway.settings.bulk_batches_in_flight.max(1) {
-            self.await_oldest(&mut load).await?;
+        for (key, value) in rows {
+            tokio::task::coop::consume_budget().await;
+            self.check_size(key, Some(value))?;
+            load.widen(key);
+            load.batch.push(key, value);
+            if load.batch.bytes() >= self.gateway.settings.bulk_batch_bytes {
+                self.send_batch(&mut load)?;
+                while load.in_flight.len() >= self.gateway.settings.bulk_batches_in_flight.max(1) {
+                    self.await_oldest(&mut load).await?;
+                }
+            }
         }
         Ok(())
     }
