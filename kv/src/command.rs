@@ -17,7 +17,7 @@ use crate::api::{FrozenRange, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::WriteBatch;
 use crate::lease::LeaseChange;
-use crate::mvcc::MvccStats;
+use crate::mvcc::{Ingested, MvccStats};
 
 /// An evaluated request on its way through the log.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -40,12 +40,16 @@ pub struct Command {
     /// Every write at or below it lies before this entry in the log.
     #[prost(message, optional, tag = "13")]
     pub closed_timestamp: Option<Timestamp>,
+    /// More effects: the rows of a bulk load. The batch has none of their keys.
+    #[prost(message, optional, boxed, tag = "14")]
+    pub ingested: Option<Box<Ingested>>,
 }
 
 impl Command {
-    /// Whether the two can be one: they only write, and whatever rejects one rejects the other.
+    /// Whether the two can be one: they only write batches, and whatever rejects one rejects the other.
     pub fn may_append(&self, later: &Command) -> bool {
-        self.trigger.is_none() && later.trigger.is_none() && self.lease_sequence == later.lease_sequence
+        let is_plain = |command: &Command| command.trigger.is_none() && command.ingested.is_none();
+        is_plain(self) && is_plain(later) && self.lease_sequence == later.lease_sequence
     }
 
     /// Takes on the effects of another, after its own. REQUIRES: [it may](Command::may_append).

@@ -23,6 +23,7 @@ mod fjall_engine;
 mod memory;
 mod merged;
 mod overlay;
+mod run;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -34,6 +35,7 @@ pub use buffered::BufferedEngine;
 pub use fjall_engine::{FjallEngine, FjallOptions};
 pub use memory::{CallOutcome, EngineCall, Interference, MemoryEngine};
 pub use overlay::Overlay;
+pub use run::{Run, RunVisitor, SortedBatch};
 pub use writer::EngineWriter;
 #[cfg(test)]
 pub(crate) use writer::tests::Door;
@@ -70,13 +72,13 @@ pub trait Engine: Send + Sync + 'static {
     /// [`EngineError::Storage`]; whether the batch took effect is then unknown, and the store must be reopened.
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError>;
 
-    /// Writes a large batch as [`Engine::write`] does, as a sorted run of its own where the engine can: past its journal and its memory.
-    /// For that it must hold nothing but the rows of tables.
+    /// Writes a run as [`Engine::write`] does a batch, into a file of its own where the engine can: past its journal and its memory.
+    /// For that it must be large, and hold nothing but the rows of tables.
     ///
     /// # Errors
     /// As [`Engine::write`].
-    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.write(batch)
+    fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
+        self.write(run.to_batch())
     }
 
     /// Gives up the files that hold nothing but keys in `[start, end)`, unread; an empty end is the end of the keyspace. What is left in

@@ -45,8 +45,8 @@ use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
-use crate::engine::{EngineError, Overlay, Reader, WriteBatch};
-use crate::mvcc::{FoundIntent, MvccStats, ReadAt, ReplicatedLock, Resolution, WriteHistory};
+use crate::engine::{EngineError, Overlay, Reader};
+use crate::mvcc::{FoundIntent, Ingested, MvccStats, ReadAt, ReplicatedLock, Resolution, WriteHistory};
 use crate::settings::Settings;
 
 /// What a batch is evaluated against.
@@ -242,7 +242,7 @@ struct Evaluation<'a> {
     stand: Stand,
     overlay: Overlay<'a>,
     /// The new keys of sorted runs, which go past the overlay: nothing else in their batch looks there.
-    ingested: WriteBatch,
+    ingested: Ingested,
     stats: MvccStats,
     observed: Timestamp,
     out: Evaluated,
@@ -262,7 +262,7 @@ impl<'a> Evaluation<'a> {
             txn: input.batch.header.txn.as_ref(),
             stand,
             overlay: Overlay::new(input.reader),
-            ingested: WriteBatch::new(),
+            ingested: Ingested::at(stand.write),
             stats: MvccStats::default(),
             observed: Timestamp::MIN,
             out: Evaluated::default(),
@@ -382,11 +382,11 @@ impl<'a> Evaluation<'a> {
             cost: Cost::default(),
         };
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
-        let mut batch = self.ingested;
-        batch.append(self.overlay.into_batch());
-        if !batch.is_empty() || self.trigger.is_some() {
+        let (batch, trigger) = (self.overlay.into_batch(), self.trigger);
+        let ingested = (!self.ingested.is_empty()).then(|| Box::new(self.ingested));
+        if !batch.is_empty() || ingested.is_some() || trigger.is_some() {
             let stats_delta = (self.stats != MvccStats::default()).then_some(self.stats);
-            out.command = Some(Box::new(Command { batch, stats_delta, trigger: self.trigger, ..Command::default() }));
+            out.command = Some(Box::new(Command { batch, ingested, stats_delta, trigger, ..Command::default() }));
         }
         out
     }

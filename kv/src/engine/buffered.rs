@@ -19,7 +19,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use super::merged::merged;
-use super::{Cursor, Engine, EngineError, Reader, WriteBatch, WriteOp};
+use super::{Cursor, Engine, EngineError, Reader, Run, WriteBatch, WriteOp};
 
 /// What a write takes in the buffer beside its key and value.
 const WRITE_BYTES: usize = 100;
@@ -139,8 +139,8 @@ impl<E: Engine> Engine for BufferedEngine<E> {
         Ok(())
     }
 
-    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.bypass(|engine| engine.ingest(batch))
+    fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
+        self.bypass(|engine| engine.ingest(run))
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {

@@ -49,7 +49,7 @@ use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparatio
 use parking_lot::{Mutex, MutexGuard};
 
 use self::reader::{FjallReader, SENTINEL_KEY, Trees, is_row, storage};
-use super::{Engine, EngineError, Reader, WriteBatch, WriteOp};
+use super::{Engine, EngineError, Reader, Run, WriteBatch, WriteOp};
 
 /// What fjall calls the trees. A store that was made with only the first keeps everything there.
 const SYSTEM_TREE: &str = "meridian";
@@ -236,35 +236,37 @@ impl FjallEngine {
         .map_err(storage)
     }
 
-    /// Writes sorted keys into tables of their own. All that was written to the tree before is flushed first, and writers wait for that.
-    fn write_run(&self, tree: &Keyspace, ops: &[&WriteOp]) -> fjall::Result<()> {
-        let deletes = ops.iter().any(|op| op.value.is_none());
-        let mut run = tree.start_ingestion()?;
-        for op in ops {
-            match &op.value {
-                Some(value) => run.write(&op.key[..], &value[..])?,
-                None => run.write_tombstone(&op.key[..])?,
+    /// Writes a run into tables of its own. All that was written to the tree before is flushed first, and writers wait for that.
+    fn write_run(&self, tree: &Keyspace, run: &dyn Run) -> Result<(), EngineError> {
+        let (mut ingestion, mut deletes) = (tree.start_ingestion().map_err(storage)?, false);
+        run.try_for_each(&mut |key, value| {
+            deletes |= value.is_none();
+            match value {
+                Some(value) => ingestion.write(key, value),
+                None => ingestion.write_tombstone(key),
             }
-        }
+            .map_err(storage)
+        })?;
         self.at_length(|| {
             let mut newest = self.exclude_writers();
             self.make_last(&mut newest, tree, if deletes { Lasting::ForEver } else { Lasting::UntilReplaced })?;
             self.database.persist(PersistMode::SyncData)?;
-            run.finish()
+            ingestion.finish()
         })
+        .map_err(storage)
     }
 
-    /// Whether a batch is to become a run; and if so, takes it that it does.
-    fn admits_run(&self, batch: &WriteBatch) -> Result<bool, EngineError> {
-        let (rows, bytes, keys) = (&self.trees.rows, batch.size_bytes(), batch.ops.iter().map(|op| &op.key[..]));
-        let (Some(first), Some(last)) = (keys.clone().min(), keys.max()) else { return Ok(false) };
+    /// Whether a run is to get tables of its own; and if so, takes it that it does.
+    fn admits_run(&self, run: &dyn Run) -> Result<bool, EngineError> {
+        let Some((start, end)) = run.span() else { return Ok(false) };
+        let (rows, bytes) = (&self.trees.rows, run.size_bytes());
         // Runs in two trees would not be one batch.
-        if !is_row(first) || bytes < INGESTED_BYTES_MIN || rows.tree.l0_run_count() >= WAITING_RUNS_MAX {
+        if !is_row(&start) || bytes < INGESTED_BYTES_MIN || rows.tree.l0_run_count() >= WAITING_RUNS_MAX {
             return Ok(false);
         }
         let is_amid_writes = memtable_bytes(rows) > 0;
         let seals_early_again = is_amid_writes && self.was_sealed_early.load(Ordering::Relaxed);
-        let overlaps = || self.snapshot().cursor(first, &[last, &[0]].concat(), false).advance();
+        let overlaps = || self.snapshot().cursor(&start, &end, false).advance();
         if bytes < LARGE_RUN_BYTES && (seals_early_again || overlaps()?) {
             return Ok(false);
         }
@@ -282,8 +284,9 @@ impl FjallEngine {
             return Ok(());
         }
         // The sentinel must be in a table before any is dropped: one that is only sealed is not.
-        let sentinel = WriteOp { key: SENTINEL_KEY.into(), value: Some(Default::default()) };
-        self.write_run(tree, &[&sentinel]).map_err(storage)?;
+        let mut sentinel = WriteBatch::new();
+        sentinel.put(SENTINEL_KEY, "");
+        self.write_run(tree, &sentinel.sorted())?;
         tree.tree.drop_range::<&[u8], _>(span).map_err(|error| storage(error.into()))?;
         // Files that no reader needs are deleted when a memtable is next sealed, which on a quiet node takes hours.
         self.has_dropped.store(true, Ordering::SeqCst);
@@ -324,8 +327,10 @@ impl Engine for FjallEngine {
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
         let mut writes = self.database.batch().durability(Some(PersistMode::Buffer));
-        let ops = last_of_each(&batch);
-        for op in &ops {
+        // All writes of a batch share one sequence number in fjall, where the order of two writes to one key would be lost.
+        let batch = batch.sorted();
+        let ops = batch.ops();
+        for op in ops {
             match &op.value {
                 Some(value) => writes.insert(self.trees.of(&op.key), &op.key[..], &value[..]),
                 None => writes.remove(self.trees.of(&op.key), &op.key[..]),
@@ -334,7 +339,7 @@ impl Engine for FjallEngine {
         let commit = || {
             let mut newest = self.writing.lock();
             for of_tree in ops.chunk_by(|one, next| is_row(&one.key) == is_row(&next.key)) {
-                let lasting = of_tree.iter().map(|op| Lasting::of(op)).max().unwrap_or_default();
+                let lasting = of_tree.iter().map(Lasting::of).max().unwrap_or_default();
                 *newest.of(&self.trees, self.trees.of(&of_tree[0].key)) = lasting;
             }
             *self.before_write.lock() = Some(self.database.snapshot());
@@ -342,15 +347,12 @@ impl Engine for FjallEngine {
             *self.before_write.lock() = None;
             committed
         };
-        if batch.len() > PROMPT_WRITES_MAX { self.at_length(commit) } else { commit() }.map_err(storage)?;
+        if ops.len() > PROMPT_WRITES_MAX { self.at_length(commit) } else { commit() }.map_err(storage)?;
         self.seal(self.memtable_bytes, |_| false)
     }
 
-    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        if !self.admits_run(&batch)? {
-            return self.write(batch);
-        }
-        self.write_run(&self.trees.rows, &last_of_each(&batch)).map_err(storage)
+    fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
+        if self.admits_run(run)? { self.write_run(&self.trees.rows, run) } else { self.write(run.to_batch()) }
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
@@ -397,14 +399,4 @@ impl Engine for FjallEngine {
     fn disk_bytes(&self) -> u64 {
         self.database.disk_space().unwrap_or(0)
     }
-}
-
-/// The last write to each key. All writes of a batch share one sequence number in fjall, where the order of
-/// two writes to one key would be lost.
-fn last_of_each(batch: &WriteBatch) -> Vec<&WriteOp> {
-    // The sort is stable, and quick where most is in order already.
-    let mut ops: Vec<_> = batch.ops.iter().rev().collect();
-    ops.sort_by(|one, other| one.key.cmp(&other.key));
-    ops.dedup_by(|one, other| one.key == other.key);
-    ops
 }

@@ -290,7 +290,8 @@ fn ingested_runs_keep_their_place_among_writes_over_a_restart() {
     let (mut engine, mut model) = (open(), Model::new());
     for (filling, is_ingested) in (1..).zip([false, true, true, false]) {
         let (batch, reader) = (run_of(4, 8 - u32::from(filling), filling), engine.snapshot());
-        if is_ingested { engine.ingest(batch.clone()) } else { engine.write(batch.clone()) }.expect("written");
+        if is_ingested { engine.ingest(&batch.clone().sorted()) } else { engine.write(batch.clone()) }
+            .expect("written");
         check(&*reader, &model, &[4, 0, 0, 0, 0], b"");
         apply(&mut model, &batch);
         check(&*engine.snapshot(), &model, &[4, 0, 0, 0, 0], b"");
@@ -306,12 +307,12 @@ fn dropped_tables_stay_for_their_readers_and_take_nothing_else_along() {
     let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
     let count = |reader: &dyn Reader| [4, 5].map(|prefix| collect(reader, &[prefix], &[prefix + 1], false).len());
     let engine = open();
-    engine.ingest(run_of(5, 1, 0)).expect("written");
+    engine.ingest(&run_of(5, 1, 0).sorted()).expect("written");
     // In the journal, and then in a table that stays for a key beyond the span.
     let mut mixed = run_of(4, 1, 0);
     mixed.put(&b"\x06"[..], "x");
     engine.write(mixed).expect("written");
-    engine.ingest(run_of(4, 5, 1)).expect("written");
+    engine.ingest(&run_of(4, 5, 1).sorted()).expect("written");
     let before = engine.snapshot();
     engine.drop_tables(&[4], &[5]).expect("dropped");
     assert_eq!((count(&*before), count(&*engine.snapshot())), ([5_120, 1_024], [1_024, 1_024]));

@@ -127,10 +127,12 @@ impl Evaluation<'_> {
     /// Writes where nobody can look yet. A repeated request finds its own version, and leaves it. It may land below the closed
     /// timestamp: the commit that lets others look lies above.
     pub(super) fn ingest(&mut self, run: &Ingest) -> Result<(), Refusal> {
-        if !run.is_well_formed() {
-            return Err(KvError::invalid("the keys of a run must ascend within its span").into());
+        if !self.ingested.may_add(run) {
+            return Err(
+                KvError::invalid("the keys of a run must ascend within its span, above the runs before it").into()
+            );
         }
-        let existing = mvcc::ingest(self.input.reader, run, self.stand.write, &mut self.ingested, &mut self.stats)?;
+        let existing = self.ingested.add(self.input.reader, run, &mut self.stats)?;
         existing.into_iter().try_for_each(|(key, value)| self.ingest_over(key, Some(Bytes::copy_from_slice(value))))
     }
 

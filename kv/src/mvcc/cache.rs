@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 
 use super::key;
-use crate::engine::{Cursor, Engine, EngineError, Head, Reader, WriteBatch, WriteOp};
+use crate::engine::{Cursor, Engine, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
 use crate::keys;
 
 /// As many as a word has bits, so that a set of them is one.
@@ -120,6 +120,18 @@ impl CachedEngine {
         self.cache.end(begun, written.is_ok());
         written
     }
+
+    fn write_over(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        write: impl FnOnce() -> Result<(), EngineError>,
+    ) -> Result<(), EngineError> {
+        let begun = self.cache.begin_over(start, end);
+        let written = write();
+        self.cache.end(begun, written.is_ok());
+        written
+    }
 }
 
 impl RowCache {
@@ -142,12 +154,15 @@ impl RowCache {
         write
     }
 
-    /// Hides everything for good, and lets nothing in until the write ends.
-    fn begin_anywhere(&self) -> Write {
+    /// For a write of any keys in `[start, end)`; an empty end is the end of the keyspace. Removes their entries, and lets none in until
+    /// it ends.
+    fn begin_over(&self, start: &[u8], end: &[u8]) -> Write {
+        let is_apart =
+            |prefix: &[u8]| (prefix < start && !start.starts_with(prefix)) || (!end.is_empty() && end <= prefix);
         for shard in &self.shards {
             let mut shard = shard.lock();
             shard.writers += 1;
-            shard.entries.clear();
+            shard.entries.retain(|prefix, _| is_apart(prefix));
         }
         Write { number: self.begun.fetch_add(1, Ordering::Relaxed), shards: u64::MAX, hidden: Vec::new() }
     }
@@ -220,15 +235,13 @@ impl Engine for CachedEngine {
         self.write_with(batch, |batch| self.engine.write(batch))
     }
 
-    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.write_with(batch, |batch| self.engine.ingest(batch))
+    fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
+        let Some((start, end)) = run.span() else { return Ok(()) };
+        self.write_over(&start, &end, || self.engine.ingest(run))
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
-        let begun = self.cache.begin_anywhere();
-        let dropped = self.engine.drop_tables(start, end);
-        self.cache.end(begun, dropped.is_ok());
-        dropped
+        self.write_over(start, end, || self.engine.drop_tables(start, end))
     }
 
     fn is_behind(&self) -> bool {

@@ -17,9 +17,12 @@ use crate::engine::EngineError;
 const TOMBSTONE: u8 = 1;
 const RELAXED: u8 = 2;
 
+/// Bytes that a version has before its value.
+pub(super) const MARKS_LEN: usize = 1;
+
 /// The engine value of a committed version.
 pub(super) fn encode_version(value: Option<&[u8]>, relaxed: bool) -> Bytes {
-    let mut out = Vec::with_capacity(1 + value.map_or(0, <[u8]>::len));
+    let mut out = Vec::with_capacity(MARKS_LEN + value.map_or(0, <[u8]>::len));
     put_version(&mut out, value, relaxed);
     out.into()
 }

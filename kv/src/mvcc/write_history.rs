@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 
 use super::key;
 use crate::api::Validator;
-use crate::engine::WriteBatch;
+use crate::engine::{Run, WriteBatch};
 
 /// With more parts, the range becomes one again.
 const PARTS_MAX: usize = 4_096;
@@ -75,6 +75,14 @@ impl WriteHistory {
             let mut parts = self.parts.lock();
             batch.ops.iter().for_each(|op| *parts.at(&op.key) = index);
         }
+    }
+
+    /// The same for a run, which is taken to write all over its span.
+    pub fn note_run(&self, run: &dyn Run, index: u64) {
+        let Some((from, to)) = run.span() else { return };
+        let mut parts = self.parts.lock();
+        *parts.at(&from) = index;
+        parts.others.range_mut(from..to).for_each(|(_, last_write)| *last_write = index);
     }
 
     /// An entry, or a snapshot, may change any key.

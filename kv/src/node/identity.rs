@@ -36,6 +36,7 @@ pub(super) async fn establish(
     if own_ns != cluster_ns {
         return Err(NodeError::ClockError { cluster_ms: cluster_ns / 1_000_000, own_ms: own_ns / 1_000_000 });
     }
+    let identity = upgrade(config, identity)?;
     let hints = Hints::load(&*config.engine.snapshot())?;
     for node in &hints.nodes {
         registry.learn(node);
@@ -52,6 +53,18 @@ pub(super) async fn establish(
             own,
             "the cluster keeps another number of copies than this node was started with, which counts for nothing"
         );
+    }
+    Ok(identity)
+}
+
+/// Keeps earlier programs out of a store of theirs, before its log gets what they cannot read.
+fn upgrade(config: &NodeConfig, former: StoreIdentity) -> Result<StoreIdentity, NodeError> {
+    let identity = StoreIdentity { format_version: FORMAT_VERSION, ..former };
+    if identity != former {
+        let mut batch = WriteBatch::new();
+        identity.save(&mut batch);
+        config.engine.write(batch)?;
+        config.engine.sync()?;
     }
     Ok(identity)
 }

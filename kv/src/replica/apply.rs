@@ -9,9 +9,9 @@
 //! check, so that every replica looks at what it had at that entry. The engine may block, so none of this is done on the thread that
 //! runs it: see [`crate::engine::EngineWriter`].
 //!
-//! A large command stands alone, and takes two steps: its rows are ingested, and then the rest is written with the applied record. After a
-//! crash between the two it is applied again, which writes the same rows. Until then nobody can tell: its rows lie above the closed
-//! timestamp or in an index that nobody sees yet, and a lease of this replica's would lie behind it in the log.
+//! A large command, and any of a bulk load, stands alone, and takes two steps: its rows are ingested, and then the rest is written with the
+//! applied record. After a crash between the two it is applied again, which writes the same rows. Until then nobody can tell: its rows lie
+//! above the closed timestamp or in an index that nobody sees yet, and a lease of this replica's would lie behind it in the log.
 //!
 //! Invariants: `applied_with_effects`, `deterministic_application`, `log_order` (entries apply in the order of their
 //! positions, each once).
@@ -33,7 +33,7 @@ use super::{RangeView, Replica, merge};
 use crate::api::FrozenRange;
 use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
-use crate::engine::{EngineError, WriteBatch};
+use crate::engine::{EngineError, Run, WriteBatch};
 use crate::keys;
 use crate::lease::LeaseChange;
 use crate::mvcc::MvccStats;
@@ -65,8 +65,8 @@ struct Staged {
     state: RangeState,
     batch: WriteBatch,
     view_changes: bool,
-    /// It is of one command, which is large enough to be ingested.
-    has_run: bool,
+    /// What is to be ingested before the batch is written. If there is any, it is of one command.
+    runs: Vec<Box<dyn Run + Send>>,
     after: Vec<After>,
 }
 
@@ -93,7 +93,7 @@ impl StateMachine for Replica {
                 EntryKind::Membership(membership) => staged.state.applied.membership = membership,
                 EntryKind::Command(bytes) => {
                     let command = self.command_of(bytes).map_err(StateMachineError::new)?;
-                    if matches!(command.trigger, Some(Trigger::Clear(_))) || is_run(&command) {
+                    if matches!(command.trigger, Some(Trigger::Clear(_))) || has_runs(&command) {
                         staged.state.applied.last_applied = before;
                         self.flush(staged).await?;
                         staged = self.begin_staging();
@@ -167,7 +167,7 @@ impl Replica {
 
     fn begin_staging(&self) -> Staged {
         let state = self.applied.lock().clone();
-        Staged { state, batch: WriteBatch::new(), view_changes: false, has_run: false, after: Vec::new() }
+        Staged { state, batch: WriteBatch::new(), view_changes: false, runs: Vec::new(), after: Vec::new() }
     }
 
     /// Judges a command against the applied state and stages its effects; whether the batch must end with it.
@@ -197,7 +197,7 @@ impl Replica {
         if mutation::is(Mutant::ReplicaDiverges) && self.node_id == 3 && proposal.is_multiple_of(64) {
             command.batch.ops.pop();
         }
-        self.touched.note(&command.batch);
+        self.touched.note(&command);
         match command.trigger {
             Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Clear(_)) => {
                 self.history.reset(staged.state.applied_index());
@@ -205,12 +205,11 @@ impl Replica {
             }
             _ => self.history.note(&command.batch, staged.state.applied_index()),
         }
-        staged.has_run = is_run(&command);
-        staged.batch.append(command.batch);
+        self.stage_effects(staged, &mut command);
         if let Some(delta) = &command.stats_delta {
             staged.state.stats.add(delta);
         }
-        let ends_batch = staged.has_run
+        let ends_batch = !staged.runs.is_empty()
             || matches!(command.trigger, Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Check(_)));
         match command.trigger {
             Some(Trigger::GcThreshold(gc)) => {
@@ -233,6 +232,19 @@ impl Replica {
         staged.after.extend(command.closed_timestamp.map(After::Close));
         staged.after.push(After::FinishProposal(proposal, ProposalOutcome::Applied));
         Ok(ends_batch)
+    }
+
+    /// Takes what a command writes out of it.
+    fn stage_effects(&self, staged: &mut Staged, command: &mut Command) {
+        if let Some(ingested) = command.ingested.take() {
+            self.history.note_run(&*ingested, staged.state.applied_index());
+            staged.runs.push(ingested);
+        }
+        if is_large(command) {
+            let rest = command.batch.ops.extract_if(.., |op| !op.key.starts_with(&[keys::TABLE])).collect();
+            staged.runs.push(Box::new(std::mem::replace(&mut command.batch, WriteBatch { ops: rest }).sorted()));
+        }
+        staged.batch.append(std::mem::take(&mut command.batch));
     }
 
     /// Remembers that this replica cannot be trusted, in the batch that says that it applied that.
@@ -297,11 +309,10 @@ impl Replica {
 
     /// Hands the batch to the engine, where that may block, and then tells everyone.
     async fn flush(&self, staged: Staged) -> Result<(), StateMachineError> {
-        let Staged { state, mut batch, view_changes, has_run, after } = staged;
-        if has_run {
-            let rest = batch.ops.extract_if(.., |op| !op.key.starts_with(&[keys::TABLE])).collect();
-            let (rows, engine) = (std::mem::replace(&mut batch, WriteBatch { ops: rest }), self.engine.clone());
-            self.tasks.blocking(move || engine.ingest(rows)).await.map_err(StateMachineError::new)?;
+        let Staged { state, mut batch, view_changes, runs, after } = staged;
+        for run in runs {
+            let engine = self.engine.clone();
+            self.tasks.blocking(move || engine.ingest(&*run)).await.map_err(StateMachineError::new)?;
         }
         state.write_applied(&mut batch);
         assert!(!batch.is_empty(), "applied_with_effects: a batch carries what it applied");
@@ -399,8 +410,13 @@ impl Replica {
     }
 }
 
-/// Whether the rows of a command are to be ingested.
-fn is_run(Command { batch, trigger, .. }: &Command) -> bool {
+/// Whether a command has rows to be ingested.
+fn has_runs(command: &Command) -> bool {
+    command.ingested.is_some() || is_large(command)
+}
+
+/// Whether those of its batch are.
+fn is_large(Command { batch, trigger, .. }: &Command) -> bool {
     trigger.is_none() && batch.len() >= INGESTED_WRITES_MIN && batch.size_bytes() >= INGESTED_BYTES_MIN
 }
 

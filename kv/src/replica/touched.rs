@@ -27,7 +27,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::api::{BatchRequest, Request, RequestKind};
-use crate::engine::{EngineError, Reader, WriteBatch};
+use crate::command::Command;
+use crate::engine::{EngineError, Reader};
 use crate::mvcc::{self, MvccStats};
 
 /// A batch of no more keys never waits for a watch.
@@ -99,12 +100,13 @@ impl Touched {
     }
 
     /// A command is about to apply.
-    pub fn note(&self, batch: &WriteBatch) {
+    pub fn note(&self, Command { batch, ingested, .. }: &Command) {
         if self.count.load(Ordering::Acquire) == 0 {
             return;
         }
-        let keys: Vec<Bytes> =
-            batch.ops.iter().filter_map(|op| mvcc::key::decode(&op.key).ok()).map(|(key, _)| key).collect();
+        let written = batch.ops.iter().filter_map(|op| mvcc::key::decode(&op.key).ok()).map(|(key, _)| key);
+        let ingested = ingested.iter().flat_map(|rows| rows.entries()).map(|(key, _)| Bytes::copy_from_slice(key));
+        let keys = Vec::from_iter(written.chain(ingested));
         for watch in self.watches.lock().iter() {
             watch.keys.lock().extend(keys.iter().filter(|key| watch.contains(key)).cloned());
         }

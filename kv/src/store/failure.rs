@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::engine::{Engine, EngineError, Reader, WriteBatch};
+use crate::engine::{Engine, EngineError, Reader, Run, WriteBatch};
 
 /// Why the store cannot go on, once it cannot. Clones are the same.
 #[derive(Clone, Debug)]
@@ -89,8 +89,8 @@ impl Engine for WatchedEngine {
         self.watch("a write to the storage engine failed", self.engine.write(batch))
     }
 
-    fn ingest(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.watch("the storage engine did not ingest a run", self.engine.ingest(batch))
+    fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
+        self.watch("the storage engine did not ingest a run", self.engine.ingest(run))
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {

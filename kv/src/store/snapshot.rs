@@ -322,7 +322,7 @@ async fn roll_forward(steps: &Steps, mark: &InstallMark) -> Result<(), EngineErr
         let (prefix, end) = (prefix.clone(), end.clone());
         let put_into_place = move |engine: &dyn Engine| {
             let (batch, next) = staged_run(&*engine.snapshot(), prefix.len(), &start, &end)?;
-            engine.ingest(batch).map(|()| next)
+            engine.ingest(&batch.sorted()).map(|()| next)
         };
         next = steps.run(put_into_place).await?;
     }

@@ -26,7 +26,7 @@ fn the_runs_of_a_load_are_written_once() {
     let directory = tempfile::tempdir().expect("a directory");
     let (engine, mut written) = (open(directory.path()), BTreeSet::new());
     for run in 0..16 {
-        engine.ingest(run_of(4 + run, 1, run)).expect("ingested");
+        engine.ingest(&run_of(4 + run, 1, run).sorted()).expect("ingested");
         written.extend(table_ids(&engine.trees.rows));
         engine.write(applied(run)).expect("written");
     }
@@ -85,7 +85,7 @@ fn what_a_run_has_deleted_does_not_come_back_from_the_journal() {
     (0..5_120u32).for_each(|at| batch.put([&[4][..], &at.to_be_bytes(), &[7; 1 << 10]].concat(), "x"));
     engine.write(batch.clone()).expect("written");
     batch.ops.iter_mut().for_each(|op| op.value = None);
-    engine.ingest(batch).expect("ingested");
+    engine.ingest(&batch.sorted()).expect("ingested");
     let rows = &engine.trees.rows;
     assert_eq!(memtable_bytes(rows), 0);
     rows.tree.major_compact(TABLE_BYTES, u64::MAX).expect("compacted");
@@ -123,7 +123,9 @@ fn whatever_is_compacted_away_the_journal_brings_back_nothing() {
             expected.insert(key, op.value.clone());
             match random.chance(0.5) {
                 true => engine.write(WriteBatch { ops: vec![op] }).expect("written"),
-                false => engine.write_run(&engine.trees.rows, &[&op]).expect("ingested"),
+                false => {
+                    engine.write_run(&engine.trees.rows, &WriteBatch { ops: vec![op] }.sorted()).expect("ingested")
+                }
             }
             if random.chance(0.3) {
                 flush(&engine);
@@ -150,7 +152,7 @@ fn small_runs_go_through_the_memtable_where_they_overlap_or_would_have_it_flushe
             row.put(&b"\x04row"[..], "x");
             engine.write(row).expect("written");
         }
-        engine.ingest(run_of(prefix, mebibytes, 0)).expect("written");
+        engine.ingest(&run_of(prefix, mebibytes, 0).sorted()).expect("written");
         memtable_bytes(&engine.trees.rows) == 0
     };
     let runs = [(true, 5, 1), (true, 6, 1), (true, 6, 5), (false, 7, 1), (false, 7, 1)];
@@ -166,7 +168,7 @@ fn a_store_that_was_made_with_one_tree_keeps_it() {
         [b"\x03old", b"\x04old"].into_iter().try_for_each(|key| tree.insert(key, "x")).expect("written");
     }
     let engine = open(directory.path());
-    engine.ingest(run_of(5, 1, 0)).expect("ingested");
+    engine.ingest(&run_of(5, 1, 0).sorted()).expect("ingested");
     engine.write(applied(1)).expect("written");
     drop(engine);
     let engine = open(directory.path());

@@ -101,6 +101,19 @@ fn a_key_that_was_read_stays_known_over_its_writes() {
 }
 
 #[test]
+fn a_run_has_the_keys_in_its_span_forgotten_and_no_others() {
+    let engine = CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7);
+    let (before, prefixes) = (engine.snapshot(), [0, 1, 2, 3, 4].map(|row| engine_key(row, 0)));
+    prefixes.iter().for_each(|prefix| drop(before.head(prefix)));
+    engine.ingest(&batch(&vec![(1, 1, Some(10)), (3, 1, Some(30))]).sorted()).unwrap();
+    // An earlier reader must not enter what it sees.
+    prefixes.iter().for_each(|prefix| assert_eq!(before.head(prefix).unwrap(), Head::default()));
+    let is_known =
+        |prefix: &Bytes| engine.cache.shards[engine.cache.shard_of(prefix)].lock().entries.contains_key(&prefix[..]);
+    assert_eq!(prefixes.each_ref().map(is_known), [true, false, false, false, true]);
+}
+
+#[test]
 #[allow(clippy::disallowed_methods, reason = "the race of real threads is what is tested")]
 fn writers_of_one_key_race_each_other_and_a_reader() {
     let (engine, is_over) = (CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7), AtomicBool::new(false));

@@ -1,12 +1,14 @@
-//! A founder that dies half-way, at whichever step.
+//! The beginnings of a store: a founder that dies half-way, at whichever step, and a store of an earlier program.
 
 use std::time::Duration;
 
 use super::cluster::{Cluster, row, simulate};
 use crate::api::{Delete, RequestKind};
+use crate::engine::{Engine, WriteBatch};
 use crate::keys;
 use crate::liveness::NODE_ID_COUNTER;
 use crate::replica::admin::RANGE_ID_COUNTER;
+use crate::store::{FORMAT_VERSION, StoreIdentity};
 
 /// More polls than founding takes.
 const POLLS_MAX: usize = 10_000;
@@ -62,5 +64,23 @@ fn counters_that_start_again_give_no_number_twice() {
         let admin = cluster.node(1).admin();
         assert!(admin.split_at(row("m")).await.is_err() && admin.split_at(row("m")).await.is_err());
         assert_eq!(admin.split_at(row("m")).await.expect("split"), 3);
+    });
+}
+
+#[test]
+fn a_store_of_an_earlier_format_is_marked_as_of_this_one() {
+    simulate(8, async {
+        let mut cluster = Cluster::of(8, 1).await;
+        let identity = |engine: &dyn Engine| StoreIdentity::load(&*engine.snapshot()).expect("read").expect("founded");
+        cluster.stop(1).await;
+        let age = async |engine: &dyn Engine, _: &_| {
+            let mut batch = WriteBatch::new();
+            StoreIdentity { format_version: FORMAT_VERSION - 1, ..identity(engine) }.save(&mut batch);
+            engine.write(batch).and_then(|()| engine.sync()).expect("memory takes it");
+        };
+        cluster.offline(1, age).await;
+        cluster.start(1).await;
+        cluster.crash(1).await;
+        assert_eq!(cluster.offline(1, async |engine, _| identity(engine).format_version).await, FORMAT_VERSION);
     });
 }

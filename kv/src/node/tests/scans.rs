@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::cluster::{Cluster, pass, row, simulate};
-use crate::api::{BatchHeader, BatchRequest, Put, RequestKind, ResponseKind, Scan, Span, TxnMeta};
+use crate::api::{BatchHeader, BatchRequest, Ingest, Put, RequestKind, ResponseKind, Scan, Span, TxnMeta};
 
 /// Forty ranges: most are empty or hold a row, a few hold many. Answers the rows' keys, too.
 async fn uneven(seed: u64) -> (Cluster, Vec<String>) {
@@ -115,8 +115,15 @@ fn a_validator_holds_until_its_span_is_written_or_its_range_changes() {
             cluster.put(1, written, "new").await.expect("written");
             assert_eq!(scan(validator).await.is_unchanged, holds, "after a write of {written}");
         }
+        for (loaded, holds) in [(["a1", "a2"], true), (["a3", "b1"], false), (["c1", "c2"], false), (["d1", "e"], true)]
+        {
+            let (validator, keys) = (scan(None).await.validator, loaded.map(row));
+            let run = Ingest::of(keys.iter().map(|key| (&key[..], &b"new"[..]))).expect("it has entries");
+            cluster.send(1, RequestKind::Ingest(run)).await.expect("ingested");
+            assert_eq!(scan(validator).await.is_unchanged, holds, "after a load of {loaded:?}");
+        }
         let validator = scan(None).await.validator;
         cluster.node(1).admin().split_at(row("c")).await.expect("split");
-        assert_eq!(scan(validator).await.rows.len(), 2);
+        assert_eq!(scan(validator).await.rows.len(), 5);
     });
 }

@@ -25,6 +25,8 @@ fn only_small_writes_of_one_lease_and_term_share_an_entry() {
     assert!(!shares(write(1), write(2), KEPT_COMMAND_BYTES, 1));
     assert!(!shares(clear(1), write(2), 100, 1));
     assert!(!shares(write(1), clear(2), 100, 1));
+    let load = |proposal| Command { ingested: Some(Box::default()), ..write(proposal) };
+    assert!(!shares(load(1), write(2), 100, 1) && !shares(write(1), load(2), 100, 1));
 }
 
 #[test]

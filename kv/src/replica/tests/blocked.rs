@@ -95,9 +95,10 @@ fn a_split_counts_a_write_that_waits_for_the_engine() {
     let runtime = runtime.expect("a thread starts");
     let (door, tasks) = (Arc::new(Door::default()), Tasks::on(runtime.handle().clone()));
     let (replica, key) = (open(&door, &tasks), Bytes::from_static(b"\x03k"));
-    let mut command = Command { lease_sequence: replica.lease().sequence, ..Command::default() };
     let (run, mut written) = (Ingest::of([(&key[..], &b"v"[..])].into_iter()).expect("a row"), MvccStats::default());
-    mvcc::ingest(&*door.snapshot(), &run, Timestamp::new(5, 0), &mut command.batch, &mut written).expect("read");
+    let mut rows = Box::new(mvcc::Ingested::at(Timestamp::new(5, 0)));
+    rows.add(&*door.snapshot(), &run, &mut written).expect("read");
+    let command = Command { lease_sequence: replica.lease().sequence, ingested: Some(rows), ..Command::default() };
     let kind = EntryKind::Command(command.encode_to_vec().into());
     let entry = CommittedEntry { position: LogPosition { term: 1, leader: 1, index: 7 }, kind };
     door.shut();

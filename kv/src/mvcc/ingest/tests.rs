@@ -1,0 +1,70 @@
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+use prost::Message;
+
+use super::*;
+use crate::engine::{Engine, MemoryEngine, Overlay};
+use crate::keys;
+use crate::mvcc::{WriteMode, write};
+
+type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// Their keys have zeros to be escaped, and are prefixes of each other.
+fn rows() -> impl Strategy<Value = Rows> {
+    let key = prop::collection::vec(prop::sample::select(&[0, 1, 0xff][..]), 0..5);
+    let key = key.prop_map(|rest| [&[keys::TABLE][..], &rest].concat());
+    prop::collection::btree_map(key, prop::collection::vec(any::<u8>(), 0..3), 0..80)
+}
+
+fn entries(rows: &Rows) -> impl Iterator<Item = Entry<'_>> {
+    rows.iter().map(|(key, value)| (&key[..], &value[..]))
+}
+
+fn write_each<'a>(overlay: &mut Overlay<'_>, entries: impl Iterator<Item = Entry<'a>>, at: Timestamp) -> MvccStats {
+    let mut stats = MvccStats::default();
+    for (key, value) in entries {
+        let mode = WriteMode::Committed { commit_timestamp: at, relaxed: false, txn: None };
+        write(overlay, &mut stats, key, Some(Bytes::copy_from_slice(value)), mode).unwrap();
+    }
+    stats
+}
+
+proptest! {
+    #[test]
+    fn a_replica_makes_of_runs_what_writes_would_have_made(old in rows(), new in rows(), run_rows in 1..80_usize) {
+        let (engine, at) = (MemoryEngine::new(), Timestamp::new(5, 1));
+        let empty = engine.snapshot();
+        let mut overlay = Overlay::new(&*empty);
+        write_each(&mut overlay, entries(&old), Timestamp::new(3, 0));
+        engine.write(overlay.into_batch()).unwrap();
+
+        let (reader, mut ingested, mut stats) = (engine.snapshot(), Ingested::at(at), MvccStats::default());
+        let is_old = |(key, _): &Entry<'_>| old.contains_key(*key);
+        for some in Vec::from_iter(entries(&new)).chunks(run_rows) {
+            let run = Ingest::of(some.iter().copied()).unwrap();
+            prop_assert!(ingested.may_add(&run));
+            let existing = ingested.add(&*reader, &run, &mut stats).unwrap();
+            prop_assert_eq!(existing, Vec::from_iter(some.iter().copied().filter(is_old)));
+        }
+
+        let mut overlay = Overlay::new(&*reader);
+        prop_assert_eq!(stats, write_each(&mut overlay, entries(&new).filter(|entry| !is_old(entry)), at));
+        let replicated = Ingested::decode(&ingested.encode_to_vec()[..]).unwrap();
+        let (batch, (start, end)) = (replicated.to_batch(), replicated.span().unwrap_or_default());
+        prop_assert!(batch.ops.iter().all(|op| start <= op.key && op.key < end));
+        prop_assert_eq!(batch, overlay.into_batch());
+    }
+}
+
+#[test]
+fn a_run_must_lie_above_those_before_it() {
+    let run = |keys: &[u8]| Ingest::of(keys.chunks(1).map(|key| (key, key))).unwrap();
+    let mut ingested = Ingested::at(Timestamp::new(5, 0));
+    ingested.add(&*MemoryEngine::new().snapshot(), &run(&[4, 6]), &mut MvccStats::default()).unwrap();
+    assert_eq!(
+        [&[5][..], &[6, 7], &[8, 7], &[7]].map(|keys| ingested.may_add(&run(keys))),
+        [false, false, false, true]
+    );
+}
