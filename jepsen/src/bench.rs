@@ -86,6 +86,9 @@ pub struct BenchArguments {
     /// Count the servers' system calls. It needs `perf` and the right to trace, and slows each call a little.
     #[arg(long)]
     system_calls: bool,
+    /// Another build of `meridian`, which gets the same loads in the same run: before a change, beside after it.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
     /// Leave PostgreSQL out.
     #[arg(long)]
     no_postgres: bool,
@@ -154,12 +157,13 @@ impl BenchArguments {
 pub async fn run(arguments: &BenchArguments) -> Result<()> {
     let directory = tempfile::TempDir::with_prefix("meridian-bench-")?;
     let conditions = format!(
-        "closed loop over loopback, {:?} rows, {:?} a line after {:?} to warm up, {} processors, {}; the load runs on the same machine",
+        "closed loop over loopback, {:?} rows, {:?} a line after {:?} to warm up, {} processors, {}{}; the load runs on the same machine",
         arguments.rows,
         arguments.time,
         arguments.warmup,
         std::thread::available_parallelism().map_or(0, usize::from),
         find_binary()?.display(),
+        arguments.baseline.as_ref().map_or(String::new(), |baseline| format!(" against {}", baseline.display())),
     );
     println!("{conditions}");
     if arguments.includes(Piece::Demo) {
@@ -169,9 +173,13 @@ pub async fn run(arguments: &BenchArguments) -> Result<()> {
         return Ok(());
     }
     let mut report = Report::default();
-    let config =
-        ClusterConfig { fault_hooks: false, ..ClusterConfig::in_directory(directory.path().join("meridian"))? };
-    Bench { subject: Subject::Meridian(&Cluster::start(config).await?), arguments, report: &mut report }.run().await?;
+    let baseline = arguments.baseline.clone().map(|binary| ("Baseline", System::BASELINE, binary));
+    for (name, ways, binary) in baseline.into_iter().chain([("Meridian", System::MERIDIAN, find_binary()?)]) {
+        let config =
+            ClusterConfig { binary, fault_hooks: false, ..ClusterConfig::in_directory(directory.path().join(name))? };
+        let cluster = &Cluster::start(config).await?;
+        Bench { subject: Subject::Meridian { name, ways, cluster }, arguments, report: &mut report }.run().await?;
+    }
     match postgres::find() {
         _ if arguments.no_postgres => {}
         Some(binaries) => {
@@ -191,7 +199,12 @@ pub async fn run(arguments: &BenchArguments) -> Result<()> {
 
 #[derive(Clone, Copy)]
 enum Subject<'a> {
-    Meridian(&'a Cluster),
+    /// One build, and the ways to it: by the leaseholder's gateway, and by another.
+    Meridian {
+        name: &'static str,
+        ways: [System; 2],
+        cluster: &'a Cluster,
+    },
     Postgres(System, &'a Server),
 }
 
@@ -199,7 +212,9 @@ impl Subject<'_> {
     /// Those of its servers.
     fn processes(self) -> Vec<u32> {
         match self {
-            Subject::Meridian(cluster) => (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect(),
+            Subject::Meridian { cluster, .. } => {
+                (0..cluster.len()).filter_map(|index| cluster.node(index).id()).collect()
+            }
             Subject::Postgres(_, server) => server.processes(),
         }
     }
@@ -215,7 +230,7 @@ struct Bench<'a> {
 impl Bench<'_> {
     async fn run(mut self) -> Result<()> {
         let (name, system, port) = match self.subject {
-            Subject::Meridian(cluster) => ("Meridian", System::LeaseholderGateway, cluster.node(0).ports().sql),
+            Subject::Meridian { name, ways, cluster } => (name, ways[0], cluster.node(0).ports().sql),
             Subject::Postgres(system, server) => (system.name(), system, server.port()),
         };
         println!("{name}: {}", system.durability());
@@ -261,7 +276,7 @@ impl Bench<'_> {
             let (prelude, table) = (format!("SET search_path = {schema}"), format!("{schema}.tellers"));
             client.batch_execute(&format!("CREATE SCHEMA {schema}; {prelude}")).await?;
             load::fill(&client, *rows).await?;
-            if matches!(self.subject, Subject::Meridian(_)) {
+            if matches!(self.subject, Subject::Meridian { .. }) {
                 load::split(&client, *rows, *ranges).await?;
             }
             self.let_leases_move(*ranges > 1).await?;
@@ -282,7 +297,7 @@ impl Bench<'_> {
 
     /// Changes a setting of the cluster, if it is Meridian.
     async fn configure(&self, assignment: &str) -> Result<()> {
-        let Subject::Meridian(cluster) = self.subject else { return Ok(()) };
+        let Subject::Meridian { cluster, .. } = self.subject else { return Ok(()) };
         Ok(cluster.connect(0).await?.batch_execute(&format!("SET CLUSTER SETTING {assignment}")).await?)
     }
 
@@ -335,8 +350,8 @@ impl Bench<'_> {
 
     /// The ways to a table, the shortest first.
     async fn targets(&self, table: &str) -> Result<Vec<(System, Target)>> {
-        let cluster = match self.subject {
-            Subject::Meridian(cluster) => cluster,
+        let (ways, cluster) = match self.subject {
+            Subject::Meridian { ways, cluster, .. } => (ways, cluster),
             Subject::Postgres(system, server) => {
                 return Ok(vec![(
                     system,
@@ -350,11 +365,11 @@ impl Bench<'_> {
             http_ports: (0..cluster.len()).map(|index| cluster.node(index).ports().http).collect(),
         };
         let leaseholder = cluster.leaseholder(table).await?;
-        Ok(vec![(System::LeaseholderGateway, target(leaseholder)), (System::OtherGateway, target(leaseholder + 1))])
+        Ok(ways.into_iter().zip((leaseholder..).map(target)).collect())
     }
 
     fn print_resident(&self, when: &str) {
-        if let Subject::Meridian(cluster) = self.subject {
+        if let Subject::Meridian { cluster, .. } = self.subject {
             let mib =
                 (0..cluster.len()).map(|index| (cluster.node(index).resident_bytes().unwrap_or(0) >> 20).to_string());
             println!("  resident memory of the three processes {when}: {} MiB", Vec::from_iter(mib).join(", "));

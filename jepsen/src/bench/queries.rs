@@ -87,18 +87,18 @@ pub(super) async fn copy_at_once(client: &Client, table: &str, rows: impl IntoIt
     sink.finish().await.map(drop).with_context(|| format!("{table} was not loaded"))
 }
 
-/// Prints Meridian's figures beside PostgreSQL's, where there are any.
+/// Prints Meridian's figures beside those of another system, where there are any.
 ///
 /// # Errors
 /// When answers differ.
-pub(super) fn compare(title: &str, ours: &[Answer], theirs: &[Answer]) -> Result<()> {
+pub(super) fn compare(title: &str, ours: &[Answer], other: &str, theirs: &[Answer]) -> Result<()> {
     if ours.is_empty() {
         return Ok(());
     }
     let cells =
         |answer: &Answer| format!("{:.1} | {:.1} | {:.0}", answer.first_ms, answer.fastest_ms, answer.rows_read);
     println!("\n{title}; one client, the first and the fastest of {RUNS} executions in ms, planning included.\n");
-    println!("| query | Meridian, first | fastest | rows read | PostgreSQL alone, first | fastest | rows read |");
+    println!("| query | Meridian, first | fastest | rows read | {other}, first | fastest | rows read |");
     println!("|{}", "---|".repeat(7));
     for (at, answer) in ours.iter().enumerate() {
         println!("| {} | {} | {} |", answer.name, cells(answer), theirs.get(at).map_or("| |".to_owned(), cells));

@@ -1,6 +1,6 @@
 //! What was measured, side by side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::time::Instant;
@@ -23,11 +23,15 @@ pub(super) enum System {
     OtherGateway,
     PostgresAlone,
     PostgresStandbys,
+    /// Another build of Meridian, by the same two ways.
+    BaselineLeaseholderGateway,
+    BaselineOtherGateway,
 }
 
 impl System {
-    const ALL: [System; 4] =
-        [System::LeaseholderGateway, System::OtherGateway, System::PostgresAlone, System::PostgresStandbys];
+    /// The two ways to the build that is measured, and to the one that it is held against.
+    pub const MERIDIAN: [System; 2] = [System::LeaseholderGateway, System::OtherGateway];
+    pub const BASELINE: [System; 2] = [System::BaselineLeaseholderGateway, System::BaselineOtherGateway];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -35,15 +39,17 @@ impl System {
             System::OtherGateway => "Meridian, another gateway",
             System::PostgresAlone => "PostgreSQL alone",
             System::PostgresStandbys => "PostgreSQL + 2 standbys",
+            System::BaselineLeaseholderGateway => "Baseline, leaseholder's gateway",
+            System::BaselineOtherGateway => "Baseline, another gateway",
         }
     }
 
     /// What an acknowledged write is on.
     pub fn durability(self) -> &'static str {
         match self {
-            System::LeaseholderGateway | System::OtherGateway => "3 voters, a write is on 2 synced logs",
             System::PostgresAlone => "1 copy, a write is on 1 synced log",
             System::PostgresStandbys => "3 copies, a write is on 2 synced logs (ANY 1 of 2 standbys)",
+            _ => "3 voters, a write is on 2 synced logs",
         }
     }
 }
@@ -86,8 +92,20 @@ impl Report {
     pub fn compare_answers(&self) -> Result<()> {
         self.answers.iter().try_for_each(|(title, answers)| {
             let of = |system| answers.get(&system).map_or(&[][..], Vec::as_slice);
-            queries::compare(title, of(System::LeaseholderGateway), of(System::PostgresAlone))
+            let compare =
+                |other: System| queries::compare(title, of(System::LeaseholderGateway), other.name(), of(other));
+            if answers.contains_key(&System::BaselineLeaseholderGateway) {
+                compare(System::BaselineLeaseholderGateway)?;
+            }
+            compare(System::PostgresAlone)
         })
+    }
+
+    /// Those of which there is any figure.
+    fn systems(&self) -> BTreeSet<System> {
+        let loads = self.lines.values().flat_map(BTreeMap::values).flat_map(BTreeMap::keys);
+        let queries = self.answers.values().flat_map(BTreeMap::keys);
+        loads.chain(queries).chain(self.singles.iter().flat_map(|(_, figures)| figures.keys())).copied().collect()
     }
 
     /// Writes `figures.json`, and a plot for each workload.
@@ -95,7 +113,7 @@ impl Report {
         std::fs::create_dir_all(directory)?;
         let all = json!({
             "conditions": conditions,
-            "durability": BTreeMap::from(System::ALL.map(|system| (system, system.durability()))),
+            "durability": BTreeMap::from_iter(self.systems().into_iter().map(|system| (system, system.durability()))),
             "percentiles": PERCENTILES,
             "loads": self.lines,
             "queries": self.answers,
@@ -107,7 +125,7 @@ impl Report {
                 Some((system.name(), lines.values().map(|line| line.get(&system)).collect::<Option<_>>()?))
             };
             let (clients, systems) =
-                (Vec::from_iter(lines.keys().copied()), Vec::from_iter(System::ALL.into_iter().filter_map(of)));
+                (Vec::from_iter(lines.keys().copied()), Vec::from_iter(self.systems().into_iter().filter_map(of)));
             let name = workload.to_lowercase().replace(',', "").replace(' ', "-");
             let path = directory.join(format!("{name}.svg"));
             plot::draw(&path, workload, &clients, &systems)?;
@@ -118,7 +136,7 @@ impl Report {
 }
 
 impl fmt::Display for Report {
-    /// A table, one row a line, with the ratio of Meridian's figure through the leaseholder's gateway to PostgreSQL's.
+    /// A table, one row a line, with the ratio of Meridian's figure through the leaseholder's gateway to PostgreSQL's and the baseline's.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.lines.is_empty() && self.singles.is_empty() {
             return Ok(());
@@ -127,34 +145,51 @@ impl fmt::Display for Report {
             f,
             "\nEach cell of a load: per second (p50/p99 in µs; processor time of all servers for each, in µs)."
         )?;
-        for system in System::ALL {
+        let systems = self.systems();
+        for system in &systems {
             writeln!(f, "- {}: {}", system.name(), system.durability())?;
         }
-        let systems: Vec<&str> = System::ALL.iter().map(|system| system.name()).collect();
-        writeln!(f, "\n| workload | {} | of alone | of + 2 |", systems.join(" | "))?;
-        writeln!(f, "|---|{}", "---|".repeat(systems.len() + 2))?;
+        let ratios = ratios(&systems).map(|(_, heading)| heading);
+        let headings = Vec::from_iter(systems.iter().map(|system| system.name()).chain(ratios));
+        writeln!(f, "\n| workload | {} |", headings.join(" | "))?;
+        writeln!(f, "|---|{}", "---|".repeat(headings.len()))?;
         for (workload, (clients, cells)) in
             self.lines.iter().flat_map(|(name, lines)| std::iter::repeat(name).zip(lines))
         {
-            write_row(f, &format!("{workload}, {clients} clients"), |system| {
+            write_row(f, &systems, &format!("{workload}, {clients} clients"), |system| {
                 let Figures { per_second, latency_us: [p50, _, p99, _], each, .. } = cells.get(&system)?;
                 Some((*per_second, format!("{per_second:.0} ({p50}/{p99}; {:.0})", each.processor_us)))
             })?;
         }
         for (name, cells) in &self.singles {
-            write_row(f, name, |system| cells.get(&system).map(|figure| (*figure, format!("{figure:.2}"))))?;
+            write_row(f, &systems, name, |system| cells.get(&system).map(|figure| (*figure, format!("{figure:.2}"))))?;
         }
         Ok(())
     }
 }
 
+/// Those of the systems that Meridian is held against, each with the heading of that ratio.
+fn ratios(systems: &BTreeSet<System>) -> impl Iterator<Item = (System, &'static str)> {
+    let all = [
+        (System::PostgresAlone, "of alone"),
+        (System::PostgresStandbys, "of + 2"),
+        (System::BaselineLeaseholderGateway, "of baseline"),
+    ];
+    all.into_iter().filter(|(system, _)| systems.contains(system))
+}
+
 /// `cell` gives the figure of a system, and how it is shown.
-fn write_row(f: &mut fmt::Formatter<'_>, name: &str, cell: impl Fn(System) -> Option<(f64, String)>) -> fmt::Result {
+fn write_row(
+    f: &mut fmt::Formatter<'_>,
+    systems: &BTreeSet<System>,
+    name: &str,
+    cell: impl Fn(System) -> Option<(f64, String)>,
+) -> fmt::Result {
     write!(f, "| {name} |")?;
-    for system in System::ALL {
+    for &system in systems {
         write!(f, " {} |", cell(system).unwrap_or_default().1)?;
     }
-    for other in [System::PostgresAlone, System::PostgresStandbys] {
+    for (other, _) in ratios(systems) {
         match (cell(System::LeaseholderGateway), cell(other)) {
             (Some((ours, _)), Some((theirs, _))) if theirs > 0.0 => write!(f, " {:.0} % |", 100.0 * ours / theirs)?,
             _ => write!(f, " |")?,
