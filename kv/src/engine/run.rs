@@ -52,10 +52,12 @@ pub struct SortedBatch(WriteBatch);
 impl WriteBatch {
     /// The run that has the same effect.
     pub fn sorted(mut self) -> SortedBatch {
-        // The sort is stable, and quick where most is in order already.
-        self.ops.reverse();
-        self.ops.sort_by(|one, other| one.key.cmp(&other.key));
-        self.ops.dedup_by(|one, other| one.key == other.key);
+        if !self.ops.is_sorted_by(|one, next| one.key < next.key) {
+            // The sort is stable, and quick where most is in order already.
+            self.ops.reverse();
+            self.ops.sort_by(|one, other| one.key.cmp(&other.key));
+            self.ops.dedup_by(|one, other| one.key == other.key);
+        }
         SortedBatch(self)
     }
 }

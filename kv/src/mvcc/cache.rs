@@ -42,6 +42,9 @@ const KEPT_BYTES_MAX: usize = 4 << 10;
 /// What an entry takes beside its key and values.
 const ENTRY_BYTES: usize = 200;
 
+/// The keys of a smaller run are looked up one by one, which takes less than a walk over a full cache.
+const SMALL_RUN_BYTES: usize = 64 << 10;
+
 /// An engine whose readers answer [`Reader::head`] from memory where they can. REQUIRES: nothing is written past it.
 pub struct CachedEngine {
     engine: Arc<dyn Engine>,
@@ -109,29 +112,6 @@ impl CachedEngine {
         let (shards, hasher) = (std::array::from_fn(shard), FixedState::with_seed(seed));
         CachedEngine { engine, cache: Arc::new(RowCache { shards, hasher, begun: 0.into(), ended: 0.into() }) }
     }
-
-    fn write_with(
-        &self,
-        batch: WriteBatch,
-        write: impl FnOnce(WriteBatch) -> Result<(), EngineError>,
-    ) -> Result<(), EngineError> {
-        let begun = self.cache.begin(&batch);
-        let written = write(batch);
-        self.cache.end(begun, written.is_ok());
-        written
-    }
-
-    fn write_over(
-        &self,
-        start: &[u8],
-        end: &[u8],
-        write: impl FnOnce() -> Result<(), EngineError>,
-    ) -> Result<(), EngineError> {
-        let begun = self.cache.begin_over(start, end);
-        let written = write();
-        self.cache.end(begun, written.is_ok());
-        written
-    }
 }
 
 impl RowCache {
@@ -168,11 +148,11 @@ impl RowCache {
     }
 
     /// After a write that failed, nobody knows what the engine holds.
-    fn end(&self, write: Write, has_succeeded: bool) {
+    fn end(&self, write: Write, written: Result<(), EngineError>) -> Result<(), EngineError> {
         let ended = self.ended.fetch_add(1, Ordering::SeqCst) + 1;
         for (at, prefix) in write.hidden {
             let mut shard = self.shards[at].lock();
-            if !has_succeeded {
+            if written.is_err() {
                 shard.entries.remove(&prefix[..]);
             } else if let Some(mut entry) = shard.entries.peek_mut(&prefix[..])
                 && entry.state == State::Hidden(write.number)
@@ -184,6 +164,7 @@ impl RowCache {
             let mut shard = self.shards[at].lock();
             (shard.writers, shard.written) = (shard.writers - 1, shard.written.max(ended));
         }
+        written
     }
 }
 
@@ -232,16 +213,22 @@ impl Engine for CachedEngine {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.write_with(batch, |batch| self.engine.write(batch))
+        let begun = self.cache.begin(&batch);
+        self.cache.end(begun, self.engine.write(batch))
     }
 
     fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
         let Some((start, end)) = run.span() else { return Ok(()) };
-        self.write_over(&start, &end, || self.engine.ingest(run))
+        let begun = match run.size_bytes() < SMALL_RUN_BYTES {
+            true => self.cache.begin(&run.to_batch()),
+            false => self.cache.begin_over(&start, &end),
+        };
+        self.cache.end(begun, self.engine.ingest(run))
     }
 
     fn drop_tables(&self, start: &[u8], end: &[u8]) -> Result<(), EngineError> {
-        self.write_over(start, end, || self.engine.drop_tables(start, end))
+        let begun = self.cache.begin_over(start, end);
+        self.cache.end(begun, self.engine.drop_tables(start, end))
     }
 
     fn is_behind(&self) -> bool {

@@ -79,7 +79,7 @@ impl WriteHistory {
 
     /// The same for a run, which is taken to write all over its span.
     pub fn note_run(&self, run: &dyn Run, index: u64) {
-        let Some((from, to)) = run.span() else { return };
+        let Some((from, to)) = run.span().filter(|_| !mutation::is(Mutant::ValidatorMissesWrites)) else { return };
         let mut parts = self.parts.lock();
         *parts.at(&from) = index;
         parts.others.range_mut(from..to).for_each(|(_, last_write)| *last_write = index);

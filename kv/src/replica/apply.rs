@@ -33,10 +33,10 @@ use super::{RangeView, Replica, merge};
 use crate::api::FrozenRange;
 use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
-use crate::engine::{EngineError, Run, WriteBatch};
+use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::keys;
 use crate::lease::LeaseChange;
-use crate::mvcc::MvccStats;
+use crate::mvcc::{Ingested, MvccStats};
 
 /// How long a replica without room waits before it looks again.
 const ROOM_PAUSE: Duration = Duration::from_millis(100);
@@ -65,9 +65,23 @@ struct Staged {
     state: RangeState,
     batch: WriteBatch,
     view_changes: bool,
-    /// What is to be ingested before the batch is written. If there is any, it is of one command.
-    runs: Vec<Box<dyn Run + Send>>,
+    runs: Option<Runs>,
     after: Vec<After>,
+}
+
+/// What of one command is ingested before the batch is written.
+struct Runs {
+    loaded: Option<Box<Ingested>>,
+    /// The rows of its batch, if they are many.
+    rows: Option<WriteBatch>,
+}
+
+impl Runs {
+    /// Blocks.
+    fn ingest(self, engine: &dyn Engine) -> Result<(), EngineError> {
+        self.loaded.map_or(Ok(()), |loaded| engine.ingest(&*loaded))?;
+        self.rows.map_or(Ok(()), |rows| engine.ingest(&rows.sorted()))
+    }
 }
 
 #[async_trait]
@@ -167,7 +181,7 @@ impl Replica {
 
     fn begin_staging(&self) -> Staged {
         let state = self.applied.lock().clone();
-        Staged { state, batch: WriteBatch::new(), view_changes: false, runs: Vec::new(), after: Vec::new() }
+        Staged { state, batch: WriteBatch::new(), view_changes: false, runs: None, after: Vec::new() }
     }
 
     /// Judges a command against the applied state and stages its effects; whether the batch must end with it.
@@ -209,7 +223,7 @@ impl Replica {
         if let Some(delta) = &command.stats_delta {
             staged.state.stats.add(delta);
         }
-        let ends_batch = !staged.runs.is_empty()
+        let ends_batch = staged.runs.is_some()
             || matches!(command.trigger, Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Check(_)));
         match command.trigger {
             Some(Trigger::GcThreshold(gc)) => {
@@ -236,13 +250,14 @@ impl Replica {
 
     /// Takes what a command writes out of it.
     fn stage_effects(&self, staged: &mut Staged, command: &mut Command) {
-        if let Some(ingested) = command.ingested.take() {
-            self.history.note_run(&*ingested, staged.state.applied_index());
-            staged.runs.push(ingested);
-        }
-        if is_large(command) {
-            let rest = command.batch.ops.extract_if(.., |op| !op.key.starts_with(&[keys::TABLE])).collect();
-            staged.runs.push(Box::new(std::mem::replace(&mut command.batch, WriteBatch { ops: rest }).sorted()));
+        if has_runs(command) {
+            let loaded = command.ingested.take();
+            loaded.iter().for_each(|loaded| self.history.note_run(&**loaded, staged.state.applied_index()));
+            let rows = is_large(command).then(|| {
+                let rest = command.batch.ops.extract_if(.., |op| !op.key.starts_with(&[keys::TABLE])).collect();
+                std::mem::replace(&mut command.batch, WriteBatch { ops: rest })
+            });
+            staged.runs = Some(Runs { loaded, rows });
         }
         staged.batch.append(std::mem::take(&mut command.batch));
     }
@@ -310,9 +325,9 @@ impl Replica {
     /// Hands the batch to the engine, where that may block, and then tells everyone.
     async fn flush(&self, staged: Staged) -> Result<(), StateMachineError> {
         let Staged { state, mut batch, view_changes, runs, after } = staged;
-        for run in runs {
+        if let Some(runs) = runs {
             let engine = self.engine.clone();
-            self.tasks.blocking(move || engine.ingest(&*run)).await.map_err(StateMachineError::new)?;
+            self.tasks.blocking(move || runs.ingest(&*engine)).await.map_err(StateMachineError::new)?;
         }
         state.write_applied(&mut batch);
         assert!(!batch.is_empty(), "applied_with_effects: a batch carries what it applied");

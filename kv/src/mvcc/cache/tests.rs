@@ -63,11 +63,10 @@ proptest! {
         let mut readers = Vec::new();
         for (written, pending, which, row) in steps {
             // Readers come and ask in the middle of the write, too.
-            engine.write_with(batch(&written), |batch| {
-                readers.push(engine.snapshot());
-                which.get(&readers).head(&engine_key(row, 0))?;
-                engine.engine.write(batch)
-            }).unwrap();
+            let begun = engine.cache.begin(&batch(&written));
+            readers.push(engine.snapshot());
+            which.get(&readers).head(&engine_key(row, 0)).unwrap();
+            engine.cache.end(begun, engine.engine.write(batch(&written))).unwrap();
             readers.push(engine.snapshot());
             for reader in [which.get(&readers), &readers[readers.len() - 1]] {
                 let (prefix, mut overlay) = (engine_key(row, 0), Overlay::new(&**reader));
@@ -101,16 +100,31 @@ fn a_key_that_was_read_stays_known_over_its_writes() {
 }
 
 #[test]
-fn a_run_has_the_keys_in_its_span_forgotten_and_no_others() {
+fn a_large_run_has_the_keys_in_its_span_forgotten_and_no_others() {
     let engine = CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7);
     let (before, prefixes) = (engine.snapshot(), [0, 1, 2, 3, 4].map(|row| engine_key(row, 0)));
     prefixes.iter().for_each(|prefix| drop(before.head(prefix)));
-    engine.ingest(&batch(&vec![(1, 1, Some(10)), (3, 1, Some(30))]).sorted()).unwrap();
+    let mut run = batch(&vec![(1, 1, Some(10))]);
+    run.put(engine_key(3, 1), vec![0; SMALL_RUN_BYTES]);
+    engine.ingest(&run.sorted()).unwrap();
     // An earlier reader must not enter what it sees.
     prefixes.iter().for_each(|prefix| assert_eq!(before.head(prefix).unwrap(), Head::default()));
     let is_known =
         |prefix: &Bytes| engine.cache.shards[engine.cache.shard_of(prefix)].lock().entries.contains_key(&prefix[..]);
     assert_eq!(prefixes.each_ref().map(is_known), [true, false, false, false, true]);
+}
+
+#[test]
+fn a_small_run_changes_what_is_known_of_its_keys() {
+    let engine = CachedEngine::new(Arc::new(MemoryEngine::new()), 1 << 20, 7);
+    let prefixes = [1, 2, 3].map(|row| engine_key(row, 0));
+    prefixes.iter().for_each(|prefix| drop(engine.snapshot().head(prefix)));
+    engine.ingest(&batch(&vec![(1, 1, Some(10)), (3, 1, Some(30))]).sorted()).unwrap();
+    let known = |prefix: &Bytes| {
+        let shard = engine.cache.shards[engine.cache.shard_of(prefix)].lock();
+        shard.entries.peek(&prefix[..]).map(|entry| entry.head.first.as_ref().map(|(_, value)| value[0]))
+    };
+    assert_eq!(prefixes.each_ref().map(known), [Some(Some(10)), Some(None), Some(Some(30))]);
 }
 
 #[test]
