@@ -60,12 +60,14 @@ pub(super) async fn establish(
 /// Keeps earlier programs out of a store of theirs, before its log gets what they cannot read.
 fn upgrade(config: &NodeConfig, former: StoreIdentity) -> Result<StoreIdentity, NodeError> {
     let identity = StoreIdentity { format_version: FORMAT_VERSION, ..former };
-    if identity != former {
-        let mut batch = WriteBatch::new();
-        identity.save(&mut batch);
-        config.engine.write(batch)?;
-        config.engine.sync()?;
-    }
+    if identity == former { Ok(former) } else { persist(config, identity, WriteBatch::new()) }
+}
+
+/// Makes an identity durable, together with a batch.
+fn persist(config: &NodeConfig, identity: StoreIdentity, mut batch: WriteBatch) -> Result<StoreIdentity, NodeError> {
+    identity.save(&mut batch);
+    config.engine.write(batch)?;
+    config.engine.sync()?;
     Ok(identity)
 }
 
@@ -135,9 +137,6 @@ fn adopt(config: &NodeConfig, joined: Joined) -> Result<StoreIdentity, NodeError
     let Known { first_range, nodes, settings } = joined.known;
     let hints = Hints { first_range, nodes, settings };
     let mut batch = WriteBatch::new();
-    identity.save(&mut batch);
     hints.save(&mut batch);
-    config.engine.write(batch)?;
-    config.engine.sync()?;
-    Ok(identity)
+    persist(config, identity, batch)
 }
