@@ -382,9 +382,10 @@ impl<'a> Evaluation<'a> {
             cost: Cost::default(),
         };
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
-        let (batch, trigger) = (self.overlay.into_batch(), self.trigger);
+        let trigger = self.trigger;
         let ingested = (!self.ingested.is_empty()).then(|| Box::new(self.ingested));
-        if !batch.is_empty() || ingested.is_some() || trigger.is_some() {
+        if !self.overlay.is_empty() || ingested.is_some() || trigger.is_some() {
+            let batch = self.overlay.into_batch();
             let stats_delta = (self.stats != MvccStats::default()).then_some(self.stats);
             out.command = Some(Box::new(Command { batch, ingested, stats_delta, trigger, ..Command::default() }));
         }

@@ -282,6 +282,11 @@ impl Replica {
         self.view.read().descriptor.clone()
     }
 
+    /// Whether it has a descriptor at all, and does not wait for its first snapshot.
+    pub fn is_initialized(&self) -> bool {
+        !self.view.read().descriptor.replicas.is_empty()
+    }
+
     /// Statistics of the data, as applied here.
     pub fn stats(&self) -> MvccStats {
         self.applied.lock().stats

@@ -146,7 +146,7 @@ impl Held {
 
     /// Whether it has data; one without waits for a snapshot.
     pub fn is_initialized(&self) -> bool {
-        !self.replica.descriptor().replicas.is_empty()
+        self.replica.is_initialized()
     }
 }
 

@@ -296,7 +296,10 @@ impl LatchGuard {
 impl Drop for LatchGuard {
     fn drop(&mut self) {
         self.latches.inner.lock().remove(self.sequence, &self.spans);
-        self.released.set();
+        // Only who came while it was entered can wait for it, and has a reference.
+        if Arc::strong_count(&self.released) > 1 {
+            self.released.set();
+        }
     }
 }
 

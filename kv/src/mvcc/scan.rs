@@ -19,6 +19,9 @@ use crate::keys;
 /// Entries of a decided key that are stepped over before the rest of the key is skipped by a new seek.
 const STEPS_BEFORE_SEEK: usize = 16;
 
+/// Up to this size a scan's buffer may be three quarters empty.
+const SMALL_BUFFER_BYTES: usize = 32 << 10;
+
 /// When a scan stops early.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ScanLimits {
@@ -190,9 +193,20 @@ impl<'a> Gatherer<'a> {
         self.buffer.truncate(row_start);
         self.candidate = None;
         if let Some(value) = value {
+            self.make_room(prefix.len() + value.len());
             key::put_unescaped(&mut self.buffer, prefix);
             self.candidate = Some(self.buffer.len());
             self.buffer.extend_from_slice(value);
+        }
+    }
+
+    /// A small buffer grows faster than a vector would: most scans end after a row or a few hundred, and each step copies them all.
+    fn make_room(&mut self, bytes: usize) {
+        let wanted = self.buffer.len() + bytes;
+        if wanted > self.buffer.capacity() && !self.buffer.is_empty() && wanted < SMALL_BUFFER_BYTES {
+            self.buffer.reserve_exact((4 * wanted).min(SMALL_BUFFER_BYTES) - self.buffer.len());
+        } else {
+            self.buffer.reserve(bytes);
         }
     }
 
