@@ -45,6 +45,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use fjall::compaction::Leveled;
+use fjall::config::RestartIntervalPolicy;
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Snapshot};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -64,6 +65,11 @@ const SEALED_MEMTABLES_MAX: usize = 4;
 
 /// How large a table grows: so small that most of a range lies in tables of its own. A store keeps what it was made with.
 const TABLE_BYTES: u64 = 16 << 20;
+
+/// Every so many keys of a block one is stored whole. A cursor decodes all from there on at both of its bounds, and each read of a key
+/// that the row cache lacks takes one. With fjall's 16 that is up to half as long again, and saves two bytes a row. A store keeps what it
+/// was made with.
+const RESTART_INTERVAL: u8 = 4;
 
 /// A smaller batch is not worth a file.
 const INGESTED_BYTES_MIN: usize = 1 << 20;
@@ -166,6 +172,7 @@ impl FjallEngine {
         let settings = || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(u64::MAX)
+                .data_block_restart_interval_policy(RestartIntervalPolicy::all(RESTART_INTERVAL))
                 .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)))
                 .with_kv_separation(Some(KvSeparationOptions::default().separation_threshold(APART_FROM_BYTES)))
         };
