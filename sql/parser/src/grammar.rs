@@ -153,7 +153,9 @@ impl<'g> Grammar<'g, '_> {
 
     /// Whether these tokens come next: spellings, parted by spaces.
     fn at(&self, phrase: &str) -> bool {
-        phrase.split(' ').enumerate().all(|(ahead, wanted)| self.peek_nth(ahead) == wanted)
+        // Most phrases that are asked for differ from the text in their first letter.
+        self.peek().as_bytes().first() == phrase.as_bytes().first()
+            && phrase.split(' ').enumerate().all(|(ahead, wanted)| self.peek_nth(ahead) == wanted)
     }
 
     /// Whether the statement ends here.

@@ -79,7 +79,10 @@ pub(crate) type Admit<'a> = &'a mut dyn FnMut(TokenCount) -> Result<(), SqlError
 /// The tokens of a text, up to the first that is wrong. Fails only as `admit` does, which is asked now and then, and at the end.
 pub(crate) fn lex(text: &str, origin: Origin, admit: Admit<'_>) -> Result<(Vec<TokenWithSpan>, Lexemes), SqlError> {
     const TOKENS_A_TURN: usize = 2_048;
-    let (tokens, lexemes) = Default::default();
+    // Room for a short statement.
+    const FIRST_TOKENS: usize = 32;
+    let (places, spellings) = (Vec::with_capacity(FIRST_TOKENS), String::with_capacity(8 * FIRST_TOKENS));
+    let (tokens, lexemes) = (Vec::with_capacity(FIRST_TOKENS), Lexemes { places, spellings, ..Lexemes::default() });
     let mut lexer = Lexer { text, origin, start: 0, at: 0, located: (0, Location::new(1, 1)), tokens, lexemes };
     let mut count = TokenCount::default();
     loop {

@@ -62,7 +62,7 @@ impl UserTypes {
 
     /// The values of an enum, in their order; none of any other type.
     pub fn values(&self, ty: PgType) -> &[Arc<EnumValue>] {
-        if let Ok(UserType::Enum(values)) = self.get(ty) { values } else { &[] }
+        if let Some(UserType::Enum(values)) = self.find(ty) { values } else { &[] }
     }
 
     /// The value of an enum that is stored as this key.
@@ -73,7 +73,7 @@ impl UserTypes {
 
     /// The fields of a composite type.
     pub fn fields(&self, ty: PgType) -> Option<&Arc<[Field]>> {
-        if let Ok(UserType::Composite(fields)) = self.get(ty) { Some(fields) } else { None }
+        if let Some(UserType::Composite(fields)) = self.find(ty) { Some(fields) } else { None }
     }
 
     /// A declared type as its values have it: a domain becomes its base type with [`Type::domain`] set.
@@ -113,7 +113,11 @@ impl UserTypes {
     }
 
     pub(super) fn get(&self, ty: PgType) -> Result<&UserType, SqlError> {
-        self.0.get(&ty.oid()).map(|found| &**found).ok_or_else(|| undefined(ty))
+        self.find(ty).ok_or_else(|| undefined(ty))
+    }
+
+    fn find(&self, ty: PgType) -> Option<&UserType> {
+        self.0.get(&ty.oid()).map(|found| &**found)
     }
 }
 
