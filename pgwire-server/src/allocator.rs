@@ -15,6 +15,7 @@ pub fn held_bytes() -> i64 {
     HELD_BYTES.get()
 }
 
+#[inline]
 fn count(bytes: i64) {
     // A thread that ends may still free; nobody asks any more what it holds.
     let _ = HELD_BYTES.try_with(|held| held.set(held.get() + bytes));

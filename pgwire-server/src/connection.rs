@@ -161,15 +161,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if !was_sent_ahead {
                 // Others have had their turn while it waited for its client.
                 slice = TimeSlice::begin();
-            } else if message != Frontend::Sync || self.framed.has_input() {
+            } else if !matches!(message, Frontend::Sync) || self.framed.has_input() {
                 // However many messages a client sends ahead; but not between its last statement and the answer.
                 slice.give_way().await;
             }
             was_sent_ahead = self.framed.has_input();
-            if message == Frontend::Terminate {
+            if matches!(message, Frontend::Terminate) {
                 return Ok(());
             }
-            if self.skipping && message != Frontend::Sync {
+            if self.skipping && !matches!(message, Frontend::Sync) {
                 continue;
             }
             let simple = matches!(message, Frontend::Query(_) | Frontend::PassedOver { kind: b'Q', .. });
@@ -345,6 +345,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Sends the notices and changed parameters that the session has for the client.
     fn send_notices(&mut self) {
+        if !self.session.has_notices_or_changes() {
+            return;
+        }
         for notice in self.session.take_notices() {
             self.framed.send(&backend::notice(notice.severity, &notice.error));
         }

@@ -8,10 +8,10 @@ use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete, PortalSuspended};
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use sql::types::{self, Datum, PgType, TypeSettings};
-use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement, TransactionStatus};
+use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::rows::{Formats, append_rows, canceled, describe_columns, next_batch};
+use super::rows::{Formats, append_rows, canceled, next_batch};
 use super::{Connection, Failure, PROTOCOL_VIOLATION, watched};
 use crate::wire::{Bind, Parse, Target};
 
@@ -101,7 +101,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let given: usize = bind.parameters.iter().flatten().map(Bytes::len).sum();
         let params_bytes = 2 * given + bind.parameters.len() * size_of::<Datum>();
         let hold = self.session.memory().hold(PORTAL_BYTES + bind.portal.len() + params_bytes)?;
-        let params = self.by_catalog(|settings| decode_parameters(&bind, &prepared.params, settings)).await?;
+        let decode = |settings: &TypeSettings| decode_parameters(&bind, &prepared.params, settings);
+        let is_timeless = prepared.params.iter().all(|ty| ty.is_timeless());
+        let params = match is_timeless.then(|| decode(&self.session.timeless_view().types)) {
+            Some(Ok(params)) => params,
+            _ => Box::pin(self.by_catalog(decode)).await?,
+        };
         let portal = Portal { prepared, params, formats: bind.result_formats, progress: Progress::Bound, _hold: hold };
         if let Some(columns) = &portal.prepared.columns {
             Formats::of(&portal.formats, columns.len())?;
@@ -128,7 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match &columns {
             Some(columns) => {
                 let formats = Formats::of(formats, columns.len())?;
-                self.framed.send(&describe_columns(columns, &formats));
+                self.send_row_description(columns, &formats);
             }
             None => self.framed.send(&NoData::new()),
         }
@@ -214,7 +219,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.complete("SELECT 0".to_owned());
             return Ok(());
         };
-        self.scratch.settings = self.session.view().types.clone();
+        let view = self.session.timeless_view();
         let (mut left, mut count) = (if max_rows == 0 { u64::MAX } else { u64::from(max_rows) }, 0);
         while left > 0 {
             if running.held.is_empty() {
@@ -225,8 +230,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             let end = running.held.len().min(running.sent.saturating_add(usize::try_from(left).unwrap_or(usize::MAX)));
             let some = (&running.held, std::mem::replace(&mut running.sent, end)..end);
-            let sent =
-                append_rows(&mut self.framed, &mut self.scratch, some, &running.columns, &running.formats).await?;
+            let room = (&mut self.scratch, &view.types);
+            let sent = append_rows(&mut self.framed, room, some, &running.columns, &running.formats).await?;
             if end == running.held.len() {
                 running.held = Rows::default();
             }
@@ -239,7 +244,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let tag = running.tag.render(count);
         portal.progress = Progress::Done;
-        if end_of_implicit && self.session.transaction_status() == TransactionStatus::Idle {
+        if end_of_implicit && self.session.has_implicit_transaction() {
             self.session.sync().await?;
         }
         self.complete(tag);

@@ -1,21 +1,20 @@
 //! Rows on their way to the client.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use clock::TimeSlice;
-use pgwire::messages::data::{FieldDescription, RowDescription};
-use sql::types::{self, TypeSettings};
+use sql::types::{self, Datum, PgType, TypeSettings};
 use sql::{CancelToken, Cell, Column, RowStream, Rows, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Connection, Failure, PROTOCOL_VIOLATION};
 use crate::wire::{Framed, backend};
 
-/// Room for one value while it is encoded, and the settings that its text depends on.
+/// Room for one value while it is encoded.
 #[derive(Default)]
 pub(super) struct Scratch {
-    pub settings: TypeSettings,
     text: String,
     binary: Vec<u8>,
 }
@@ -60,38 +59,27 @@ impl Formats {
     }
 }
 
-/// What a client is told about a result's columns.
-pub(super) fn describe_columns(columns: &[Column], formats: &Formats) -> RowDescription {
-    let field = |(index, column): (usize, &Column)| {
-        FieldDescription::new(
-            column.name.clone(),
-            column.table_oid as i32,
-            column.column_number,
-            column.ty.oid(),
-            column.ty.typlen(),
-            column.typmod,
-            i16::from(formats.is_binary(index)),
-        )
-    };
-    RowDescription::new(columns.iter().enumerate().map(field).collect())
-}
-
 /// Appends one row as a DataRow message.
 fn append_row(
     out: &mut BytesMut,
-    scratch: &mut Scratch,
+    (scratch, settings): (&mut Scratch, &TypeSettings),
     (rows, row): (&Rows, usize),
     columns: &[Column],
     formats: &Formats,
 ) -> Result<(), SqlError> {
-    let encoding = scratch.settings.style.encoding;
+    let encoding = settings.style.encoding;
     backend::in_place(out, b'D', |out| {
-        out.put_i16(columns.len() as i16);
+        out.extend_from_slice(&(columns.len() as i16).to_be_bytes());
         for (index, column) in columns.iter().enumerate() {
             let bytes = match rows.cell(row, index)? {
                 Cell::Text(text) => encoding.encode(text)?,
+                Cell::Value(Cow::Borrowed(Datum::Text(text)))
+                    if matches!(column.ty, PgType::Text | PgType::Varchar) =>
+                {
+                    encoding.encode(text)?
+                }
                 Cell::Value(datum) if datum.is_null() => {
-                    out.put_i32(-1);
+                    out.extend_from_slice(&(-1_i32).to_be_bytes());
                     continue;
                 }
                 Cell::Value(datum) if formats.is_binary(index) => {
@@ -101,12 +89,12 @@ fn append_row(
                 }
                 Cell::Value(datum) => {
                     scratch.text.clear();
-                    types::format_text(&datum, column.ty, column.typmod, &scratch.settings, &mut scratch.text);
+                    types::format_text(&datum, column.ty, column.typmod, settings, &mut scratch.text);
                     encoding.encode(&scratch.text)?
                 }
             };
-            out.put_i32(bytes.len() as i32);
-            out.put_slice(&bytes);
+            out.extend_from_slice(&(bytes.len() as i32).to_be_bytes());
+            out.extend_from_slice(&bytes);
         }
         Ok(())
     })
@@ -115,7 +103,7 @@ fn append_row(
 /// Appends some of the rows, sending whenever the buffer is full.
 pub(super) async fn append_rows<S>(
     framed: &mut Framed<S>,
-    scratch: &mut Scratch,
+    (scratch, settings): (&mut Scratch, &TypeSettings),
     (rows, some): (&Rows, Range<usize>),
     columns: &[Column],
     formats: &Formats,
@@ -123,12 +111,12 @@ pub(super) async fn append_rows<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (mut count, mut slice) = (0, TimeSlice::begin());
+    let (mut count, mut slice) = (0, None);
     for row in some {
-        append_row(framed.outgoing(), scratch, (rows, row), columns, formats)?;
+        append_row(framed.outgoing(), (scratch, settings), (rows, row), columns, formats)?;
         if framed.is_full() {
             framed.flush().await?;
-            slice.give_way().await;
+            slice.get_or_insert_with(TimeSlice::begin).give_way().await;
         }
         count += 1;
     }
@@ -163,7 +151,7 @@ pub(super) fn canceled() -> SqlError {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) fn send_row_description(&mut self, columns: &[Column], formats: &Formats) {
-        self.framed.send(&describe_columns(columns, formats));
+        self.framed.describe_rows(columns, |column| formats.is_binary(column));
     }
 
     /// Sends all rows of a stream; returns how many.
@@ -174,11 +162,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         rows: &mut RowStream,
         cancel: &CancelToken,
     ) -> Result<u64, Failure> {
-        self.scratch.settings = self.session.view().types.clone();
-        let mut count = 0;
+        let (view, mut count) = (self.session.timeless_view(), 0);
         while let Some(batch) = next_batch(&mut self.framed, rows, cancel).await? {
-            count +=
-                append_rows(&mut self.framed, &mut self.scratch, (&batch, 0..batch.len()), columns, formats).await?;
+            let room = (&mut self.scratch, &view.types);
+            count += append_rows(&mut self.framed, room, (&batch, 0..batch.len()), columns, formats).await?;
         }
         Ok(count)
     }

@@ -41,6 +41,36 @@ fn execute(portal: &str, max_rows: i32) -> Vec<u8> {
 }
 
 #[test]
+fn a_parameter_that_says_now_means_the_time_of_its_bind() {
+    in_runtime(async {
+        let mut client = Client::connect(&node(POOL_BYTES).await).await;
+        for ty in ["timestamptz", "date", "timestamp[]"] {
+            let (value, element) = if ty.ends_with(']') { ("{now}", "[1]") } else { ("now", "") };
+            client
+                .send(b'P', &parse("", &format!("SELECT WHERE ($1::{ty}){element} > now() - interval '2 days'")))
+                .await;
+            client.send(b'B', &bind("", "", value)).await;
+            client.send(b'E', &execute("", 0)).await;
+            client.send(b'S', b"").await;
+            assert_eq!(client.until(b'Z').await, ["1", "2", "D", "SELECT 1", "Z"], "{ty}");
+        }
+    });
+}
+
+#[test]
+fn columns_are_described_in_the_encoding_of_the_client() {
+    in_runtime(async {
+        let mut client = Client::connect(&node(POOL_BYTES).await).await;
+        client.ask("SET client_encoding = LATIN1").await;
+        client.send(b'Q', b"SELECT '\xe4'::varchar(3) AS \"\xe9\", 1::int2 AS b\0").await;
+        let varchar = b"\xe9\0\0\0\0\0\0\0\0\0\x04\x13\xff\xff\0\0\0\x07\0\0";
+        let smallint = b"b\0\0\0\0\0\0\0\0\0\0\x15\0\x02\xff\xff\xff\xff\0\0";
+        assert_eq!(client.message().await, Some((b'T', [&b"\0\x02"[..], varchar, smallint].concat().into())));
+        assert_eq!(client.message().await, Some((b'D', b"\0\x02\0\0\0\x01\xe4\0\0\0\x011"[..].into())));
+    });
+}
+
+#[test]
 fn a_message_that_there_is_no_room_for_is_passed_over() {
     in_runtime(async {
         let shared = node(POOL_BYTES).await;

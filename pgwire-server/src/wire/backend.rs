@@ -2,11 +2,11 @@
 
 use std::convert::Infallible;
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use pgwire::messages::Message;
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
-use sql::SqlError;
 use sql::types::Encoding;
+use sql::{Column, SqlError};
 
 /// The longest field of an error that is sent whole.
 const MAX_FIELD_BYTES: usize = 8 << 10;
@@ -24,22 +24,36 @@ pub fn append<M: Message>(out: &mut BytesMut, message: &M, encoding: Encoding) {
 
 /// Writes the last message, which begins at `start`, again in the client's encoding.
 fn convert_strings(out: &mut BytesMut, start: usize, encoding: Encoding) {
-    // How many bytes are no text before its first string, and behind each.
-    let (mut other_bytes, behind_each) = match out[start] {
-        b'E' | b'N' | b'S' => (0, 0),
-        b'A' => (4, 0),
-        b'T' => (2, 18),
+    // How many bytes are no text, before its strings.
+    let other_bytes = match out[start] {
+        b'E' | b'N' | b'S' => 0,
+        b'A' => 4,
         _ => return,
     };
     let message = out.split_off(start);
-    let mut rest = &message[5..];
+    let (other, strings) = message[5..].split_at(other_bytes);
     let Ok(()) = in_place(out, message[0], |out| {
-        loop {
-            out.put_slice(rest.split_off(..other_bytes).unwrap_or_default());
-            let Some(end) = rest.iter().position(|byte| *byte == 0) else { return Ok::<_, Infallible>(()) };
-            out.put_slice(&encoding.encode_lossy(&String::from_utf8_lossy(&rest[..=end])));
-            (rest, other_bytes) = (&rest[end + 1..], behind_each);
+        out.extend_from_slice(other);
+        out.extend_from_slice(&encoding.encode_lossy(&String::from_utf8_lossy(strings)));
+        Ok::<_, Infallible>(())
+    });
+}
+
+/// Appends a RowDescription of columns, of which those at such places come in their binary format.
+pub fn describe_rows(out: &mut BytesMut, columns: &[Column], is_binary: impl Fn(usize) -> bool, encoding: Encoding) {
+    let Ok(()) = in_place(out, b'T', |out| {
+        out.extend_from_slice(&(columns.len() as i16).to_be_bytes());
+        for (index, column) in columns.iter().enumerate() {
+            out.extend_from_slice(&encoding.encode_lossy(&column.name));
+            out.extend_from_slice(&[0]);
+            out.extend_from_slice(&column.table_oid.to_be_bytes());
+            out.extend_from_slice(&column.column_number.to_be_bytes());
+            out.extend_from_slice(&column.ty.oid().to_be_bytes());
+            out.extend_from_slice(&column.ty.typlen().to_be_bytes());
+            out.extend_from_slice(&column.typmod.to_be_bytes());
+            out.extend_from_slice(&i16::from(is_binary(index)).to_be_bytes());
         }
+        Ok::<_, Infallible>(())
     });
 }
 
@@ -91,8 +105,7 @@ fn shorten(text: &str) -> String {
 /// Writes a message in place: its type, a length that is filled in afterwards, and what `write` appends.
 pub fn in_place<E>(out: &mut BytesMut, kind: u8, write: impl FnOnce(&mut BytesMut) -> Result<(), E>) -> Result<(), E> {
     let start = out.len();
-    out.put_u8(kind);
-    out.put_i32(0);
+    out.extend_from_slice(&[kind, 0, 0, 0, 0]);
     if let Err(error) = write(out) {
         out.truncate(start);
         return Err(error);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use pgwire::messages::Message;
 use sql::types::Encoding;
-use sql::{CancelToken, ClientMemory, Hold, SqlError};
+use sql::{CancelToken, ClientMemory, Column, Hold, SqlError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{Frontend, StartupPacket};
@@ -257,6 +257,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
     /// Appends a message to the output.
     pub fn send<M: Message>(&mut self, message: &M) {
         super::backend::append(&mut self.outgoing, message, self.encoding);
+    }
+
+    /// Appends a RowDescription of columns, of which those at such places come in their binary format.
+    pub fn describe_rows(&mut self, columns: &[Column], is_binary: impl Fn(usize) -> bool) {
+        super::backend::describe_rows(&mut self.outgoing, columns, is_binary, self.encoding);
     }
 
     /// The output buffer, for messages that are written in place.

@@ -189,7 +189,11 @@ impl Body {
 
     fn string(&mut self) -> Result<String, WireError> {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(WireError::Malformed("a string has no end"))?;
-        let text = self.1.decode(&self.0[..end]).map(String::from).map_err(WireError::Encoding);
+        // Most are the names of unnamed portals.
+        let text = match &self.0[..end] {
+            [] => Ok(String::new()),
+            bytes => self.1.decode(bytes).map(String::from).map_err(WireError::Encoding),
+        };
         self.0.advance(end + 1);
         text
     }

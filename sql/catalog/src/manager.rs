@@ -123,7 +123,8 @@ impl Pin {
     /// The descriptors of the tables in use, but for those that the transaction has read itself; the explicit locks; and how long they hold.
     pub fn leased_reads(&self, is_read: impl Fn(u32) -> bool) -> LeasedReads {
         let unread = self.noted.iter().filter(|(id, mode)| *mode == LockMode::AccessShare && !is_read(*id));
-        let mut keys: Vec<_> = unread.map(|(id, _)| keys::descriptor_key(*id)).collect();
+        let mut keys = Vec::with_capacity(self.noted.len() + 1);
+        keys.extend(unread.map(|(id, _)| keys::descriptor_key(*id)));
         keys.extend((!keys.is_empty()).then(keys::explicit_locks_key));
         LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
     }

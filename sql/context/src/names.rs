@@ -4,7 +4,7 @@
 //!
 //! Sources: PostgreSQL 15 manual, "Identifiers and Key Words" and appendix C; `pg_get_keywords()`.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::LazyLock;
 
 /// The most bytes of a name.
@@ -45,7 +45,7 @@ const LABELS_BEHIND_AS: &str = "\
 
 /// The category of a word in lower case.
 pub fn category(word: &str) -> Category {
-    static CATEGORIES: LazyLock<BTreeMap<&str, Category>> = LazyLock::new(|| {
+    static CATEGORIES: LazyLock<HashMap<&str, Category, foldhash::fast::FixedState>> = LazyLock::new(|| {
         let lists = [
             (RESERVED, Category::Reserved),
             (TYPE_OR_FUNCTION_NAMES, Category::TypeOrFunctionName),

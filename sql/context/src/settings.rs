@@ -12,6 +12,8 @@
 //! Knows nothing of transactions, which take changes back.
 
 mod definition;
+mod frequent;
+mod modes;
 mod special;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,8 @@ use sql_error::{SqlError, code};
 use sql_types::{TextStyle, TimeZone};
 
 pub use definition::{Definition, boolean, definition, definitions};
+pub use frequent::{Frequent, Vectorize};
+pub use modes::{IsolationLevel, Modes, Priority};
 
 use crate::Timeouts;
 
@@ -41,12 +45,14 @@ pub struct Settings {
     pub style: TextStyle,
     /// Those that are limits of time.
     pub timeouts: Timeouts,
+    /// Others that every statement asks for.
+    pub frequent: Frequent,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        let (style, timeouts) = Default::default();
-        Settings { changed: BTreeMap::new(), initial: None, timezone: TimeZone::UTC, style, timeouts }
+        let (style, timeouts, frequent) = Default::default();
+        Settings { changed: BTreeMap::new(), initial: None, timezone: TimeZone::UTC, style, timeouts, frequent }
     }
 }
 
@@ -126,6 +132,7 @@ impl Settings {
 
     /// Has a setting say something, unchecked and without effect: for those that tell what the session knows by itself.
     pub fn tell(&mut self, name: &'static str, value: &str) {
+        self.frequent.follow(name, value);
         match definition(name) {
             Some(known) if known.default == value => self.changed.remove(name),
             _ => self.changed.insert(name.to_owned(), value.to_owned()),

@@ -59,7 +59,7 @@ pub fn key_prefix<'v>(
 
 /// Whether there can be a row or entry of this key.
 pub fn is_possible(key: &[u8]) -> bool {
-    key.len() <= KEY_BYTES_MAX && bytes_in_engine(key) <= KEY_BYTES_MAX
+    key.len() <= KEY_BYTES_MAX / 2 || bytes_in_engine(key) <= KEY_BYTES_MAX
 }
 
 /// A span that holds the same of all possible keys, and perhaps more, with bounds that are possible keys themselves.

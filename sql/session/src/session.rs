@@ -280,6 +280,13 @@ impl Session {
         std::mem::take(&mut self.notices)
     }
 
+    /// Whether there is anything for [`Session::take_notices`] or [`Session::take_parameter_changes`].
+    pub fn has_notices_or_changes(&self) -> bool {
+        !(self.notices.is_empty()
+            && self.parameter_changes.is_empty()
+            && self.activity.state.lock().warnings.is_empty())
+    }
+
     /// Reported settings that changed since the last call: name and new value.
     pub fn take_parameter_changes(&mut self) -> Vec<(String, String)> {
         std::mem::take(&mut self.parameter_changes)
@@ -302,6 +309,16 @@ impl Session {
                 Arc::new(self.settings.view(self.now_micros().unwrap_or(0), &self.shared.manager.current()))
             }
         }
+    }
+
+    /// The same for what does not depend on the time: writing any value, and reading one of a [timeless](PgType::is_timeless) type.
+    pub fn timeless_view(&self) -> Arc<SessionView> {
+        self.settings.timeless_view(&self.catalog())
+    }
+
+    /// Whether [`Session::sync`] has anything to commit or to roll back.
+    pub fn has_implicit_transaction(&self) -> bool {
+        !self.open.explicit && self.open.handle.is_some()
     }
 
     /// The catalog as the open transaction sees it, or else the one in force.
@@ -384,7 +401,7 @@ impl Session {
             TransactionStatus::InTransaction => Phase::IdleInTransaction,
             TransactionStatus::Failed => Phase::IdleInFailedTransaction,
         };
-        self.activity.rests(phase, self.settings.application_name());
+        self.activity.rests(phase, &self.settings.frequent().application_name);
     }
 
     /// What the session holds.

@@ -116,7 +116,18 @@ impl RowCodec {
 
     /// Decodes into the places that its columns have in a row. A string that is there already lends its room to the new one.
     pub fn decode_into(&self, bytes: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
-        self.find(bytes, |column, place, kind, input| {
+        self.decode_some(bytes, |_| true, row)
+    }
+
+    /// The same for the columns at such places. For many rows, [`RowCodec::only`] is quicker.
+    #[inline]
+    pub fn decode_some(
+        &self,
+        bytes: &[u8],
+        is_wanted: impl Fn(usize) -> bool,
+        row: &mut [Datum],
+    ) -> Result<(), SqlError> {
+        find(self.columns().filter(|(_, place)| is_wanted(*place)), bytes, |column, place, kind, input| {
             match (kind, &mut row[place]) {
                 (Some(VARINT), slot) => *slot = integer_datum(unzigzag(take_varint(input)?), column.ty)?,
                 (Some(BYTES), Datum::Text(text)) if column.ty.is_string() && text.capacity() <= REUSED_BYTES_MAX => {
@@ -135,7 +146,7 @@ impl RowCodec {
         bytes: &[u8],
         mut give: impl FnMut(usize, StoredValue<'_>) -> Result<(), SqlError>,
     ) -> Result<(), SqlError> {
-        self.find(bytes, |column, place, kind, input| {
+        find(self.columns(), bytes, |column, place, kind, input| {
             let value = match kind {
                 Some(VARINT) => StoredValue::Integer(unzigzag(take_varint(input)?)),
                 Some(BYTES) if column.ty.is_string() => StoredValue::Text(take_text(input)?),
@@ -151,29 +162,29 @@ impl RowCodec {
             give(place, value)
         })
     }
+}
 
-    /// Has `take` take the payload of each of its columns off the input. The kind is `None` where the row lacks the column.
-    #[inline]
-    fn find(
-        &self,
-        mut input: &[u8],
-        mut take: impl FnMut(&StoredColumn, usize, Option<u64>, &mut &[u8]) -> Result<(), SqlError>,
-    ) -> Result<(), SqlError> {
-        // The column that the input has come to, and its kind while its payload is not taken.
-        let (mut id, mut pending) = (0_u64, None);
-        for (column, place) in &self.columns {
-            while pending.is_none() || id < u64::from(column.id) {
-                pending.take().map_or(Ok(()), |kind| skip(&mut input, kind))?;
-                if input.is_empty() {
-                    break;
-                }
-                let header = take_varint(&mut input)?;
-                (id, pending) = (id.saturating_add(header >> 3), Some(header & 7));
+/// Has `take` take the payload of each of these columns off the input. The kind is `None` where the row lacks the column.
+#[inline]
+fn find<'c>(
+    columns: impl Iterator<Item = &'c (StoredColumn, usize)>,
+    mut input: &[u8],
+    mut take: impl FnMut(&StoredColumn, usize, Option<u64>, &mut &[u8]) -> Result<(), SqlError>,
+) -> Result<(), SqlError> {
+    // The column that the input has come to, and its kind while its payload is not taken.
+    let (mut id, mut pending) = (0_u64, None);
+    for (column, place) in columns {
+        while pending.is_none() || id < u64::from(column.id) {
+            pending.take().map_or(Ok(()), |kind| skip(&mut input, kind))?;
+            if input.is_empty() {
+                break;
             }
-            take(column, *place, pending.take_if(|_| id == u64::from(column.id)), &mut input)?;
+            let header = take_varint(&mut input)?;
+            (id, pending) = (id.saturating_add(header >> 3), Some(header & 7));
         }
-        Ok(())
+        take(column, *place, pending.take_if(|_| id == u64::from(column.id)), &mut input)?;
     }
+    Ok(())
 }
 
 /// A column of a stored row, as [`RowCodec::read`] gives it.

@@ -167,8 +167,9 @@ impl Encoding {
     }
 
     /// The same with `?` for such a character, as in a message that has to be sent.
-    pub fn encode_lossy(self, text: &str) -> Vec<u8> {
-        let Some(upper) = self.upper_half() else { return text.into() };
+    #[inline]
+    pub fn encode_lossy(self, text: &str) -> Cow<'_, [u8]> {
+        let Some(upper) = self.upper_half() else { return text.as_bytes().into() };
         text.chars().map(|one| byte_of(upper, one).unwrap_or(b'?')).collect()
     }
 

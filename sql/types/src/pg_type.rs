@@ -224,6 +224,11 @@ impl PgType {
         self.is_integer() || matches!(self, PgType::Float4 | PgType::Float8 | PgType::Numeric)
     }
 
+    /// Whether it is known that no text of it, as `'now'` and `'today'` do, means something else at another time.
+    pub const fn is_timeless(self) -> bool {
+        self.is_number() || self.is_string() || matches!(self, PgType::Bool | PgType::Uuid | PgType::Bytea)
+    }
+
     /// Whether this is an array type.
     pub const fn is_array(self) -> bool {
         self.element().is_some()

@@ -69,16 +69,16 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
     let _ = match datum {
         Datum::Null => Ok(()),
         Datum::Bool(value) => out.write_str(if *value { "t" } else { "f" }),
-        Datum::Int2(value) => write!(out, "{value}"),
-        Datum::Int4(value) => write!(out, "{value}"),
-        Datum::Int8(value) => write!(out, "{value}"),
+        Datum::Int2(value) => out.write_str(itoa::Buffer::new().format(*value)),
+        Datum::Int4(value) => out.write_str(itoa::Buffer::new().format(*value)),
+        Datum::Int8(value) => out.write_str(itoa::Buffer::new().format(*value)),
         Datum::Float4(value) => out.write_str(&float::format_f32(*value, style.float_digits_less)),
         Datum::Float8(value) => out.write_str(&float::format_f64(*value, style.float_digits_less)),
         Datum::Numeric(value) => write!(out, "{value}"),
         Datum::Text(value) => {
             out.push_str(value);
             if ty == PgType::Bpchar {
-                out.push_str(&" ".repeat(padding(value, typmod)));
+                out.extend(std::iter::repeat_n(' ', padding(value, typmod)));
             }
             Ok(())
         }

@@ -33,3 +33,35 @@ fn times_are_read_and_shown_as_postgresql_does() {
         assert_eq!(settings.put("lock_timeout", text).expect_err(text).code, "22023");
     }
 }
+
+#[test]
+fn the_frequent_ones_begin_at_their_defaults_and_follow_changes() {
+    let mut settings = Settings::default();
+    definitions().for_each(|known| settings.tell(known.name, known.default));
+    assert_eq!(settings.frequent, Frequent::default());
+    for (name, value) in [
+        ("Application_Name", "app"),
+        ("DEFAULT_TRANSACTION_ISOLATION", "Read Committed"),
+        ("default_transaction_read_only", "yes"),
+        ("default_transaction_deferrable", "1"),
+        ("default_transaction_priority", "HIGH"),
+        ("consistency", "Linearizable"),
+        ("admission_control", "false"),
+        ("vectorize", "ALWAYS"),
+    ] {
+        settings.put(name, value).unwrap();
+    }
+    let shown_modes = Modes { priority: Priority::Low, ..Modes::default() };
+    shown_modes.as_settings().into_iter().for_each(|(name, value)| settings.tell(name, value));
+    let default_modes =
+        Modes { isolation: IsolationLevel::ALL[2], is_read_only: true, is_deferrable: true, priority: Priority::High };
+    let expected = Frequent {
+        application_name: "app".to_owned(),
+        default_modes,
+        shown_modes,
+        is_relaxed: true,
+        has_admission_control: false,
+        vectorize: Vectorize::Always,
+    };
+    assert_eq!(settings.frequent, expected);
+}

@@ -12,7 +12,6 @@ use txn::{KeyValue, LockStrength};
 
 use super::Result;
 use super::expression::{all_hold, values_of};
-use super::scan::codec_of;
 use super::spans::put_value;
 use crate::Running;
 use crate::codec::is_possible;
@@ -54,8 +53,10 @@ impl<'p> PointRead<'p> {
     /// What the plan makes of the stored row; `None` if that does not meet its conditions.
     pub fn output(self, stored: &[u8], running: &Running) -> Result<Option<Row>> {
         let (conditions, scanned) = self.plan.rel.unfiltered();
-        let mut row = vec![Datum::Null; self.plan.columns.len()];
-        codec_of(self.scan, |id| scanned.columns.contains(id)).decode_into(stored, &mut row[self.scan.first..])?;
+        let (mut row, first) = (Row::new(), self.scan.first);
+        row.resize_with(self.plan.columns.len(), Datum::default);
+        let is_wanted = |position| scanned.columns.contains(&(first + position));
+        self.scan.table.codec.decode_some(stored, is_wanted, &mut row[first..])?;
         let context = EvalContext { row: &row, ..running.eval_context() };
         all_hold(conditions, &context)?.then(|| values_of(&self.plan.outputs, &context)).transpose()
     }

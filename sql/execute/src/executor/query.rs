@@ -8,6 +8,7 @@ use sql_bind::tree::{Expr, Node, Path, Rel, Traits};
 use sql_context::apart::Items;
 use sql_context::interrupt::Work;
 use sql_context::memory::PIECE_BYTES;
+use sql_context::settings::Vectorize;
 use sql_context::{Row, interrupt};
 use sql_error::stack::DeepStream;
 use sql_plan::QueryPlan;
@@ -28,12 +29,13 @@ const SENT_BYTES: usize = PIECE_BYTES / 2;
 
 /// Starts a query.
 pub async fn execute(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
-    let Some(point) = PointRead::of(plan).filter(|_| is_before_writes(running) && vectorize(running) != "always")
+    let Some(point) =
+        PointRead::of(plan).filter(|_| is_before_writes(running) && vectorize(running) != Vectorize::Always)
     else {
         return Box::pin(start_operators(plan, running)).await;
     };
     let Some(stored) = point.get(LockStrength::None, running).await? else { return Ok(RowStream::empty()) };
-    let rows = Vec::from_iter(point.output(&stored.value, running)?);
+    let rows = point.output(&stored.value, running)?.map_or_else(Vec::new, |row| vec![row]);
     Ok(RowStream::ready(Batch::counted(rows, &running.memory)?))
 }
 
@@ -64,8 +66,8 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
             Node::Scan(scan) => scan.access.is_point(&scan.table),
             node => matches!(node, Node::Unit),
         };
-    let may_try =
-        is_small || (!plan.traits.has(Traits::EFFECTS) && vectorize(running) != "always" && !is_known_large(&plan.rel));
+    let may_try = is_small
+        || (!plan.traits.has(Traits::EFFECTS) && vectorize(running) != Vectorize::Always && !is_known_large(&plan.rel));
     let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
     (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
         budget,
@@ -94,7 +96,7 @@ fn is_known_large(mut rel: &Rel) -> bool {
 /// An execution on a thread of its own.
 pub(super) fn apart<'p>(plan: &'p QueryPlan, running: &'p Running, work: &Work) -> Execution<'p> {
     Execution {
-        vectorizes: vectorize(running) != "off" && running.routines.is_none(),
+        vectorizes: vectorize(running) != Vectorize::Off && running.routines.is_none(),
         account: work.account.clone(),
         ..Execution::new(running, plan)
     }
@@ -126,8 +128,8 @@ fn batches(plan: Arc<QueryPlan>, running: Running, work: Work, asked: Option<Arc
     Box::pin(DeepStream::new(levels, stream::select(receiver, producer)))
 }
 
-fn vectorize(running: &Running) -> &str {
-    running.view.settings.changed("vectorize").unwrap_or("on")
+fn vectorize(running: &Running) -> Vectorize {
+    running.view.settings.frequent.vectorize
 }
 
 impl<'p> Execution<'p> {

@@ -258,13 +258,15 @@ impl Session {
                         return Ok(outcome.until(deadline));
                     }
                     let attempts = self.open.attempts;
-                    let begun = self.shared.database.now()?;
+                    let report =
+                        report.map(|report| self.shared.database.now().map(|now| (report, now))).transpose()?;
                     match self.commit().await {
                         Ok(committed) => {
                             // It has committed, whether or not that can be told.
                             let told = report.zip(committed.filter(|committed| committed.wrote));
-                            let told = told
-                                .map(|(report, committed)| explain::with_commit(report, &committed, self.since(begun)));
+                            let told = told.map(|((report, begun), committed)| {
+                                explain::with_commit(report, &committed, self.since(begun))
+                            });
                             return Ok(told.and_then(Result::ok).unwrap_or(outcome));
                         }
                         Err(error) => {
@@ -481,7 +483,7 @@ async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcom
 
 fn written(changed: Changed, planned: &Planned, word: &'static str) -> Outcome {
     match &planned.columns {
-        None => Outcome::Command { tag: format!("{word} {}", changed.rows) },
+        None => Outcome::Command { tag: RowsTag::Counted(word).render(changed.rows) },
         Some(columns) => Outcome::Rows {
             columns: columns.clone(),
             rows: RowStream::kept(changed.returned),

@@ -42,7 +42,7 @@ impl Session {
             ));
         }
         session.take_first_settings(role, database, &params)?;
-        session.activity.rests(Phase::Idle, session.settings.application_name());
+        session.activity.rests(Phase::Idle, &session.settings.frequent().application_name);
         Ok(session)
     }
 

@@ -3,18 +3,17 @@
 //! The default is SERIALIZABLE. What the levels do is `txn`'s business; a transaction that changes a definition is serializable from
 //! there on, whatever it has asked for.
 
-use sql_context::settings::boolean;
+use sql_context::settings::{IsolationLevel, Modes};
 use sql_error::{SqlError, code};
 use sql_parser::Annotations;
 use sqlparser::ast::{self, TransactionIsolationLevel};
 
 use super::Session;
-use super::settings::{IsolationLevel, Modes, Priority};
 
 impl Session {
     /// Those of the transaction that is open, or would be.
     pub(super) fn modes(&self) -> Modes {
-        self.open.modes.unwrap_or_else(|| self.settings.default_modes())
+        self.open.modes.unwrap_or(self.settings.frequent().default_modes)
     }
 
     /// Takes in the modes of BEGIN or SET TRANSACTION. A later default is for transactions that begin later.
@@ -32,26 +31,14 @@ impl Session {
     /// # Errors
     /// 22023 for a bad value; 25001 when it is too late.
     pub(super) fn set_mode(&mut self, name: &str, value: Option<&str>) -> Result<bool, SqlError> {
-        let (old, default) = (self.modes(), self.settings.default_modes());
-        let mut new = old;
+        let (old, defaults) = (self.modes(), self.settings.frequent().default_modes.as_settings());
+        let Some((_, default)) = defaults.into_iter().find(|(mode, _)| *mode == name) else { return Ok(false) };
+        let new = old.with(name, value.unwrap_or(default))?.unwrap_or(old);
         let too_late = match name {
-            "transaction_isolation" => {
-                new.isolation = value.map_or(Ok(default.isolation), |value| IsolationLevel::parse(name, value))?;
-                (new.isolation != old.isolation).then_some("SET TRANSACTION ISOLATION LEVEL must be called")
-            }
-            "transaction_read_only" => {
-                new.is_read_only = value.map_or(Ok(default.is_read_only), |value| boolean(name, value))?;
-                (old.is_read_only && !new.is_read_only).then_some("transaction read-write mode must be set")
-            }
-            "transaction_deferrable" => {
-                new.is_deferrable = value.map_or(Ok(default.is_deferrable), |value| boolean(name, value))?;
-                Some("SET TRANSACTION [NOT] DEFERRABLE must be called")
-            }
-            "transaction_priority" => {
-                new.priority = value.map_or(Ok(default.priority), |value| Priority::parse(name, value))?;
-                (new.priority != old.priority).then_some("SET TRANSACTION PRIORITY must be called")
-            }
-            _ => return Ok(false),
+            "transaction_deferrable" => Some("SET TRANSACTION [NOT] DEFERRABLE must be called"),
+            _ if new.isolation != old.isolation => Some("SET TRANSACTION ISOLATION LEVEL must be called"),
+            _ if new.priority != old.priority => Some("SET TRANSACTION PRIORITY must be called"),
+            _ => (old.is_read_only && !new.is_read_only).then_some("transaction read-write mode must be set"),
         };
         if let Some(what) = too_late.filter(|_| self.open.statements > 0) {
             return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, format!("{what} before any query")));

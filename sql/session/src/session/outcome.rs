@@ -73,7 +73,7 @@ impl RowsTag {
     /// The tag for that many rows.
     pub fn render(&self, rows: u64) -> String {
         match self {
-            RowsTag::Counted(word) => format!("{word} {rows}"),
+            RowsTag::Counted(word) => [word, " ", itoa::Buffer::new().format(rows)].concat(),
             RowsTag::Fixed(tag) => (*tag).to_owned(),
         }
     }

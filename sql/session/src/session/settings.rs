@@ -3,7 +3,6 @@
 //! A SET is undone when its transaction rolls back, a SET LOCAL when it ends. What each setting takes is said by
 //! [`sql_context::settings`].
 
-mod modes;
 mod users;
 
 use std::collections::BTreeMap;
@@ -13,12 +12,11 @@ use parking_lot::Mutex;
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::activity::Activity;
 use sql_context::names::is_temporary_schema;
-use sql_context::settings::shown_name;
+use sql_context::settings::{Frequent, Modes, shown_name};
 use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts, User, Users};
 use sql_error::SqlError;
-use sql_types::{Names, TypeSettings};
+use sql_types::TypeSettings;
 
-pub(super) use modes::{IsolationLevel, Modes, Priority};
 pub(super) use users::RoutineSettings;
 
 use crate::shared::Shared;
@@ -51,8 +49,8 @@ pub(super) struct Settings {
     version: u64,
     /// Above that after a routine with settings of its own has returned.
     newest_version: u64,
-    /// The names behind OIDs, and the catalog and settings they were made for: most transactions see the same.
-    names: Mutex<Option<KnownNames>>,
+    /// The last view, and the catalog that it was made for: most transactions see the same, but for their time.
+    timeless: Mutex<Option<(Arc<Catalog>, Arc<SessionView>)>>,
 }
 
 /// How settings stood at a savepoint.
@@ -69,8 +67,6 @@ struct AfterLocal {
     values: BTreeMap<String, String>,
     users: Option<Users>,
 }
-
-type KnownNames = (Arc<Catalog>, Arc<SessionBase>, Arc<dyn Names>);
 
 impl Settings {
     /// The defaults, for the session of who has logged in.
@@ -95,7 +91,7 @@ impl Settings {
             first_role: None,
             version: 0,
             newest_version: 0,
-            names: Mutex::new(None),
+            timeless: Mutex::new(None),
         };
         settings.put_users(Users {
             authenticated: activity.user.clone(),
@@ -126,26 +122,28 @@ impl Settings {
 
     /// The settings as a transaction sees them that began at this time, with the names of this catalog.
     pub fn view(&self, transaction_micros: i64, catalog: &Arc<Catalog>) -> SessionView {
-        let user_types = catalog.user_types().clone();
-        let (timezone, style) = (self.base.settings.timezone, self.base.settings.style);
-        let types = TypeSettings { timezone, style, transaction_micros, names: None, user_types };
-        let mut view = SessionView { base: self.base.clone(), types };
-        let mut known = self.names.lock();
-        let names = match &*known {
-            Some((for_catalog, for_base, names))
-                if Arc::ptr_eq(for_catalog, catalog) && Arc::ptr_eq(for_base, &self.base) =>
-            {
-                names.clone()
-            }
-            _ => {
-                let context = pg_catalog::Context { catalog: catalog.clone(), session: Arc::new(view.clone()) };
-                let names: Arc<dyn Names> = Arc::new(context);
-                *known = Some((catalog.clone(), self.base.clone(), names.clone()));
-                names
-            }
-        };
-        view.types.names = Some(names);
+        let mut view = SessionView::clone(&self.timeless_view(catalog));
+        view.types.transaction_micros = transaction_micros;
         view
+    }
+
+    /// The same for whatever does not ask what time it is.
+    pub fn timeless_view(&self, catalog: &Arc<Catalog>) -> Arc<SessionView> {
+        match &mut *self.timeless.lock() {
+            Some((known, view)) if Arc::ptr_eq(known, catalog) && self.are_seen_by(view) => view.clone(),
+            last => last.insert((catalog.clone(), self.new_view(catalog))).1.clone(),
+        }
+    }
+
+    #[cold]
+    fn new_view(&self, catalog: &Arc<Catalog>) -> Arc<SessionView> {
+        let (timezone, style, user_types) =
+            (self.base.settings.timezone, self.base.settings.style, catalog.user_types().clone());
+        let types = TypeSettings { timezone, style, transaction_micros: 0, names: None, user_types };
+        let mut view = SessionView { base: self.base.clone(), types };
+        let names = pg_catalog::Context { catalog: catalog.clone(), session: Arc::new(view.clone()) };
+        view.types.names = Some(Arc::new(names));
+        Arc::new(view)
     }
 
     /// Whether a view shows the settings as they are now.
@@ -153,18 +151,18 @@ impl Settings {
         Arc::ptr_eq(&view.base, &self.base)
     }
 
-    pub fn application_name(&self) -> &str {
-        self.base.settings.changed("application_name").unwrap_or_default()
+    /// Those that every statement asks for.
+    pub fn frequent(&self) -> &Frequent {
+        &self.base.settings.frequent
     }
 
-    /// Whether commits give up commit wait.
-    pub fn relaxed(&self) -> bool {
-        self.base.settings.changed("consistency") == Some("linearizable")
-    }
-
-    /// Whether blocks take turns where they would often fail each other.
-    pub fn has_admission_control(&self) -> bool {
-        self.base.settings.changed("admission_control") != Some("off")
+    /// Has `transaction_isolation` and its kin say this. They only tell what the session knows, so no rollback restores them and no
+    /// plan depends on them.
+    pub fn show_modes(&mut self, modes: Modes) {
+        if modes != self.frequent().shown_modes {
+            let settings = &mut Arc::make_mut(&mut self.base).settings;
+            modes.as_settings().into_iter().for_each(|(name, value)| settings.tell(name, value));
+        }
     }
 
     /// Whether a client wants to be told messages of this severity.

@@ -16,6 +16,7 @@ use futures::TryFutureExt;
 use sql_catalog::{Catalog, CatalogWriter, Descriptor, Pin, dropped};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
+use sql_context::settings::Modes;
 use sql_error::stack::{contained_as, contained_async};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -27,7 +28,6 @@ use super::Session;
 use super::as_of::AsOf;
 use super::cursor::Cursors;
 use super::savepoint::Savepoint;
-use super::settings::Modes;
 use super::table_locks::TableLocks;
 use crate::admission::Ticket;
 
@@ -140,7 +140,7 @@ impl Session {
             let options = TxnOptions {
                 min_timestamp,
                 isolation: modes.isolation.runs_as,
-                relaxed: self.settings.relaxed(),
+                relaxed: self.settings.frequent().is_relaxed,
                 priority: modes.priority.rank(self.open.attempts),
                 lock_timeout: self.settings.timeouts().lock,
                 as_of: as_of.map(|as_of| {

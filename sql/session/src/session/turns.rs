@@ -28,7 +28,7 @@ impl Session {
         if !takes_snapshot
             || self.modes().isolation.runs_as != txn::Isolation::Serializable
             || self.modes().is_read_only
-            || !self.settings.has_admission_control()
+            || !self.settings.frequent().has_admission_control
         {
             return Ok(());
         }

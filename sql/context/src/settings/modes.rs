@@ -1,17 +1,16 @@
 //! The settings that name the modes of a transaction.
 
-use std::sync::Arc;
-
 use sql_error::{SqlError, code};
 use txn::Isolation;
 
-use super::Settings;
+use super::boolean;
 
 /// A level that may be asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct IsolationLevel {
+pub struct IsolationLevel {
     /// As settings have it.
     pub name: &'static str,
+    /// The level that it gets, which may be a stronger one.
     pub runs_as: Isolation,
 }
 
@@ -25,22 +24,25 @@ impl IsolationLevel {
     ];
 
     /// The level that is given as the value of a setting.
-    pub fn parse(setting: &str, value: &str) -> Result<IsolationLevel, SqlError> {
+    fn parse(setting: &str, value: &str) -> Result<IsolationLevel, SqlError> {
         one_of(Self::ALL, |level| level.name, setting, value)
     }
 }
 
 /// Who yields in a conflict or a deadlock: the lower one. Source: CockroachDB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Priority {
+pub enum Priority {
+    /// Yields to all others.
     Low,
+    /// The default.
     Normal,
+    /// Yields to none of the others.
     High,
 }
 
 impl Priority {
     /// The priority that is given as the value of a setting.
-    pub fn parse(setting: &str, value: &str) -> Result<Priority, SqlError> {
+    fn parse(setting: &str, value: &str) -> Result<Priority, SqlError> {
         one_of([Priority::Low, Priority::Normal, Priority::High], Priority::name, setting, value)
     }
 
@@ -76,45 +78,52 @@ fn one_of<T: Copy, const N: usize>(
 }
 
 /// What BEGIN and SET TRANSACTION say of a transaction.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Modes {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Modes {
+    /// `transaction_isolation`.
     pub isolation: IsolationLevel,
+    /// `transaction_read_only`.
     pub is_read_only: bool,
-    /// Only shown: every snapshot is a safe one, so that none is waited for.
+    /// `transaction_deferrable`. Only shown: every snapshot is a safe one, so that none is waited for.
     pub is_deferrable: bool,
+    /// `transaction_priority`.
     pub priority: Priority,
 }
 
-impl Settings {
-    /// The modes of transactions that do not say otherwise.
-    pub fn default_modes(&self) -> Modes {
-        let changed = |name| self.base.settings.changed(name).map(|value| (name, value));
-        let is_on = |name| changed(name).is_some_and(|(_, value)| value == "on");
+impl Default for Modes {
+    fn default() -> Self {
         Modes {
-            isolation: changed("default_transaction_isolation")
-                .and_then(|(name, value)| IsolationLevel::parse(name, value).ok())
-                .unwrap_or(IsolationLevel::ALL[0]),
-            is_read_only: is_on("default_transaction_read_only"),
-            is_deferrable: is_on("default_transaction_deferrable"),
-            priority: changed("default_transaction_priority")
-                .and_then(|(name, value)| Priority::parse(name, value).ok())
-                .unwrap_or(Priority::Normal),
+            isolation: IsolationLevel::ALL[0],
+            is_read_only: false,
+            is_deferrable: false,
+            priority: Priority::Normal,
         }
     }
+}
 
-    /// Has `transaction_isolation` and its kin say this. They only tell what the session knows, so no rollback restores them and no
-    /// plan depends on them.
-    pub fn show_modes(&mut self, modes: Modes) {
-        let modes = [
-            ("transaction_isolation", modes.isolation.name, IsolationLevel::ALL[0].name),
-            ("transaction_read_only", if modes.is_read_only { "on" } else { "off" }, "off"),
-            ("transaction_deferrable", if modes.is_deferrable { "on" } else { "off" }, "off"),
-            ("transaction_priority", modes.priority.name(), Priority::Normal.name()),
-        ];
-        for (name, value, default) in modes {
-            if self.base.settings.changed(name).unwrap_or(default) != value {
-                Arc::make_mut(&mut self.base).settings.tell(name, value);
-            }
-        }
+impl Modes {
+    /// The names of their settings, each with its value as SHOW prints it.
+    pub fn as_settings(self) -> [(&'static str, &'static str); 4] {
+        let on_or_off = |is_on| if is_on { "on" } else { "off" };
+        [
+            ("transaction_isolation", self.isolation.name),
+            ("transaction_read_only", on_or_off(self.is_read_only)),
+            ("transaction_deferrable", on_or_off(self.is_deferrable)),
+            ("transaction_priority", self.priority.name()),
+        ]
+    }
+
+    /// The same with the mode of such a setting changed; `None` if there is no such mode.
+    ///
+    /// # Errors
+    /// 22023 for a bad value.
+    pub fn with(self, name: &str, value: &str) -> Result<Option<Modes>, SqlError> {
+        Ok(Some(match name {
+            "transaction_isolation" => Modes { isolation: IsolationLevel::parse(name, value)?, ..self },
+            "transaction_read_only" => Modes { is_read_only: boolean(name, value)?, ..self },
+            "transaction_deferrable" => Modes { is_deferrable: boolean(name, value)?, ..self },
+            "transaction_priority" => Modes { priority: Priority::parse(name, value)?, ..self },
+            _ => return Ok(None),
+        }))
     }
 }

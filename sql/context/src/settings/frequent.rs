@@ -1,0 +1,63 @@
+//! The settings that every statement asks for, kept so that none is looked up by its name.
+
+use super::Modes;
+
+/// What the settings of these names say. It follows whatever [`Settings`](super::Settings) is told.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Frequent {
+    /// `application_name`.
+    pub application_name: String,
+    /// `default_transaction_isolation` and its kin: those of transactions that do not say otherwise.
+    pub default_modes: Modes,
+    /// `transaction_isolation` and its kin: those that the session has last had shown.
+    pub shown_modes: Modes,
+    /// `consistency`: whether commits give up commit wait.
+    pub is_relaxed: bool,
+    /// `admission_control`: whether blocks take turns where they would often fail each other.
+    pub has_admission_control: bool,
+    /// `vectorize`.
+    pub vectorize: Vectorize,
+}
+
+/// Which queries hand their sorts, aggregates and joins to DataFusion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Vectorize {
+    /// None.
+    Off,
+    /// Large ones.
+    On,
+    /// All.
+    Always,
+}
+
+impl Default for Frequent {
+    fn default() -> Self {
+        Frequent {
+            application_name: String::new(),
+            default_modes: Modes::default(),
+            shown_modes: Modes::default(),
+            is_relaxed: false,
+            has_admission_control: true,
+            vectorize: Vectorize::On,
+        }
+    }
+}
+
+impl Frequent {
+    /// Takes in the value of any setting, as SHOW prints it.
+    pub(super) fn follow(&mut self, name: &str, value: &str) {
+        let change = |modes: &mut Modes, name| *modes = modes.with(name, value).ok().flatten().unwrap_or(*modes);
+        match (name, value) {
+            ("application_name", _) => value.clone_into(&mut self.application_name),
+            ("consistency", _) => self.is_relaxed = value == "linearizable",
+            ("admission_control", _) => self.has_admission_control = value == "on",
+            ("vectorize", "off") => self.vectorize = Vectorize::Off,
+            ("vectorize", "always") => self.vectorize = Vectorize::Always,
+            ("vectorize", _) => self.vectorize = Vectorize::On,
+            _ => match name.strip_prefix("default_") {
+                Some(name) => change(&mut self.default_modes, name),
+                None => change(&mut self.shown_modes, name),
+            },
+        }
+    }
+}
