@@ -16,6 +16,7 @@ use clock::mutation::{self, Mutant};
 use prost::Message;
 
 use super::lifecycle::Work;
+use super::local::Tombstone;
 use super::{Store, snapshot};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
@@ -28,6 +29,9 @@ pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often it is looked whether the replicas have caught up.
 pub(super) const CATCH_UP_PAUSE: Duration = Duration::from_millis(2);
 
+/// The first replica ID that may come back of a range that was merged away: none has it.
+const MERGED_AWAY: u64 = u64::MAX;
+
 /// Whether this is what is left of a replica that gave its data to its left neighbour.
 pub(super) fn is_subsumed(descriptor: &RangeDescriptor) -> bool {
     descriptor.freeze.is_some() && descriptor.replicas.is_empty()
@@ -37,17 +41,24 @@ impl Store {
     /// Returns once a frozen range and the left neighbour that it names are here as such, and will be after a power loss.
     ///
     /// # Errors
-    /// In words, when they are not within [`CATCH_UP_TIMEOUT`].
+    /// In words, when they are not within [`CATCH_UP_TIMEOUT`]; at once when they never will be.
     pub(crate) async fn prepare_merge(&self, right: &RangeDescriptor) -> Result<(), String> {
         let caught_up = async {
             let is_frozen = || self.held(right.range_id).is_some_and(|held| held.replica.descriptor() == *right);
             while !(is_frozen() && self.may_be_subsumed(right)?) {
+                if self.has_left_moved_on(right)? {
+                    return Ok(false);
+                }
                 tokio::time::sleep(CATCH_UP_PAUSE).await;
             }
-            self.steps().sync().await
+            self.steps().sync().await.map(|()| true)
         };
-        let synced = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
-        synced.map_err(|_| "its replicas lag".to_owned())?.map_err(|error| error.to_string())
+        match tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await {
+            Ok(Ok(true)) => Ok(()),
+            Ok(Ok(false)) => Err("its left neighbour has changed".to_owned()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("its replicas lag".to_owned()),
+        }
     }
 
     /// A range was merged away. Its replica goes, unless the left neighbour here has still to apply that, and needs its data.
@@ -61,7 +72,7 @@ impl Store {
 
     /// No replica of the range ever comes back.
     pub(super) fn destroy_merged(&self, range_id: u64, replica_id: u64) {
-        self.ask(Work::Destroy { range_id, replica_id, next_replica_id: u64::MAX });
+        self.ask(Work::Destroy { range_id, replica_id, next_replica_id: MERGED_AWAY });
     }
 
     /// The ID of this node's replica of a range; 0 for none.
@@ -86,6 +97,14 @@ impl Store {
     fn may_be_subsumed(&self, right: &RangeDescriptor) -> Result<bool, EngineError> {
         let Some(freeze) = &right.freeze else { return Ok(false) };
         Ok(self.stored(freeze.left_range_id)?.is_some_and(|left| freeze.names(&left)))
+    }
+
+    /// Whether the left neighbour that a frozen range names is beyond that generation here, or was itself merged away.
+    fn has_left_moved_on(&self, right: &RangeDescriptor) -> Result<bool, EngineError> {
+        let Some(freeze) = &right.freeze else { return Ok(false) };
+        let tombstone = Tombstone::load(&*self.parts.engine.snapshot(), freeze.left_range_id)?;
+        Ok(tombstone.is_some_and(|tombstone| tombstone.next_replica_id == MERGED_AWAY)
+            || self.stored(freeze.left_range_id)?.is_some_and(|left| left.generation > freeze.left_generation))
     }
 
     /// The descriptor of a replica in the engine, whether or not it runs.

@@ -8,6 +8,7 @@ use raft_groups::NodeId;
 use super::cluster::{Cluster, all_rows, pass, row, simulate};
 use crate::api::{BatchHeader, BatchRequest, DecideMerge, FrozenRange, KvError, Put, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
+use crate::store::CATCH_UP_TIMEOUT;
 use crate::{directory, keys};
 
 /// So many nodes, with a range and a row for each of the keys.
@@ -28,7 +29,10 @@ async fn split(seed: u64, nodes: u64, keys: &[&str]) -> Cluster {
 /// Freezes the second of two ranges, and asks for what would merge it.
 async fn freeze(cluster: &Cluster) -> RequestKind {
     let ranges = cluster.ranges().await;
-    let (left, right) = (&ranges[0].descriptor, &ranges[1].descriptor);
+    freeze_for(cluster, &ranges[0].descriptor, &ranges[1].descriptor).await
+}
+
+async fn freeze_for(cluster: &Cluster, left: &RangeDescriptor, right: &RangeDescriptor) -> RequestKind {
     let freeze =
         Freeze { left_range_id: left.range_id, left_start: left.start.clone(), left_generation: left.generation };
     let replica = cluster.node(1).store().held(right.range_id).expect("held").replica;
@@ -94,6 +98,26 @@ fn a_range_thaws_when_a_node_is_not_ready_and_a_late_request_merges_nothing() {
         cluster.start(3).await;
         check_whole(&cluster, 2, 2).await;
     });
+}
+
+#[test]
+fn a_range_thaws_at_once_when_its_left_neighbour_has_changed() {
+    for is_gone in [false, true] {
+        simulate(407, async move {
+            let cluster = split(407, 3, &["g", "m"]).await;
+            let before = cluster.ranges().await;
+            if is_gone {
+                freeze(&cluster).await;
+            } else {
+                cluster.node(1).admin().split_at(row("j")).await.expect("split");
+            }
+            pass(3).await;
+            assert_eq!(cluster.ranges().await.len(), if is_gone { 2 } else { 4 });
+            freeze_for(&cluster, &before[1].descriptor, &before[2].descriptor).await;
+            let written = tokio::time::timeout(CATCH_UP_TIMEOUT * 9 / 10, cluster.put(2, "n", "n")).await;
+            written.expect("no replica is waited for").expect("written");
+        });
+    }
 }
 
 /// A node is lost at each moment of a merge. The others split the range again, before, at or behind the old boundary, and forget their
