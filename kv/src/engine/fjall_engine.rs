@@ -266,7 +266,7 @@ impl FjallEngine {
     /// Whether a run is to get tables of its own; and if so, takes it that it does.
     fn admits_run(&self, run: &dyn Run) -> Result<bool, EngineError> {
         let Some((start, end)) = run.span() else { return Ok(false) };
-        let (rows, bytes) = (&self.trees.rows, run.size_bytes());
+        let (rows, bytes) = (&self.trees.rows, run.size_bytes_up_to(LARGE_RUN_BYTES));
         // Runs in two trees would not be one batch.
         if !is_row(&start) || bytes < INGESTED_BYTES_MIN || rows.tree.l0_run_count() >= WAITING_RUNS_MAX {
             return Ok(false);

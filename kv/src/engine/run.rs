@@ -17,8 +17,8 @@ pub trait Run {
     /// A span `[start, end)` that holds all its keys; `None` if it has none.
     fn span(&self) -> Option<(Vec<u8>, Vec<u8>)>;
 
-    /// Bytes of keys and values, about.
-    fn size_bytes(&self) -> usize;
+    /// Bytes of keys and values, about, or `most` if there are more: those beyond need not be counted.
+    fn size_bytes_up_to(&self, most: usize) -> usize;
 
     /// Visits its writes in order.
     ///
@@ -29,7 +29,7 @@ pub trait Run {
     /// The same writes as a batch.
     fn to_batch(&self) -> WriteBatch {
         let (mut batch, mut buffer) = (WriteBatch::new(), BytesMut::new());
-        let buffer_bytes = self.size_bytes().min(BUFFER_BYTES);
+        let buffer_bytes = self.size_bytes_up_to(BUFFER_BYTES);
         let mut copy = |part: &[u8]| {
             if buffer.capacity() < part.len() {
                 buffer = BytesMut::with_capacity(part.len().max(buffer_bytes));
@@ -74,8 +74,8 @@ impl Run for SortedBatch {
         Some((self.ops().first()?.key.to_vec(), [&self.ops().last()?.key[..], &[0]].concat()))
     }
 
-    fn size_bytes(&self) -> usize {
-        self.0.size_bytes()
+    fn size_bytes_up_to(&self, most: usize) -> usize {
+        self.0.size_bytes().min(most)
     }
 
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError> {

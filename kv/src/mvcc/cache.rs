@@ -219,7 +219,7 @@ impl Engine for CachedEngine {
 
     fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
         let Some((start, end)) = run.span() else { return Ok(()) };
-        let begun = match run.size_bytes() < SMALL_RUN_BYTES {
+        let begun = match run.size_bytes_up_to(SMALL_RUN_BYTES) < SMALL_RUN_BYTES {
             true => self.cache.begin(&run.to_batch()),
             false => self.cache.begin_over(&start, &end),
         };

@@ -83,9 +83,10 @@ impl Run for Ingested {
         Some(key::span(&self.runs.first()?.span.start, &self.runs.last()?.span.end))
     }
 
-    fn size_bytes(&self) -> usize {
+    fn size_bytes_up_to(&self, most: usize) -> usize {
         let beside = key::version(&[], self.timestamp).len() + MARKS_LEN;
-        self.entries().map(|(key, value)| key.len() + value.len() + beside).sum()
+        let add = |sum, (key, value): Entry<'_>| Some(sum + key.len() + value.len() + beside).filter(|sum| *sum < most);
+        self.entries().try_fold(0, add).unwrap_or(most)
     }
 
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError> {
