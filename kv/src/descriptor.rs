@@ -82,6 +82,11 @@ pub enum ReplicaRole {
 }
 
 impl RangeDescriptor {
+    /// Whether it is that of a replica with data: one that neither waits for its first snapshot, nor has given its keys to a neighbour.
+    pub fn is_initialized(&self) -> bool {
+        !self.replicas.is_empty()
+    }
+
     /// Whether the key lies in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && (self.end.is_empty() || key < &self.end[..])

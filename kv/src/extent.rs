@@ -22,7 +22,7 @@ pub(crate) fn id_span(range_id: u64) -> EngineSpan {
 
 /// What is kept by key. Empty for a replica that has no bounds yet.
 pub(crate) fn key_spans(descriptor: &RangeDescriptor) -> Vec<EngineSpan> {
-    if descriptor.replicas.is_empty() {
+    if !descriptor.is_initialized() {
         return Vec::new();
     }
     let (start, end) = mvcc::key::span(&descriptor.start, &descriptor.end);

@@ -68,7 +68,7 @@ pub fn survey(engine: &dyn Engine, wal: &Wal) -> Result<Survey, RecoveryError> {
     let mut replicas = Vec::new();
     for range_id in store::range_ids(&*reader)? {
         let Some((record, state)) = RangeState::load(&*reader, range_id)? else { continue };
-        if state.descriptor.replicas.is_empty() || store::is_half_installed(&*reader, range_id)? {
+        if !state.descriptor.is_initialized() || store::is_half_installed(&*reader, range_id)? {
             continue;
         }
         let log = wal.group(GroupId(range_id));

@@ -284,7 +284,7 @@ impl Replica {
 
     /// Whether it has a descriptor at all, and does not wait for its first snapshot.
     pub fn is_initialized(&self) -> bool {
-        !self.view.read().descriptor.replicas.is_empty()
+        self.view.read().descriptor.is_initialized()
     }
 
     /// Statistics of the data, as applied here.

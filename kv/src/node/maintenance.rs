@@ -276,7 +276,7 @@ impl Shared {
             }
             return;
         }
-        if own.replicas.is_empty() {
+        if !own.is_initialized() {
             // It was to be sent its data, and does not know where in the directory it stands.
             let Ok(Some(entry)) = directory::find(&*self.router, own.range_id, timeout_ms).await else { return };
             self.store.told_of_removal(&entry);

@@ -115,7 +115,7 @@ impl KeySpan {
 
 /// The span of a descriptor; nothing for a replica that has no data.
 fn span_of(descriptor: &RangeDescriptor) -> Vec<KeySpan> {
-    if descriptor.replicas.is_empty() { Vec::new() } else { vec![KeySpan::of(descriptor)] }
+    if descriptor.is_initialized() { vec![KeySpan::of(descriptor)] } else { Vec::new() }
 }
 
 impl Claim {

@@ -205,7 +205,7 @@ impl InstallHost for Install {
             // not reach, since no further merge is made without this replica.
             claimed.end = right.start;
         }
-        self.store.claims.begin_install(replica_id, !former.replicas.is_empty(), self.install_id, &claimed).inspect_err(
+        self.store.claims.begin_install(replica_id, former.is_initialized(), self.install_id, &claimed).inspect_err(
             |_| {
                 // What is in the way may have been removed while it hibernated: awake, it finds out soon.
                 let others =

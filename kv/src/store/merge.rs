@@ -34,7 +34,7 @@ const MERGED_AWAY: u64 = u64::MAX;
 
 /// Whether this is what is left of a replica that gave its data to its left neighbour.
 pub(super) fn is_subsumed(descriptor: &RangeDescriptor) -> bool {
-    descriptor.freeze.is_some() && descriptor.replicas.is_empty()
+    descriptor.freeze.is_some() && !descriptor.is_initialized()
 }
 
 impl Store {
