@@ -9,6 +9,7 @@
 //! anything, any more; none can be started in it. That is what lets a node stop for good inside a process that goes on.
 
 mod gate;
+mod pool;
 mod slice;
 mod wait;
 
@@ -24,6 +25,7 @@ use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinHandle};
 
 pub use gate::Gate;
+pub use pool::TaskPool;
 pub use slice::TimeSlice;
 pub use wait::wait_for;
 
@@ -217,6 +219,10 @@ impl Tasks {
         self.launch_blocking(member, Box::new(move || runtime.block_on(future)))
     }
 
+    fn enter_scope(&self) -> Option<Member> {
+        self.scope.as_ref().map(|scope| scope.enter(&mut scope.running.lock()))
+    }
+
     /// The work is boxed for the reason that a [`Task`] is.
     #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     fn launch_blocking<T: Send + 'static>(
@@ -240,8 +246,7 @@ impl Tasks {
         if self.inline_blocking {
             return work();
         }
-        let member = self.scope.as_ref().map(|scope| scope.enter(&mut scope.running.lock()));
-        match self.launch_blocking(member, Box::new(work)).await {
+        match self.launch_blocking(self.enter_scope(), Box::new(work)).await {
             Ok(value) => value,
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),

@@ -129,3 +129,24 @@ fn a_task_holds_its_future_once() {
     let done = scope.spawn("large", large([0; 4096]));
     assert_eq!(runtime.block_on(done).expect("it ends"), 4096);
 }
+
+#[test]
+fn a_pool_runs_what_its_tasks_start_and_ends_it_when_it_is_dropped() {
+    thread_local!(static IS_POOLED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) });
+    runtime().block_on(async {
+        let (scope, held) = (Tasks::on(Handle::current()).scope(), Arc::new(()));
+        let pool = scope.pool(2, 1 << 20, || IS_POOLED.set(true)).await.expect("threads start");
+        let ((tell, told), mine) = (tokio::sync::oneshot::channel(), held.clone());
+        let inner = async move {
+            let _mine = mine;
+            tell.send(IS_POOLED.get()).expect("somebody listens");
+            std::future::pending::<()>().await;
+        };
+        drop(pool.tasks.spawn("outer", async move { drop(Tasks::on(Handle::current()).spawn("inner", inner)) }));
+        assert_eq!(told.await, Ok(true));
+        pool.stop().await;
+        assert_eq!(Arc::strong_count(&held), 1);
+        drop(scope.pool(1, 1 << 20, || ()).await.expect("a thread starts"));
+        scope.stop().await;
+    });
+}
