@@ -142,6 +142,8 @@ mutants! {
     ValidatorMissesWrites = "validator-misses-writes",
     /// What a leaf transaction has read is not refreshed with its root's reads.
     LeafReadsForgotten = "leaf-reads-forgotten",
+    /// A stream between two stages of a query that has failed counts as one that has ended.
+    FailedStreamEnds = "failed-stream-ends",
     /// FOR UPDATE's locks live in the leaseholder's memory alone.
     LocksNotReplicated = "locks-not-replicated",
     /// A conditional put does not look whether its key exists.

@@ -8,7 +8,7 @@
 //! | workload | READ COMMITTED | REPEATABLE READ (snapshot isolation) | SERIALIZABLE |
 //! |---|---|---|---|
 //! | append, register-txn | G-single, lost updates | write skew (G2-item) at most | nothing |
-//! | bank | a wrong total | nothing | nothing |
+//! | bank, bank-joins | a wrong total | nothing | nothing |
 //! | register | not linearizable | nothing | nothing |
 //! | write-skew | G2 | G2 | nothing |
 //! | monotonic | a number given twice | a number given twice | nothing |
@@ -66,7 +66,7 @@ fn expected(workload: &str, isolation: Isolation) -> &'static [&'static str] {
         (_, Isolation::Serializable) => &[],
         ("append" | "register-txn", Isolation::ReadCommitted) => &["G-single", "lost-update"],
         ("append" | "register-txn", Isolation::RepeatableRead) => &["G2-item"],
-        ("bank", Isolation::ReadCommitted) => &["wrong total"],
+        ("bank" | "bank-joins", Isolation::ReadCommitted) => &["wrong total"],
         ("register", Isolation::ReadCommitted) => &["not linearizable"],
         ("comments", Isolation::ReadCommitted) => &["causal reverse"],
         ("long-fork", Isolation::ReadCommitted) => &["long fork"],

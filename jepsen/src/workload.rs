@@ -2,7 +2,7 @@
 //!
 //! | workload | what clients do | what must hold |
 //! |---|---|---|
-//! | [`bank`] | move money between accounts | the total, at every read |
+//! | [`bank`] | move money between accounts; as `bank-joins`, read them by joins over several nodes | the total, at every read |
 //! | [`comments`] | insert blindly into tables in different ranges | no causal reverse: who sees one sees all before it |
 //! | [`counter`] | add to counters; as `weak-counter` at all isolation levels, and under locks on other rows | no addition is lost or made twice |
 //! | [`ddl`] | insert and update rows while columns and indexes come and go | no row misses a default or an index entry |
@@ -89,6 +89,7 @@ pub trait Workload: Send + Sync {
 const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("append", || Box::new(Transactions::new(Model::Append))),
     ("bank", || Box::new(bank::Bank::default())),
+    ("bank-joins", || Box::new(bank::Bank { joins: true, ..Default::default() })),
     ("comments", || Box::new(comments::Comments::default())),
     ("counter", || Box::new(counter::Counters::default())),
     ("ddl", || Box::new(ddl::SchemaChange)),

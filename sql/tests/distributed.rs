@@ -54,7 +54,10 @@ fn what_leaves_few_rows_runs_at_the_leaseholder_unless_it_depends_on_the_session
             ("SELECT * FROM t WHERE k IN (3, 4) AND upper(s) LIKE '1%' ORDER BY id", "Filter"),
             ("SELECT id FROM t WHERE k = 3 ORDER BY id LIMIT 335", "Filter"),
             ("SELECT count(DISTINCT n) FROM t WHERE k = 3", "Filter"),
-            ("SELECT count(*) FROM t a JOIN t b ON a.id % 99 = b.k WHERE b.k = 3 AND b.s = '1'", "Filter"),
+            (
+                "SELECT count(*) FROM t a JOIN t b ON a.id % 99 = b.k AND a.at::date <= b.at::date WHERE b.k = 3 AND b.s = '1'",
+                "Filter",
+            ),
             ("SELECT id FROM t WHERE k > 3", ""),
             ("SELECT count(*) FROM t WHERE at::date = '2026-01-02'", ""),
             ("SELECT max(extract(hour FROM at)::int) FROM t", ""),

@@ -16,7 +16,7 @@ fn permitted(workload: &str, isolation: Isolation) -> &'static [&'static str] {
             &["G-single", "G-nonadjacent", "G2-item", "lost-update", "internal"]
         }
         ("append" | "register-txn", Isolation::RepeatableRead) => &["G2-item"],
-        ("bank", Isolation::ReadCommitted) => &["wrong total"],
+        ("bank" | "bank-joins", Isolation::ReadCommitted) => &["wrong total"],
         ("register", Isolation::ReadCommitted) => &["not linearizable"],
         ("comments", Isolation::ReadCommitted) => &["causal reverse"],
         ("long-fork", Isolation::ReadCommitted) => &["long fork"],

@@ -1,4 +1,4 @@
-//! A node without the lease has a table summed at its leaseholder while money moves, and that is killed: every sum is whole, no query
+//! A node without the lease has a table summed, and joined with itself, at its leaseholder while money moves, and that is killed: every sum is whole, no query
 //! fails, and the next leaseholder takes the work over.
 
 use std::time::{Duration, Instant};
@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, Signal};
 
 const ACCOUNTS: i64 = 20_000;
 const SUM: &str = "SELECT sum(n), count(*) FROM money";
+const JOIN: &str = "SELECT sum(b.n), count(*) FROM money a JOIN money b ON a.id + 0 = b.id + 0";
 
 /// So many sums by another node are waited for, before the kill and after it.
 const SUMS: usize = 5;
@@ -31,34 +32,39 @@ async fn judge(cluster: &mut Cluster) -> Result<String> {
     for client in &others {
         client.batch_execute("ANALYZE money; SET min_parallel_table_scan_size = 0").await?;
     }
-    sum_elsewhere(&others).await?;
+    sum_both_ways(&others).await?;
     let kill = async {
         tokio::time::sleep(Duration::from_millis(20)).await;
         cluster.node_mut(holder).signal(Signal::Kill).await
     };
-    tokio::try_join!(check_sum(&others[0]), check_sum(&others[1]), kill)?;
-    let bytes = sum_elsewhere(&others).await?;
-    Ok(format!("{bytes} bytes have travelled for {ACCOUNTS} rows"))
+    tokio::try_join!(check_sum(&others[0], SUM), check_sum(&others[1], JOIN), kill)?;
+    let [summed, joined] = sum_both_ways(&others).await?;
+    Ok(format!("{summed} bytes have travelled for a sum of {ACCOUNTS} rows, and {joined} for their join"))
 }
 
-async fn check_sum(client: &Client) -> Result<()> {
-    let row = client.query_one(SUM, &[]).await?;
+async fn check_sum(client: &Client, query: &str) -> Result<()> {
+    let row = client.query_one(query, &[]).await?;
     let found: [i64; 2] = [row.get(0), row.get(1)];
-    ensure!(found == [ACCOUNTS; 2], "{SUM} gives {found:?}");
+    ensure!(found == [ACCOUNTS; 2], "{query} gives {found:?}");
     Ok(())
 }
 
-/// The two take turns to sum and to transfer. Returns how many bytes another node has last sent for a sum.
-async fn sum_elsewhere([one, other]: &[Client; 2]) -> Result<u64> {
+async fn sum_both_ways(clients: &[Client; 2]) -> Result<[u64; 2]> {
+    let summed = sum_elsewhere(clients, SUM, "/0/Plan/Plans/0/Bytes Received").await?;
+    Ok([summed, sum_elsewhere(clients, JOIN, "/0/Plan/Bytes Exchanged").await?])
+}
+
+/// The two take turns to sum and to transfer. Returns how many bytes have last travelled for a sum, which its plan tells in this place.
+async fn sum_elsewhere([one, other]: &[Client; 2], query: &str, place: &str) -> Result<u64> {
     let transfer = format!("UPDATE money SET n = n + CASE id WHEN 1 THEN -1 ELSE 1 END WHERE id IN (1, {ACCOUNTS})");
     let (begun, mut received, mut reader, mut writer) = (Instant::now(), Vec::new(), one, other);
     while received.len() < SUMS {
         ensure!(begun.elapsed() < PATIENCE, "other nodes have made {} sums", received.len());
-        let (summed, moved) = tokio::join!(check_sum(reader), writer.batch_execute(&transfer));
+        let (summed, moved) = tokio::join!(check_sum(reader, query), writer.batch_execute(&transfer));
         summed.and(Ok(moved?))?;
         let report: serde_json::Value =
-            reader.query_one(&format!("EXPLAIN (ANALYZE, FORMAT JSON) {SUM}"), &[]).await?.get(0);
-        received.extend(report[0]["Plan"]["Plans"][0]["Bytes Received"].as_u64().filter(|bytes| *bytes > 0));
+            reader.query_one(&format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}"), &[]).await?.get(0);
+        received.extend(report.pointer(place).and_then(serde_json::Value::as_u64).filter(|bytes| *bytes > 0));
         (reader, writer) = (writer, reader);
     }
     Ok(received[SUMS - 1])

@@ -3,6 +3,8 @@
 //! A transfer reads two accounts and writes both, in one transaction; with the accounts split over several ranges it commits in two
 //! phases. Readers read all accounts in one statement, and every such read must have the total, also one as of a time that is past. At READ COMMITTED a transfer that
 //! sets what it computed from its reads loses updates, so that a database that promises less than serializability fails here.
+//!
+//! As `bank-joins`, half of the clients read, by hash joins of the accounts with themselves, which Meridian runs over all nodes that hold their leases.
 
 use std::time::Duration;
 
@@ -25,20 +27,32 @@ pub struct Bank {
     pub balance: u64,
     /// Split the table into this many ranges.
     pub ranges: u64,
+    /// Readers join.
+    pub joins: bool,
 }
 
 impl Default for Bank {
     fn default() -> Self {
-        Bank { accounts: 30, balance: 100, ranges: 3 }
+        Bank { accounts: 30, balance: 100, ranges: 3, joins: false }
     }
 }
 
 const READ_ALL: &str = "SELECT id, balance FROM bank ORDER BY id";
 
+/// Each gives the same. Of the first one side is broadcast, of the second both are shuffled, and the third shuffles groups too.
+const JOINS: [&str; 3] = [
+    "SELECT id, balance FROM bank JOIN (SELECT count(*) AS n FROM bank) AS total ON id * 0 = n * 0 ORDER BY id + 0",
+    "SELECT a.id, b.balance FROM bank a LEFT JOIN bank b ON a.id + 0 = b.id + 0 ORDER BY a.id + 0",
+    "SELECT a.id + 0, sum(b.balance) FROM bank a JOIN bank b ON a.id + 0 = b.id + 0 GROUP BY 1",
+];
+
+/// The accounts are too few for that otherwise.
+const OVER_NODES: &str = "SET vectorize = 'always'; SET distsql = 'always'; SET max_parallel_workers_per_gather =";
+
 #[async_trait]
 impl Workload for Bank {
     fn name(&self) -> &'static str {
-        "bank"
+        if self.joins { "bank-joins" } else { "bank" }
     }
 
     async fn set_up(&self, database: &dyn Database) -> Result<(), Failure> {
@@ -56,8 +70,8 @@ impl Workload for Bank {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        let can_see_past = database.dialect() == Dialect::Meridian;
-        let bankers = Bankers { bank: *self, can_see_past, begun: tokio::time::Instant::now() };
+        let is_meridian = database.dialect() == Dialect::Meridian;
+        let bankers = Bankers { bank: *self, is_meridian, begun: tokio::time::Instant::now() };
         clients::work(&bankers, database, load, recorder).await;
     }
 
@@ -101,7 +115,7 @@ impl Bank {
 
 struct Bankers {
     bank: Bank,
-    can_see_past: bool,
+    is_meridian: bool,
     begun: tokio::time::Instant,
 }
 
@@ -112,7 +126,7 @@ impl Bankers {
     /// A moment since the beginning, as so many milliseconds ago.
     fn ago(&self, random: &Random) -> Option<u64> {
         let most = self.begun.elapsed().min(Duration::from_secs(4)).checked_sub(CLOCKS_APART)?;
-        (self.can_see_past && random.chance(0.25)).then(|| random.range(0, most.as_millis() as u64 + 1))
+        (self.is_meridian && random.chance(0.25)).then(|| random.range(0, most.as_millis() as u64 + 1))
     }
 }
 
@@ -120,6 +134,10 @@ impl Bankers {
 impl Clients for Bankers {
     /// One client in four reads: mostly now, and sometimes as of a time that is past, by the milliseconds that are its value.
     fn next(&self, number: usize, random: &Random) -> Step {
+        if self.bank.joins && number % 2 == 1 {
+            let (join, workers) = (random.range(0, JOINS.len() as u64), random.range(1, 3));
+            return Step { f: "read", value: json!({ "join": join, "workers": workers }) };
+        }
         if number % 4 == 3 {
             return match self.ago(random) {
                 Some(ago) => Step { f: "past-read", value: json!(ago) },
@@ -133,7 +151,11 @@ impl Clients for Bankers {
 
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
         if step.f == "read" {
-            return Ok(Done::Ok(balances(&client.run(READ_ALL).await?)));
+            let join = step.value["join"].as_u64().map(|join| JOINS[join as usize]);
+            if join.is_some() && self.is_meridian {
+                client.run(&format!("{OVER_NODES} {}", step.value["workers"])).await?;
+            }
+            return Ok(Done::Ok(balances(&client.run(join.unwrap_or(READ_ALL)).await?)));
         }
         if step.f == "past-read" {
             let ago = &step.value;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jepsen::client::{Client, run_anywhere};
 use jepsen::sim::links::LinkFault;
+use jepsen::sim::strike::Death;
 use jepsen::sim::{Monitor, SimCluster, SimSettings};
 use kv::api::Span;
 use tokio::time::{Instant, sleep};
@@ -176,6 +177,48 @@ fn a_distributed_aggregate_asks_all_leaseholders_at_once_and_follows_their_lease
         }
         let read = Measured::of(far, count).await;
         assert_eq!((read.rounds(), fragments(&read)), ([1, 0, 0], Some(2)));
+    });
+}
+
+const JOIN: &str = "SELECT count(*), sum(b.id) FROM t a JOIN t b ON a.id + 0 = b.id + 0";
+
+#[test]
+fn a_join_runs_on_the_nodes_that_hold_its_leases_and_follows_them() {
+    in_three_regions(Duration::from_millis(1), async |cluster, _, far| {
+        far.run("SET vectorize = always; SET distsql = always").await.expect("it is set");
+        let read = Measured::of(far, JOIN).await;
+        assert_eq!((read.report["Plan"]["Nodes"].as_u64(), read.count("Network Rounds")), (Some(2), 3));
+        assert!((3 * ROUND_TRIP..8 * ROUND_TRIP).contains(&read.took), "it took {:?}", read.took);
+        let (first, third) = (cluster.node(0).expect("it runs").admin(), cluster.node(2).expect("it runs").node_id());
+        let last = first.ranges(tables()).await.expect("the directory answers").pop().expect("there are four");
+        first.transfer_lease(last.descriptor.start, third).await.expect("it has a replica");
+        sleep(Duration::from_secs(2)).await;
+        for _ in 0..3 {
+            assert_eq!(far.run(JOIN).await.expect(JOIN), [[Some("5".to_owned()), Some("606".to_owned())]]);
+        }
+        assert_eq!(Measured::of(far, JOIN).await.report["Plan"]["Nodes"], 3);
+    });
+}
+
+#[test]
+fn flows_that_hear_no_more_of_their_gateway_give_their_workers_back() {
+    in_three_regions(Duration::from_millis(1), async |cluster, _, far| {
+        // One flow takes all workers of a node.
+        let greedy = "SET vectorize = always; SET distsql = always; SET max_parallel_workers_per_gather = 64";
+        let mut third = cluster.database().connect(2).await.expect("up");
+        for client in [&mut *far, &mut *third] {
+            client.run(&format!("SELECT count(*) FROM t; {greedy}")).await.expect("it is set");
+        }
+        let killed = async {
+            sleep(ROUND_TRIP).await;
+            cluster.crash(1, Death::Kill);
+        };
+        tokio::join!(far.run(JOIN), killed).0.expect_err("its node is killed");
+        let refused = Measured::of(&mut *third, JOIN).await;
+        let why = refused.report["Plan"]["Run Again Locally"].as_str().unwrap_or_default();
+        assert!(why.ends_with("it has no workers to spare"), "{}", refused.report);
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(Measured::of(&mut *third, JOIN).await.report["Plan"]["Nodes"], 2);
     });
 }
 

@@ -49,6 +49,11 @@ impl Apart {
         Apart { tasks }
     }
 
+    /// Where its threads come from.
+    pub fn tasks(&self) -> &clock::Tasks {
+        &self.tasks
+    }
+
     /// What work on the calling thread answers to. It is counted what it holds, but in simulation, where all have one thread.
     pub fn work(&self, token: CancelToken, pool: &Arc<Pool>) -> Work {
         Work { token, account: (!self.tasks.is_deterministic()).then(|| Account::open(pool)) }

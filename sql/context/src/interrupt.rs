@@ -57,6 +57,11 @@ pub fn enter(work: &Work) -> Entered {
     Entered(CURRENT.replace(Some(work.clone())))
 }
 
+/// Puts work in a thread that does no other, for good.
+pub fn adopt(work: &Work) {
+    CURRENT.set(Some(work.clone()));
+}
+
 /// What a future comes to, with its work in the thread whenever it is polled.
 pub async fn scope<F: Future>(work: Work, future: F) -> F::Output {
     let mut future = std::pin::pin!(future);

@@ -208,6 +208,13 @@ impl BatchBuilder {
         })
     }
 
+    /// A batch of the same types that was made elsewhere, as one of its own.
+    pub fn adopt(&self, batch: RecordBatch) -> Result<RecordBatch> {
+        let (_, columns, rows) = batch.into_parts();
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
+        RecordBatch::try_new_with_options(self.schema(), columns, &options).map_err(SqlError::internal)
+    }
+
     pub fn finish(&mut self) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
         (self.rows, self.bytes) = (0, 0);

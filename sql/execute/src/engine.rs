@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use datafusion::config::ConfigOptions;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
-use datafusion::execution::runtime_env::RuntimeEnvBuilder;
+use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -33,10 +33,9 @@ pub(crate) struct Engine(SessionState);
 
 impl Engine {
     pub fn new() -> Result<Engine, SqlError> {
-        let config = SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN);
         let runtime = RuntimeEnvBuilder::new().with_max_temp_directory_size(SPILLED_BYTES_MAX);
         let state = SessionStateBuilder::new()
-            .with_config(config)
+            .with_config(config())
             .with_runtime_env(runtime.build_arc().map_err(from_datafusion)?);
         Ok(Engine(state.with_physical_optimizer_rules(Vec::new()).build()))
     }
@@ -55,10 +54,19 @@ impl Engine {
             Some(threads) => threads.distribute(physical)?,
             None => merge_aggregate_phases(physical)?,
         };
-        let mut runtime = (**state.runtime_env()).clone();
-        runtime.memory_pool = Arc::new(QueryPool { account, reserved_bytes: AtomicUsize::new(0) });
-        physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(Arc::new(runtime))))
+        physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(self.runtime(account))))
     }
+
+    /// For operators that reserve what they hold in an account.
+    pub fn runtime(&self, account: Arc<Account>) -> Arc<RuntimeEnv> {
+        let memory_pool = Arc::new(QueryPool { account, reserved_bytes: AtomicUsize::new(0) });
+        Arc::new(RuntimeEnv { memory_pool, ..(**self.0.runtime_env()).clone() })
+    }
+}
+
+/// The settings of all our plans.
+pub(crate) fn config() -> SessionConfig {
+    SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN)
 }
 
 /// Makes one operator of the partial and the final phase of each aggregate that has nothing between them.

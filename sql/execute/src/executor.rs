@@ -6,6 +6,7 @@
 //!              └ budget spent, or costly ─▶ anew on a thread of its own ─▶ rows as they come
 //!                                              └ large sorts, aggregates and hash joins ─▶ DataFusion
 //!                                              └ large scans, with what makes their rows fewer ─▶ their leaseholders
+//!                                              └ large joins and aggregates of such scans ─▶ flows on all those nodes
 //! ```
 //!
 //! An execution has one row with a place for every column of its statement. An operator's `next` writes its columns there, so that an
@@ -24,6 +25,8 @@ mod cursor;
 mod distributed;
 mod explain;
 mod expression;
+mod flow;
+mod function;
 mod inverted;
 mod join;
 mod kernels;
@@ -40,12 +43,14 @@ mod sort;
 mod source;
 mod spans;
 mod subquery;
+mod sum;
 mod vectorized;
 mod window;
 
 pub use distributed::serve_fragment;
 pub use explain::{analyze, explain};
 pub(crate) use expression::all_hold;
+pub use flow::set_up_flow;
 pub(crate) use point::PointRead;
 pub use projection::Projection;
 pub use query::execute;
@@ -96,6 +101,8 @@ pub struct Execution<'p> {
     skipping: Columns,
     /// Of a fragment of a distributed query: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
+    /// The operator whose flows have failed, and why. No others are tried then.
+    flow_failure: Option<(usize, String)>,
     /// For EXPLAIN ANALYZE, by operator.
     statistics: Option<BTreeMap<usize, explain::Statistics>>,
 }
@@ -120,6 +127,7 @@ impl<'p> Execution<'p> {
             looked_up: None,
             skipping: Columns::new(),
             assignment: None,
+            flow_failure: None,
             statistics: None,
         }
     }

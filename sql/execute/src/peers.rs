@@ -6,7 +6,7 @@
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
 //!   a commit that has notified, or has changed the catalog
 //!                                   ─▶ all that live, whose answers do not matter
-//!   a fragment of a query           ─▶ the leaseholder of its keys
+//!   a fragment or a flow of a query ─▶ the leaseholder of its keys
 //! ```
 //!
 //! A node that is not known to live is asked too, with less patience: where no range has a quorum none is known to live, and that is
@@ -15,8 +15,11 @@
 //! Knows nothing of how a question travels.
 
 mod locks;
+mod service;
 
-use std::sync::{Arc, OnceLock};
+pub use service::{FlowId, Service};
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -24,6 +27,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{BoxFuture, join_all, try_join_all};
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use sql_catalog::CatalogManager;
 use sql_catalog::locks::NodeLocks;
 use sql_catalog::peer_message::{Answer, Question, SessionReport, Signal, decode, encode};
@@ -39,9 +43,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How often it is looked whether a session that was told to end has.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
-
-/// What a message begins with that is a fragment of a query. No question does, being JSON.
-const FRAGMENT_MARK: &[u8] = b"\0";
 
 /// Answers what another node asks, or says why it cannot. It must not block.
 pub type PeerHandler = Box<dyn Fn(Bytes) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
@@ -84,7 +85,7 @@ pub struct Peers {
     sessions: Arc<Sessions>,
     manager: Arc<CatalogManager>,
     nudge: Notify,
-    fragment_handler: OnceLock<PeerHandler>,
+    services: Mutex<service::Services>,
 }
 
 impl Peers {
@@ -96,14 +97,8 @@ impl Peers {
         manager: Arc<CatalogManager>,
         tasks: clock::Tasks,
     ) -> Arc<Self> {
-        let peers = Arc::new(Peers {
-            node_id,
-            network,
-            sessions,
-            manager,
-            nudge: Notify::new(),
-            fragment_handler: OnceLock::new(),
-        });
+        let peers =
+            Arc::new(Peers { node_id, network, sessions, manager, nudge: Notify::new(), services: Mutex::default() });
         let answering = Arc::downgrade(&peers);
         peers.network.set_peer_handler(Box::new(move |question| {
             let peers = answering.upgrade();
@@ -121,23 +116,9 @@ impl Peers {
     }
 
     async fn handle(&self, message: Bytes) -> Result<Bytes, String> {
-        if !message.starts_with(FRAGMENT_MARK) {
-            return Ok(encode(&self.answer(&decode(&message)?)));
-        }
-        self.fragment_handler.get().ok_or("it runs no queries yet")?(message.slice(FRAGMENT_MARK.len()..)).await
-    }
-
-    /// Says who runs the fragments of queries that this node is sent. Only the first call counts.
-    pub fn set_fragment_handler(&self, handler: PeerHandler) {
-        self.fragment_handler.get_or_init(|| handler);
-    }
-
-    /// Has a node, which may be this one, run a fragment of a query.
-    pub(crate) async fn send_fragment(&self, node_id: u64, request: &[u8], timeout: Duration) -> Result<Bytes, String> {
-        let message = [FRAGMENT_MARK, request].concat().into();
-        match node_id == self.node_id {
-            true => self.handle(message).await,
-            false => self.network.ask_peer(node_id, message, timeout).await,
+        match Service::of(&message) {
+            Some((service, request)) => self.answer_call(service, request).await,
+            None => Ok(encode(&self.answer(&decode(&message)?))),
         }
     }
 

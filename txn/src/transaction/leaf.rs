@@ -87,33 +87,37 @@ impl Transaction {
         !self.historical && !self.state.lock().buffer.has_any((&span.start, &span.end))
     }
 
-    /// Has a leaf read within a span, as of the start of the statement, and gives what `work` has made of that. `None` if no leaf can,
+    /// Has leaves read within some spans, as of the start of the statement, and gives what `work` has made of that. `None` if no leaf can,
     /// `work` has failed, or the snapshot has moved meanwhile: nothing counts as read then.
     ///
     /// # Errors
     /// When the transaction cannot go on.
-    pub async fn delegate<T, W>(&self, span: &Span, work: impl FnOnce(LeafInput) -> W) -> Result<Option<T>, Error>
+    pub async fn delegate<T, W>(&self, spans: &[Span], work: impl FnOnce(LeafInput) -> W) -> Result<Option<T>, Error>
     where
-        W: Future<Output = Option<(T, LeafOutput)>>,
+        W: Future<Output = Option<(T, Vec<LeafOutput>)>>,
     {
-        self.flush_bulk_before_reading(&span.start, Some(&span.end)).await?;
-        if !self.may_delegate(span) {
-            return Ok(None);
+        for span in spans {
+            self.flush_bulk_before_reading(&span.start, Some(&span.end)).await?;
+            if !self.may_delegate(span) {
+                return Ok(None);
+            }
         }
         let ((input, moves), round, begun) = (self.leaf_input()?, self.rounds().saturating_add(1), self.cost());
-        let Some((result, output)) = work(input).await else { return Ok(None) };
+        let Some((result, outputs)) = work(input).await else { return Ok(None) };
         self.rounds.fetch_max(round, Ordering::Relaxed);
-        self.cost.lock().add(begun, output.cost);
+        outputs.iter().for_each(|output| self.cost.lock().add(begun, output.cost));
         let mut state = self.state.lock();
         state.check_active()?;
         if state.moves != moves {
             return Ok(None);
         }
-        assert!(output.read_timestamp == state.meta.read_timestamp, "leaf_reads_count: a leaf has left the snapshot");
-        state.observed = state.observed.max(output.observed);
-        merge_ranges(&mut state.ranges, &output.ranges);
-        for read in output.reads.into_iter().filter(|_| !mutation::is(Mutant::LeafReadsForgotten)) {
-            state.statement_reads.insert(read, self.gateway.settings.read_span_bytes);
+        for LeafOutput { reads, read_timestamp, observed, ranges, .. } in outputs {
+            assert!(read_timestamp == state.meta.read_timestamp, "leaf_reads_count: a leaf has left the snapshot");
+            state.observed = state.observed.max(observed);
+            merge_ranges(&mut state.ranges, &ranges);
+            for read in reads.into_iter().filter(|_| !mutation::is(Mutant::LeafReadsForgotten)) {
+                state.statement_reads.insert(read, self.gateway.settings.read_span_bytes);
+            }
         }
         Ok(Some(result))
     }

@@ -7,7 +7,7 @@ fn check(reads: &[Value]) -> Verdict {
         recorder.record(Kind::Invoke, process as u64, f, Value::Null, None);
         recorder.record(Kind::Ok, process as u64, f, read.clone(), None);
     }
-    Bank { accounts: 2, balance: 10, ranges: 1 }.check(&recorder.history())
+    Bank { accounts: 2, balance: 10, ranges: 1, joins: false }.check(&recorder.history())
 }
 
 #[tokio::test]

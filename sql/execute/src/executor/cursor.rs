@@ -150,6 +150,11 @@ fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Resul
         _ if run.vectorizes && vectorized::takes(rel, run.plan) => return Box::pin(vectorized::open(rel, run)),
         Node::Scan(table) => return Box::pin(scan::open(rel, table, run)),
         Node::Filter(_) if let Some(table) = scan::of(rel) => return Box::pin(scan::open(rel, table, run)),
+        Node::Filter(conditions) if run.vectorizes && vectorized::gives_batches(rel, run.plan) => {
+            return Box::pin(async move {
+                Ok(vectorized::open_over_nodes(rel, run).await?.unwrap_or_else(|| pipeline::filter(rel, conditions)))
+            });
+        }
         Node::Functions(calls, number) => return Box::pin(source::functions(calls, *number, run)),
         Node::Join(JoinKind::Full, on) => return Box::pin(join::full(rel, on, run)),
         Node::Probe(probe) => return Box::pin(join::probe(rel, probe, run)),

@@ -23,17 +23,19 @@ mod fragment;
 mod parts;
 mod serve;
 
+pub(super) use expression::{EXPRESSION_LEVELS_MAX, WireExpr};
+pub(super) use fragment::Fragment;
+pub(super) use parts::{Part, relearn};
 pub use serve::serve_fragment;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use datafusion::arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::future::try_join_all;
 use sql_bind::tree::{ColumnId, Node, Rel, Scan, Traits};
 use sql_catalog::peer_message;
-use sql_error::SqlError;
 use sql_plan::estimate;
 use sql_types::PgType;
 use txn::{LockStrength, ReadKind, Span};
@@ -42,8 +44,7 @@ use super::column_scan::{self, Assignment, ColumnScan};
 use super::cursor::{Batches, Operator};
 use super::{Execution, Reader, Result, aside, aside_async, identity};
 use crate::columns::{BatchBuilder, copy_batch, load_datum};
-use fragment::Fragment;
-use parts::{Answered, Part};
+use parts::Answered;
 use serve::Answer;
 
 /// How many pages a run reads at most; by how much that grows with each success; and how many the gateway reads after a failure.
@@ -52,14 +53,35 @@ const GROWTH: u32 = 4;
 const PAGES_AFTER_FAILURE: u32 = 4;
 
 /// A fragment is expected to give at most this share of the rows that it reads. More are better kept in the gateway's own column cache.
-const GIVEN_SHARE_MAX: f64 = 0.2;
+pub(super) const GIVEN_SHARE_MAX: f64 = 0.2;
 
 /// Each run may give every group.
-const GROUPS_MAX: f64 = 20_000.0;
+pub(super) const GROUPS_MAX: f64 = 20_000.0;
 
 /// How large a fragment may be.
 const OPERATORS_MAX: usize = 8;
 const FRAGMENT_BYTES_MAX: usize = 256 << 10;
+
+/// The setting `distsql`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Off,
+    Auto,
+    /// Also where it would not pay.
+    Always,
+}
+
+impl Mode {
+    /// Off for what runs at a leaseholder already.
+    pub fn of(run: &Execution<'_>) -> Self {
+        match run.running.view.settings.changed("distsql") {
+            _ if run.assignment.is_some() => Mode::Off,
+            Some("off") => Mode::Off,
+            Some("always") => Mode::Always,
+            _ => Mode::Auto,
+        }
+    }
+}
 
 pub(super) struct DistributedScan<'p> {
     /// Those of the fragment, from the scan upwards.
@@ -81,19 +103,15 @@ impl<'p> DistributedScan<'p> {
     /// For a scan with its conditions; or for the input of a sort or an aggregate that DataFusion takes, and has to finish. `None` where that
     /// cannot be done, or would not pay.
     pub async fn plan(top: &'p Rel, run: &mut Execution<'p>) -> Option<Self> {
-        let (running, mode) = (run.running, run.running.view.settings.changed("distsql").unwrap_or("auto"));
-        let (operators, scan) = pipeline(top).filter(|_| mode != "off" && run.assignment.is_none())?;
-        if mode == "auto" && !(column_scan::is_large(operators[0], scan, run)? && reduces(top, operators[0])) {
+        let (running, mode) = (run.running, Mode::of(run));
+        let (operators, scan) = pipeline(top).filter(|_| mode != Mode::Off)?;
+        if mode == Mode::Auto && !(column_scan::is_large(operators[0], scan, run)? && reduces(top, operators[0])) {
             return None;
         }
-        let request = Reader::new(scan, LockStrength::None, run).await.ok()?.as_one_scan()?;
-        let span = Span { start: request.start, end: request.end };
-        if request.kind != ReadKind::Snapshot || !running.transaction.may_delegate(&span) {
-            return None;
-        }
-        let is_unordered = scan.access.is_unordered || matches!(top.node, Node::Sort(..) | Node::Aggregate(_));
+        let span = span_to_delegate(scan, run).await?;
+        let is_unordered = scan.access.is_unordered || needs_all_rows(top);
         let parts = Part::divide(span, if is_unordered { PAGES_MAX } else { 1 }, &running.resources);
-        if !parts.iter().any(|part| mode == "always" || part.node != running.resources.database.gateway()) {
+        if !parts.iter().any(|part| mode == Mode::Always || part.node != running.resources.database.gateway()) {
             return None;
         }
         let fragment = Fragment::of(&operators, scan, run)?;
@@ -133,7 +151,7 @@ impl<'p> DistributedScan<'p> {
     async fn accept(&mut self, part: Part, answered: &Answered, run: &mut Execution<'p>) -> Result<()> {
         if answered.is_misplaced {
             let read = Span { start: part.span.start.clone(), end: answered.answer.resume.clone().into() };
-            aside_async(run.account.as_deref(), parts::relearn(read, run.running)).await?;
+            aside_async(run.account.as_deref(), relearn(read, run.running)).await?;
         }
         self.take_in(Part { pages: PAGES_MAX.min(GROWTH * part.pages), ..part }, &answered.answer, run)
     }
@@ -171,7 +189,7 @@ impl<'p> DistributedScan<'p> {
 }
 
 /// The operators from a scan up to this one, if there are only filters and computed columns between, and the scan's keys depend on no row.
-fn pipeline(top: &Rel) -> Option<(Vec<&Rel>, &Scan)> {
+pub(super) fn pipeline(top: &Rel) -> Option<(Vec<&Rel>, &Scan)> {
     let (mut operators, mut rel) = (vec![top], top);
     while let [input] = &rel.inputs[..]
         && matches!(input.node, Node::Filter(_) | Node::Map(_) | Node::Scan(_))
@@ -186,6 +204,18 @@ fn pipeline(top: &Rel) -> Option<(Vec<&Rel>, &Scan)> {
     (is_fixed && scan.access.paths.iter().all(|path| path.index.is_none())).then_some((operators, scan))
 }
 
+/// Whether an operator that DataFusion takes reads all of its input, in whatever order, before it gives a row.
+pub(super) fn needs_all_rows(rel: &Rel) -> bool {
+    matches!(rel.node, Node::Sort(..) | Node::Aggregate(_))
+}
+
+/// All that a scan reads, if that is one span, and a leaf transaction can read it.
+pub(super) async fn span_to_delegate<'p>(scan: &'p Scan, run: &mut Execution<'p>) -> Option<Span> {
+    let request = Reader::new(scan, LockStrength::None, run).await.ok()?.as_one_scan()?;
+    let span = Span { start: request.start, end: request.end };
+    (request.kind == ReadKind::Snapshot && run.running.transaction.may_delegate(&span)).then_some(span)
+}
+
 /// Whether an operator is expected to leave few of a scan's rows.
 fn reduces(top: &Rel, scan: &Rel) -> bool {
     let most = GIVEN_SHARE_MAX * estimate(scan);
@@ -197,7 +227,7 @@ fn reduces(top: &Rel, scan: &Rel) -> bool {
 }
 
 /// Cuts the parts of those nodes that have fewer than workers.
-fn share_out(parts: Vec<Part>, workers: usize, scan: &Scan, run: &Execution<'_>) -> VecDeque<Part> {
+pub(super) fn share_out(parts: Vec<Part>, workers: usize, scan: &Scan, run: &Execution<'_>) -> VecDeque<Part> {
     let cut = |part: &Part| {
         let pieces = workers / parts.iter().filter(|other| other.node == part.node).take(workers).count();
         let cuts = (pieces > 1).then(|| column_scan::cuts(scan, &part.span, pieces, &run.running.resources.columns));
@@ -247,11 +277,7 @@ impl<'p> Batches<'p> for DistributedScan<'p> {
             self.fill(run).await?;
             match (self.batches.pop_front(), &mut self.ordinary) {
                 // Its columns share one buffer, all of which DataFusion would count for each.
-                (Some(batch), _) => {
-                    let (_, columns, rows) = copy_batch(&batch)?.into_parts();
-                    let options = RecordBatchOptions::new().with_row_count(Some(rows));
-                    RecordBatch::try_new_with_options(builder.schema(), columns, &options).map_err(SqlError::internal)
-                }
+                (Some(batch), _) => builder.adopt(copy_batch(&batch)?),
                 (None, Some(ordinary)) => ordinary.next_batch(builder, run).await,
                 (None, None) => builder.finish(),
             }

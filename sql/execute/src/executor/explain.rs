@@ -41,6 +41,8 @@ pub(super) struct Statistics {
     pub pushed_down: Option<&'static str>,
     pub remote_fragments: u64,
     pub bytes_received: u64,
+    /// At the top of what flows have executed: how many. The bytes are then those that have passed between them.
+    pub nodes: usize,
     until_first: Duration,
     total: Duration,
 }
@@ -153,6 +155,13 @@ impl Printer<'_, '_> {
         }
         if let Some(Statistics { workers: workers @ 1.., .. }) = self.statistics(rel) {
             node.details.push(("Workers Launched", Property::Number(workers.to_string())));
+        }
+        if let Some(Statistics { nodes: nodes @ 1.., bytes_received, .. }) = self.statistics(rel) {
+            node.details.push(("Nodes", Property::Number(nodes.to_string())));
+            node.details.push(("Bytes Exchanged", Property::Number(bytes_received.to_string())));
+        }
+        if let Some((_, why)) = self.run.flow_failure.as_ref().filter(|(failed, _)| *failed == identity(rel)) {
+            node.detail("Run Again Locally", why.clone());
         }
         if is_vectorized {
             node.detail("Engine", "DataFusion".to_owned());

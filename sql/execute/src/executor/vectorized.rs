@@ -19,43 +19,56 @@
 //! Workers never touch the transaction. What a query holds is counted by its thread, so such a plan has an account of its own, and a batch is
 //! copied on its way in and out. Otherwise all that the leaves ever gave would count as held.
 //!
+//! Where other nodes hold the leases of its large scans, all of a plan may be left to [flows](super::flow).
+//!
 //! Source: Leis and others, "Morsel-Driven Parallelism" (2014).
 
-mod function;
+mod leaves;
 mod lower;
-mod sum;
+mod over_nodes;
 
-pub(super) use lower::takes;
+pub(super) use lower::{gives_batches, takes};
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::LogicalPlanBuilder;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::PartitionStream;
-use futures::StreamExt;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Rel};
+use sql_bind::tree::{ColumnId, Node, Rel};
+use sql_context::apart::Items;
 use sql_context::memory::Account;
-use sql_types::Datum;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::cursor::{Batches, Cursor, Opened, Operator};
-use super::distributed::DistributedScan;
-use super::{Execution, Result, aside, aside_async, identity};
-use crate::columns::{BatchBuilder, copy_batch, load_datum};
+use super::distributed::{DistributedScan, needs_all_rows};
+use super::{Execution, Result, aside, identity};
+use crate::columns::{BatchBuilder, load_datum};
 use crate::engine::{Threads, from_datafusion};
-use lower::Lowering;
+use leaves::{Leaves, pass};
+use lower::{Elsewhere, Lowering};
 
 pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
-    let mut distributed = BTreeMap::new();
-    for reduction in lower::sorts_and_aggregates(rel, run.plan) {
-        distributed.extend(DistributedScan::plan(reduction, run).await.map(|scan| (identity(reduction), scan)));
+    if let Some(opened) = open_over_nodes(rel, run).await? {
+        return Ok(opened);
     }
-    start(rel, run, |lowering| lowering.whole(rel, distributed)).await
+    let (mut elsewhere, (operators, _)) = (BTreeMap::new(), lower::outline(rel, run.plan));
+    for (place, operator) in operators.into_iter().enumerate() {
+        if place > 0 && !matches!(operator.node, Node::Map(_)) && over_nodes::place(operator, run).await.is_some() {
+            elsewhere.insert(identity(operator), Elsewhere::Whole);
+        } else if needs_all_rows(operator)
+            && let Some(scan) = DistributedScan::plan(operator, run).await
+        {
+            elsewhere.insert(identity(operator), Elsewhere::Input(Box::new(scan)));
+        }
+    }
+    start(rel, run, |lowering| lowering.whole(rel, elsewhere)).await
+}
+
+/// An operator that [gives batches](gives_batches), if several nodes have computed it. That may pay for a HAVING where it does not for its aggregate.
+pub(super) async fn open_over_nodes<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Option<Opened<'p>>> {
+    let Some(batches) = Box::pin(over_nodes::execute(rel, run)).await? else { return Ok(None) };
+    Ok(Some(Box::new(Vectorized { is_apart: true, ..Vectorized::new(rel, batches, Leaves::new()) })))
 }
 
 /// The rows that a cursor has left, sorted by these columns; those that are alike stay in their order.
@@ -72,9 +85,8 @@ async fn start<'p>(
     run: &mut Execution<'p>,
     lower: impl FnOnce(&mut Lowering<'_, 'p>) -> datafusion::error::Result<LogicalPlanBuilder>,
 ) -> Result<Opened<'p>> {
-    let (requests, requested) = mpsc::unbounded_channel();
     let (logical, leaves, workers) = {
-        let mut lowering = Lowering::new(run, requests);
+        let mut lowering = Lowering::new(run);
         let logical = lower(&mut lowering).and_then(LogicalPlanBuilder::build).map_err(from_datafusion)?;
         (logical, lowering.leaves, lowering.workers)
     };
@@ -86,90 +98,34 @@ async fn start<'p>(
     }
     let account = run.account.clone().filter(|_| threads.is_none()).unwrap_or_else(|| Account::open(&resources.memory));
     let batches = resources.engine.start(&logical, account, threads).await.map_err(from_datafusion)?;
-    let batch = RecordBatch::new_empty(batches.schema());
-    Ok(Box::new(Vectorized { batch, at: 0, batches, ids: &rel.columns, leaves, requested, workers }))
-}
-
-/// Which leaf is to give its next batch, and to whom. At its end it gives nothing.
-type Request = (usize, oneshot::Sender<RecordBatch>);
-
-/// An operator of ours below those of DataFusion.
-struct Leaf<'p> {
-    cursor: Cursor<'p>,
-    /// It runs ahead of the operators above, and so has a row of its own.
-    row: Vec<Datum>,
-    builder: BatchBuilder,
-    /// Its batches have a column more, which numbers the rows.
-    is_numbered: bool,
-}
-
-impl<'p> Leaf<'p> {
-    async fn next_batch(&mut self, run: &mut Execution<'p>) -> Result<RecordBatch> {
-        std::mem::swap(&mut run.row, &mut self.row);
-        let batch = match self.is_numbered {
-            true => self.cursor.gather(&mut self.builder, run).await,
-            false => self.cursor.next_batch(&mut self.builder, run).await,
-        };
-        std::mem::swap(&mut run.row, &mut self.row);
-        batch
-    }
-}
-
-/// A leaf as DataFusion sees it.
-#[derive(Debug)]
-struct LeafStream {
-    place: usize,
-    schema: SchemaRef,
-    requests: mpsc::UnboundedSender<Request>,
-}
-
-impl PartitionStream for LeafStream {
-    fn schema(&self) -> &SchemaRef {
-        &self.schema
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let place = self.place;
-        let batches = futures::stream::unfold(self.requests.clone(), move |requests| async move {
-            let (answer, answered) = oneshot::channel();
-            requests.send((place, answer)).ok()?;
-            Some((Ok(answered.await.ok()?), requests))
-        });
-        Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), batches.fuse()))
-    }
+    let plan = Vectorized::new(rel, Box::pin(batches.map_err(from_datafusion)), leaves);
+    Ok(Box::new(Vectorized { is_apart: !workers.is_empty(), _workers: workers, ..plan }))
 }
 
 struct Vectorized<'p> {
-    batches: SendableRecordBatchStream,
-    batch: RecordBatch,
+    batches: Items<RecordBatch>,
+    /// The one at hand, and how many of its rows are passed.
+    batch: Option<RecordBatch>,
     at: usize,
     ids: &'p [ColumnId],
-    leaves: Vec<Leaf<'p>>,
-    requested: mpsc::UnboundedReceiver<Request>,
+    leaves: Leaves<'p>,
+    /// Batches pass between this thread and others.
+    is_apart: bool,
     /// Of each pipeline that has any.
-    workers: Vec<OwnedSemaphorePermit>,
+    _workers: Vec<OwnedSemaphorePermit>,
 }
 
 impl<'p> Vectorized<'p> {
+    fn new(rel: &'p Rel, batches: Items<RecordBatch>, leaves: Leaves<'p>) -> Self {
+        Vectorized { batches, batch: None, at: 0, ids: &rel.columns, leaves, is_apart: false, _workers: Vec::new() }
+    }
+
     /// DataFusion's next batch, which may be empty.
     async fn compute(&mut self, run: &mut Execution<'p>) -> Result<Option<RecordBatch>> {
-        // Where batches pass between this thread and others.
-        let account = run.account.clone().filter(|_| !self.workers.is_empty());
+        let account = run.account.clone().filter(|_| self.is_apart);
         let account = account.as_deref();
-        let pass = |batch: &RecordBatch| if account.is_some() { copy_batch(batch) } else { Ok(batch.clone()) };
-        let computed = loop {
-            let (place, answer) = tokio::select! {
-                biased;
-                batch = aside_async(account, self.batches.next()) => break batch.transpose().map_err(from_datafusion)?,
-                Some(request) = self.requested.recv() => request,
-            };
-            let batch = self.leaves[place].next_batch(run).await?;
-            if batch.num_rows() > 0 {
-                // An operator that has enough no longer listens.
-                aside(account, || pass(&batch).map(|batch| _ = answer.send(batch)))?;
-            }
-        };
-        let own = computed.as_ref().map(pass).transpose();
+        let computed = self.leaves.feed(self.batches.try_next(), account, run).await??;
+        let own = computed.as_ref().map(|batch| pass(batch, account)).transpose();
         aside(account, || drop(computed));
         own
     }
@@ -180,17 +136,15 @@ impl<'p> Operator<'p> for Vectorized<'p> {
         Box::pin(async move {
             while self.next_now(run)?.is_none() {
                 let Some(batch) = Box::pin(self.compute(run)).await? else { return Ok(false) };
-                (self.batch, self.at) = (batch, 0);
+                (self.batch, self.at) = (Some(batch), 0);
             }
             Ok(true)
         })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        if self.at == self.batch.num_rows() {
-            return Ok(None);
-        }
-        for (id, array) in self.ids.iter().zip(self.batch.columns()) {
+        let Some(batch) = self.batch.as_ref().filter(|batch| self.at < batch.num_rows()) else { return Ok(None) };
+        for (id, array) in self.ids.iter().zip(batch.columns()) {
             load_datum(run.plan.columns[*id].ty.base, array, self.at, &mut run.row[*id])?;
         }
         self.at += 1;
@@ -211,7 +165,7 @@ impl<'p> Batches<'p> for Vectorized<'p> {
         Box::pin(async move {
             while let Some(batch) = self.compute(run).await? {
                 if batch.num_rows() > 0 {
-                    return Ok(batch);
+                    return builder.adopt(batch);
                 }
             }
             builder.finish()

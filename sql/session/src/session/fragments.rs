@@ -1,10 +1,11 @@
-//! What the fragments of distributed queries run in: no client's session, but the settings that one begins with, and the node's catalog as it is.
+//! What the fragments and flows of distributed queries run in: no client's session, but the settings that one begins with, and the node's catalog as it is.
 //! Their gateway has checked the privileges, and holds the table's definition in place.
 
 use std::sync::Arc;
 
 use sql_context::memory::ClientMemory;
-use sql_execute::executor::serve_fragment;
+use sql_execute::executor::{serve_fragment, set_up_flow};
+use sql_execute::peers::{PeerHandler, Service};
 use sql_execute::{Running, SessionSequences};
 use txn::Transaction;
 
@@ -13,16 +14,23 @@ use super::settings::Settings;
 use crate::shared::Shared;
 
 impl Session {
-    /// Runs the fragments that the node is sent, for as long as it lives.
+    /// Runs the fragments and flows that the node is sent, for as long as it lives.
     pub fn serve_fragments(shared: &Arc<Shared>) {
-        let node = Arc::downgrade(shared);
-        shared.resources.peers.set_fragment_handler(Box::new(move |request| {
-            let shared = node.upgrade();
-            Box::pin(async move {
-                let shared = shared.ok_or("it has stopped")?;
-                serve_fragment(request, &shared.resources, |leaf| running(leaf, &shared)).await
-            })
-        }));
+        for service in [Service::Fragments, Service::FlowSetup] {
+            let node = Arc::downgrade(shared);
+            let handler: PeerHandler = Box::new(move |request| {
+                let shared = node.upgrade();
+                Box::pin(async move {
+                    let shared = shared.ok_or("it has stopped")?;
+                    let running = |leaf| running(leaf, &shared);
+                    match service {
+                        Service::Fragments => serve_fragment(request, &shared.resources, running).await,
+                        _ => set_up_flow(request, &shared.resources, running).await,
+                    }
+                })
+            });
+            shared.resources.peers.serve(service, handler);
+        }
     }
 }
 

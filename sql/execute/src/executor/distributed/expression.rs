@@ -13,7 +13,7 @@ use crate::executor::Result;
 use crate::executor::buffer::packed;
 
 /// How deep one may nest.
-pub(super) const LEVELS_MAX: usize = 32;
+pub(in crate::executor) const EXPRESSION_LEVELS_MAX: usize = 32;
 
 /// The functions that travel with strings, integers and numerics for arguments; and those that do with dates and local times too.
 const FUNCTIONS: &str = "|| ~~ ~~* ^@ starts_with lower upper length char_length octet_length substr left right \
@@ -21,7 +21,7 @@ const FUNCTIONS: &str = "|| ~~ ~~* ^@ starts_with lower upper length char_length
 const DATE_FUNCTIONS: &str = "extract date_part date_trunc";
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct WireExpr(WireOp, Vec<WireExpr>, Type);
+pub(in crate::executor) struct WireExpr(WireOp, Vec<WireExpr>, Type);
 
 /// See [`Op`].
 #[derive(Clone, Serialize, Deserialize)]

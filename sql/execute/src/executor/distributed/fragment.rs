@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use sql_bind::tree::{Access, Aggregate, AggregateCall, ColumnId, Columns, Expr, Node, Rel, Scan, SortKey, Traits};
-use sql_catalog::Table;
+use sql_catalog::{Catalog, Table};
 use sql_error::SqlError;
 use sql_functions::AggregateFunction;
 use sql_plan::QueryPlan;
 use sql_types::{Datum, PgType, Type};
 
-use super::expression::{LEVELS_MAX, WireExpr, types_of};
+use super::expression::{EXPRESSION_LEVELS_MAX, WireExpr, types_of};
 use crate::column_cache::ColumnKey;
 use crate::executor::{Execution, Result};
 
@@ -20,8 +20,8 @@ use crate::executor::{Execution, Result};
 const TOP_ROWS_MAX: usize = 4_096;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Fragment {
-    pub table_id: u32,
+pub(in crate::executor) struct Fragment {
+    table_id: u32,
     /// The table's columns are numbered from this one.
     first: ColumnId,
     /// Those that are read. A node whose catalog would have them decoded otherwise refuses.
@@ -66,7 +66,7 @@ impl Fragment {
             // It depends on an outer row.
             return None;
         }
-        let wire = |expr: &Expr| WireExpr::of(expr, &run.running.eval_context(), LEVELS_MAX);
+        let wire = |expr: &Expr| WireExpr::of(expr, &run.running.eval_context(), EXPRESSION_LEVELS_MAX);
         let mut given = rel.columns.clone();
         let stage = match &rel.node {
             Node::Scan(_) => Stage::Scan,
@@ -114,6 +114,11 @@ impl Fragment {
     }
 
     /// Its plan, over the table as this node has it.
+    pub fn plan_in(&self, catalog: &Catalog) -> Result<QueryPlan> {
+        self.to_plan(catalog.table(self.table_id).ok_or_else(|| SqlError::internal("no such table is known here"))?)
+    }
+
+    /// Its plan, over a version of its table.
     pub fn to_plan(&self, table: &Arc<Table>) -> Result<QueryPlan> {
         if stored(table, self.first, |id| self.stored.contains_key(id)).as_ref() != Some(&self.stored) {
             return Err(SqlError::internal("the table has other columns here"));

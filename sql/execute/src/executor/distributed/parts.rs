@@ -9,6 +9,7 @@ use txn::{ScanRequest, Span};
 
 use super::serve::{Answer, Request, TIMEOUT};
 use crate::executor::Result;
+use crate::peers::Service;
 use crate::{Resources, Running};
 
 /// How many runs a scan has under way at most.
@@ -16,7 +17,7 @@ const ROUND_PARTS_MAX: usize = 16;
 
 /// Keys that one node is believed to serve.
 #[derive(Clone)]
-pub(super) struct Part {
+pub(in crate::executor) struct Part {
     pub span: Span,
     pub node: u64,
     /// How many its next run may read.
@@ -72,24 +73,24 @@ impl Part {
     }
 
     /// Has its node run a fragment; `None` where that came to nothing.
-    pub async fn ask(&self, fragment: &Bytes, running: &Running) -> Result<Option<Answered>> {
+    pub(super) async fn ask(&self, fragment: &Bytes, running: &Running) -> Result<Option<Answered>> {
         let (Part { span, node, pages }, Resources { peers, database, .. }) = (self.clone(), &*running.resources);
         let work = |transaction| async move {
             let request = Request { fragment: fragment.clone(), transaction, span, pages }.encode_to_vec();
-            let answer = peers.send_fragment(node, &request, TIMEOUT).await;
+            let answer = peers.call(node, Service::Fragments, request.into(), TIMEOUT).await;
             let answer = answer.and_then(|answer| Answer::decode(answer).map_err(|error| error.to_string()));
             let mut answer = answer.inspect_err(|why| tracing::debug!(node, why, "a fragment was not run")).ok()?;
             let (mut output, is_remote) = (std::mem::take(&mut answer.transaction), node != database.gateway());
             let is_misplaced = is_remote && output.cost.network_rounds > 0;
             output.cost.network_rounds += u32::from(is_remote);
-            Some((Answered { answer, is_misplaced }, output))
+            Some((Answered { answer, is_misplaced }, vec![output]))
         };
-        Ok(running.transaction.delegate(&self.span, work).await?)
+        Ok(running.transaction.delegate(std::slice::from_ref(&self.span), work).await?)
     }
 }
 
 /// Has this node learn who serves the ranges of a span that its statement has read, as it does by any read of its own.
-pub(super) async fn relearn(Span { mut start, end }: Span, running: &Running) -> Result<()> {
+pub(in crate::executor) async fn relearn(Span { mut start, end }: Span, running: &Running) -> Result<()> {
     let mut requests = Vec::new();
     while let Some((_, stop)) = running.resources.peers.believed_leaseholder(&start).filter(|_| start < end) {
         let first = std::mem::replace(&mut start, stop.min(end.clone()));

@@ -17,7 +17,7 @@ use sql_error::stack::contained_async;
 use sql_plan::QueryPlan;
 use txn::{LeafInput, LeafOutput, Span, Transaction};
 
-use super::expression::LEVELS_MAX;
+use super::expression::EXPRESSION_LEVELS_MAX;
 use super::fragment::Fragment;
 use crate::columns::BatchBuilder;
 use crate::executor::column_scan::Assignment;
@@ -78,7 +78,7 @@ pub async fn serve_fragment(
 ) -> Result<Bytes, String> {
     let permit = resources.workers.clone().try_acquire_owned().map_err(|_| "it has no worker to spare")?;
     let Request { fragment, transaction, span, pages } = Request::decode(request).map_err(|error| error.to_string())?;
-    let running = Running { levels: 2 * LEVELS_MAX, ..running(resources.database.begin_leaf(transaction)) };
+    let running = Running { levels: 2 * EXPRESSION_LEVELS_MAX, ..running(resources.database.begin_leaf(transaction)) };
     let apart = resources.apart.run(async move {
         let (_permit, Resources { apart, memory, .. }) = (permit, &*running.resources);
         let work = apart.work(interrupt::current(), memory);
@@ -95,9 +95,7 @@ async fn answer(
     account: Option<Arc<Account>>,
 ) -> Result<Bytes> {
     let fragment: Fragment = peer_message::decode(fragment).map_err(SqlError::internal)?;
-    let table =
-        running.catalog.table(fragment.table_id).ok_or_else(|| SqlError::internal("no such table is known here"))?;
-    let answer = run(&fragment.to_plan(table)?, assignment, running, account).await?;
+    let answer = run(&fragment.plan_in(&running.catalog)?, assignment, running, account).await?;
     if answer.batches.len() > ANSWER_BYTES_MAX {
         return Err(SqlError::internal("the answer is too large"));
     }

@@ -3,25 +3,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Column, JoinType};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::Result;
 use datafusion::functions_aggregate::expr_fn::{count, max, min, sum};
-use datafusion::logical_expr::{self as logical, LogicalPlanBuilder, ScalarUDF, Signature, Volatility, ident, lit};
+use datafusion::logical_expr::{self as logical, LogicalPlan, LogicalPlanBuilder, Partitioning, ScalarUDF, ident, lit};
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
 use sql_error::stack::level;
 use sql_plan::{QueryPlan, estimate};
 use sql_types::PgType;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::OwnedSemaphorePermit;
 
-use super::function::Function;
-use super::sum::{average_of_sums, exact_average, exact_sum};
-use super::{Cursor, Execution, Leaf, LeafStream, Request};
+use super::leaves::{Leaf, Leaves};
 use crate::columns::{BatchBuilder, is_plain};
 use crate::engine::to_datafusion;
+use crate::executor::cursor::Cursor;
 use crate::executor::distributed::DistributedScan;
-use crate::executor::{column_scan, identity, scan};
+use crate::executor::flow::Placement;
+use crate::executor::function::{Function, column_name as name};
+use crate::executor::sum::{average_of_sums, exact_average, exact_sum};
+use crate::executor::{Execution, column_scan, identity, scan};
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
@@ -31,6 +32,9 @@ const PARTIAL_GROUPS_MAX: f64 = 250_000.0;
 
 /// With fewer rows than these to a group, merging the workers' groups takes what they have saved.
 const PARTIAL_ROWS_MIN: f64 = 10.0;
+
+/// Over several nodes, a join with more rows than these to build its table of is shuffled: a broadcast has each node build all of it.
+const BROADCAST_ROWS_MAX: f64 = 500_000.0;
 
 /// The column that numbers the rows of a leaf.
 const NUMBER: &str = "number";
@@ -55,7 +59,7 @@ pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
 }
 
 /// Whether an operator is one that DataFusion takes, or a simple one over such.
-fn gives_batches(mut rel: &Rel, plan: &QueryPlan) -> bool {
+pub(in crate::executor) fn gives_batches(mut rel: &Rel, plan: &QueryPlan) -> bool {
     while matches!(rel.node, Node::Filter(_) | Node::Map(_)) && !has(rel, Traits::WAITS | Traits::COSTLY) {
         rel = &rel.inputs[0];
     }
@@ -67,14 +71,20 @@ fn is_lowered(rel: &Rel, plan: &QueryPlan) -> bool {
     gives_batches(rel, plan) || matches!(rel.unfiltered().1.node, Node::Probe(_))
 }
 
-/// Those of DataFusion's plan for an operator.
-pub(super) fn sorts_and_aggregates<'p>(rel: &'p Rel, plan: &QueryPlan) -> Vec<&'p Rel> {
-    let (mut found, mut todo) = (Vec::new(), vec![rel]);
+/// The operators of DataFusion's plan for one that it takes, each before those below it; and the leaves of that plan.
+pub(super) fn outline<'p>(rel: &'p Rel, plan: &QueryPlan) -> (Vec<&'p Rel>, Vec<&'p Rel>) {
+    let (mut operators, mut leaves, mut todo) = (Vec::new(), Vec::new(), vec![rel]);
     while let Some(rel) = todo.pop() {
-        found.extend(matches!(rel.node, Node::Sort(..) | Node::Aggregate(_)).then_some(rel));
-        todo.extend(rel.inputs.iter().filter(|input| is_lowered(input, plan)));
+        if !gives_batches(rel, plan) {
+            leaves.push(rel);
+            continue;
+        }
+        operators.push(rel);
+        // A join reads what its probe would have built a table of.
+        todo.extend(rel.inputs.get(1).and_then(|right| right.unfiltered().1.inputs.first()));
+        todo.push(&rel.inputs[0]);
     }
-    found
+    (operators, leaves)
 }
 
 fn has(rel: &Rel, traits: Traits) -> bool {
@@ -132,65 +142,89 @@ fn combining(call: &AggregateCall, partials: &mut impl Iterator<Item = logical::
     })
 }
 
-fn name(id: ColumnId) -> String {
-    format!("c{id}")
-}
-
 fn columns(ids: &[ColumnId]) -> Vec<logical::Expr> {
     ids.iter().map(|id| ident(name(*id))).collect()
 }
 
+/// A plan, and those of its columns by which it is sorted or joined.
+type Keyed = (LogicalPlanBuilder, Vec<Column>);
+
+fn shuffled((plan, keys): Keyed, partitions: usize) -> Result<Keyed> {
+    let by = Partitioning::Hash(keys.iter().cloned().map(logical::Expr::Column).collect(), partitions);
+    Ok((plan.repartition(by)?, keys))
+}
+
+/// What other nodes do for an operator of a plan that the gateway runs.
+pub(super) enum Elsewhere<'p> {
+    /// They make the input of a sort or an aggregate smaller.
+    Input(Box<DistributedScan<'p>>),
+    /// It has a plan of its own, which they may run, and is a leaf of this one.
+    Whole,
+}
+
 pub(super) struct Lowering<'a, 'p> {
     run: &'a Execution<'p>,
-    pub leaves: Vec<Leaf<'p>>,
+    pub leaves: Leaves<'p>,
     pub workers: Vec<OwnedSemaphorePermit>,
     is_parallel_safe: bool,
-    /// The inputs of those sorts and aggregates that begin at the leaseholders, by operator.
-    distributed: BTreeMap<usize, DistributedScan<'p>>,
-    requests: mpsc::UnboundedSender<Request>,
+    /// By operator.
+    elsewhere: BTreeMap<usize, Elsewhere<'p>>,
+    /// Of a plan for several nodes.
+    placement: Option<&'a mut Placement<'p>>,
     /// How many names were given out.
     names: usize,
 }
 
 impl<'a, 'p> Lowering<'a, 'p> {
-    pub fn new(run: &'a Execution<'p>, requests: mpsc::UnboundedSender<Request>) -> Self {
+    pub fn new(run: &'a Execution<'p>) -> Self {
         Lowering {
             run,
-            leaves: Vec::new(),
+            leaves: Leaves::new(),
             workers: Vec::new(),
             is_parallel_safe: false,
-            distributed: BTreeMap::new(),
-            requests,
+            elsewhere: BTreeMap::new(),
+            placement: None,
             names: 0,
         }
     }
 
     /// A plan that gives the columns of an operator, in their order.
-    pub fn whole(
-        &mut self,
-        rel: &'p Rel,
-        distributed: BTreeMap<usize, DistributedScan<'p>>,
-    ) -> Result<LogicalPlanBuilder> {
-        self.distributed = distributed;
+    pub fn whole(&mut self, rel: &'p Rel, elsewhere: BTreeMap<usize, Elsewhere<'p>>) -> Result<LogicalPlanBuilder> {
+        self.elsewhere = elsewhere;
         self.is_parallel_safe = is_parallel_safe(rel, self.run.plan);
         self.lower(rel, Parallelism::Useless)
     }
 
+    /// The same for several nodes, with the leaves that the gateway reads. The placement learns of its functions; it fails if one of them
+    /// does not travel.
+    pub fn over_nodes(mut self, rel: &'p Rel, placement: &'a mut Placement<'p>) -> Result<(LogicalPlan, Leaves<'p>)> {
+        self.placement = Some(placement);
+        Ok((self.lower(rel, Parallelism::Useless)?.build()?, self.leaves))
+    }
+
     fn lower(&mut self, rel: &'p Rel, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
+        if let Some(table) = self.placement.as_ref().and_then(|placement| placement.table(rel)) {
+            return LogicalPlanBuilder::scan(self.new_name(), provider_as_source(table), None);
+        }
         if !gives_batches(rel, self.run.plan) {
             let workers = if parallelism == Parallelism::Useful { self.take_workers(rel) } else { None };
             return self.leaf(Cursor::new(rel), false, workers.unwrap_or(1));
         }
-        let partial = self.distributed.remove(&identity(rel)).map(|scan| self.partial(rel, scan)).transpose()?;
+        let partial = match self.elsewhere.remove(&identity(rel)) {
+            Some(Elsewhere::Whole) => return self.leaf(Cursor::new(rel), false, 1),
+            Some(Elsewhere::Input(scan)) => Some(self.partial(rel, scan)?),
+            None => None,
+        };
         let mut below = |parallelism| level(|| self.lower(&rel.inputs[0], parallelism));
         let lowered = match &rel.node {
             Node::Filter(conditions) => {
-                below(parallelism)?.filter(self.function(Expr::connect(Op::And, conditions.clone()), false))?
+                below(parallelism)?.filter(self.function(Expr::connect(Op::And, conditions.clone()), false)?)?
             }
             Node::Map(list) => {
                 let input = below(parallelism)?;
-                let computed = list.iter().map(|(id, expr)| self.expr(expr, false).alias(name(*id)));
-                input.project(computed.chain(columns(&rel.inputs[0].columns)))?
+                let computed = list.iter().map(|(id, expr)| Ok(self.expr(expr, false)?.alias(name(*id))));
+                input
+                    .project(computed.collect::<Result<Vec<_>>>()?.into_iter().chain(columns(&rel.inputs[0].columns)))?
             }
             Node::Sort(keys, needed) => {
                 let input = partial.map_or_else(|| below(Parallelism::Useless), Ok)?;
@@ -206,14 +240,12 @@ impl<'a, 'p> Lowering<'a, 'p> {
             }
             Node::Aggregate(aggregate) => {
                 let input = below(Parallelism::of(rel, aggregate))?;
-                let call = |(id, call): &(ColumnId, AggregateCall)| {
-                    Some(
-                        native(call)?(call.args.first().map_or(lit(1_i64), |arg| self.expr(arg, false)))
-                            .alias(name(*id)),
-                    )
-                };
-                input
-                    .aggregate(columns(&aggregate.keys), aggregate.calls.iter().filter_map(call).collect::<Vec<_>>())?
+                let mut calls = Vec::new();
+                for (id, call) in &aggregate.calls {
+                    let argument = call.args.first().map_or(Ok(lit(1_i64)), |arg| self.expr(arg, false))?;
+                    calls.extend(native(call).map(|native| native(argument).alias(name(*id))));
+                }
+                input.aggregate(columns(&aggregate.keys), calls)?
             }
             Node::Join(kind, _) => self.join(rel, *kind, parallelism.max(Parallelism::Useful))?,
             _ => unreachable!("no other operator gives batches"),
@@ -246,18 +278,14 @@ impl<'a, 'p> Lowering<'a, 'p> {
     }
 
     /// The input of a sort or an aggregate, as the leaseholders have reduced it.
-    fn partial(&mut self, rel: &'p Rel, scan: DistributedScan<'p>) -> Result<LogicalPlanBuilder> {
+    fn partial(&mut self, rel: &'p Rel, scan: Box<DistributedScan<'p>>) -> Result<LogicalPlanBuilder> {
         let builder = BatchBuilder::new(scan.columns().map(|(id, ty)| (name(id), ty)));
-        let cursor = Cursor::prepared(&rel.inputs[0], Box::new(scan));
+        let cursor = Cursor::prepared(&rel.inputs[0], scan);
         self.add_leaf(Leaf { cursor, row: self.run.row.clone(), builder, is_numbered: false }, 1)
     }
 
     fn add_leaf(&mut self, leaf: Leaf<'p>, partitions: usize) -> Result<LogicalPlanBuilder> {
-        let schema = leaf.builder.schema();
-        let stream = LeafStream { place: self.leaves.len(), schema: schema.clone(), requests: self.requests.clone() };
-        self.leaves.push(leaf);
-        let stream = Arc::new(stream);
-        let table = StreamingTable::try_new(schema, vec![stream; partitions])?;
+        let table = self.leaves.add(leaf, partitions)?;
         LogicalPlanBuilder::scan(self.new_name(), provider_as_source(Arc::new(table)), None)
     }
 
@@ -281,7 +309,8 @@ impl<'a, 'p> Lowering<'a, 'p> {
     fn join(&mut self, rel: &'p Rel, kind: JoinKind, probing: Parallelism) -> Result<LogicalPlanBuilder> {
         let (conditions, probed) = rel.inputs[1].unfiltered();
         let Node::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
-        let builds_left = estimate(&rel.inputs[0]) <= estimate(&probed.inputs[0]);
+        let rows = [estimate(&rel.inputs[0]), estimate(&probed.inputs[0])];
+        let builds_left = rows[0] <= rows[1];
         let mut side = |rel, is_built| level(|| self.lower(rel, if is_built { Parallelism::Useless } else { probing }));
         let (left, right) = (side(&rel.inputs[0], builds_left)?, side(&probed.inputs[0], !builds_left)?);
         let (left, right) = (self.with_keys(left, &probe.values)?, self.with_keys(right, &probe.keys)?);
@@ -291,23 +320,31 @@ impl<'a, 'p> Lowering<'a, 'p> {
             JoinKind::Anti => JoinType::LeftAnti,
             _ => JoinType::Inner,
         };
-        let (build, stream, kind) = match builds_left {
+        let (mut build, mut stream, kind) = match builds_left {
             true => (left, right, kind),
             false => (right, left, kind.swap()),
         };
+        if let Some(Placement { spec, .. }) = self.placement.as_deref() {
+            // Whether a row of the table has no match is known only where all its candidates meet it.
+            let gives_built_rows = builds_left && kind != JoinType::Inner;
+            let (built, probing) = (rows[0].min(rows[1]), rows[0].max(rows[1]));
+            if gives_built_rows || built > BROADCAST_ROWS_MAX || built * spec.node_count() as f64 > probing {
+                (build, stream) = (shuffled(build, spec.partitions)?, shuffled(stream, spec.partitions)?);
+            }
+        }
         let filter =
             (!conditions.is_empty()).then(|| self.function(Expr::connect(Op::And, conditions.to_vec()), false));
-        let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter)?;
+        let joined = build.0.join(stream.0.build()?, kind, (build.1, stream.1), filter.transpose()?)?;
         // One batch of input may become millions: any function of ours looks whether to go on.
-        joined.filter(self.function(Expr::boolean(true), false))
+        joined.filter(self.function(Expr::boolean(true), false)?)
     }
 
     /// Adds the columns that compare as these expressions do, unless they are there, and names them.
-    fn with_keys(&mut self, input: LogicalPlanBuilder, exprs: &[Expr]) -> Result<(LogicalPlanBuilder, Vec<Column>)> {
+    fn with_keys(&mut self, input: LogicalPlanBuilder, exprs: &[Expr]) -> Result<Keyed> {
         let mut all: Vec<logical::Expr> = input.schema().columns().into_iter().map(logical::Expr::Column).collect();
         let mut names = Vec::new();
         for expr in exprs {
-            names.push(match self.expr(expr, !is_plain(expr.ty.base)) {
+            names.push(match self.expr(expr, !is_plain(expr.ty.base))? {
                 logical::Expr::Column(column) => column,
                 computed => {
                     let name = self.new_name();
@@ -319,24 +356,21 @@ impl<'a, 'p> Lowering<'a, 'p> {
         Ok((input.project(all)?, names))
     }
 
-    fn expr(&mut self, expr: &Expr, gives_keys: bool) -> logical::Expr {
+    fn expr(&mut self, expr: &Expr, gives_keys: bool) -> Result<logical::Expr> {
         match expr.as_column() {
-            Some(id) if !gives_keys => ident(name(id)),
+            Some(id) if !gives_keys => Ok(ident(name(id))),
             _ => self.function(expr.clone(), gives_keys),
         }
     }
 
-    fn function(&mut self, expr: Expr, gives_keys: bool) -> logical::Expr {
+    fn function(&mut self, expr: Expr, gives_keys: bool) -> Result<logical::Expr> {
         let ids: Vec<ColumnId> = expr.columns().into_iter().collect();
-        let signature = if ids.is_empty() {
-            Signature::nullary(Volatility::Volatile)
-        } else {
-            Signature::variadic_any(Volatility::Volatile)
-        };
-        let (args, columns) = (columns(&ids), ids.iter().map(|id| (*id, self.type_of(*id))).collect());
-        let function =
-            Function { name: self.new_name(), expr, columns, gives_keys, running: self.run.running.clone(), signature };
-        ScalarUDF::new_from_impl(function).call(args)
+        let typed = ids.iter().map(|id| (*id, self.type_of(*id))).collect();
+        let mut function = Function::new(self.new_name(), expr, typed, gives_keys, self.run.running.clone());
+        if let Some(placement) = &mut self.placement {
+            function = placement.spec.add_function(function).map_err(to_datafusion)?;
+        }
+        Ok(ScalarUDF::new_from_impl(function).call(columns(&ids)))
     }
 
     fn type_of(&self, id: ColumnId) -> PgType {

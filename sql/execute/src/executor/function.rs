@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::error::DataFusionError;
-use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature};
+use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility};
 use sql_bind::tree::{ColumnId, EvalContext, Expr};
 use sql_context::interrupt;
 use sql_storage::pack;
@@ -27,10 +27,23 @@ pub(super) struct Function {
     /// It gives the keys of the values, which compare as they do.
     pub gives_keys: bool,
     pub running: Running,
-    pub signature: Signature,
+    signature: Signature,
+}
+
+/// What DataFusion calls a column.
+pub(super) fn column_name(id: ColumnId) -> String {
+    format!("c{id}")
 }
 
 impl Function {
+    pub fn new(name: String, expr: Expr, columns: Vec<(ColumnId, PgType)>, gives_keys: bool, running: Running) -> Self {
+        let signature = match columns.is_empty() {
+            true => Signature::nullary(Volatility::Volatile),
+            false => Signature::variadic_any(Volatility::Volatile),
+        };
+        Function { name, expr, columns, gives_keys, running, signature }
+    }
+
     fn compute(&self, args: &ScalarFunctionArgs) -> Result<ColumnarValue> {
         interrupt::check()?;
         if let Some(Datum::Bool(value)) = self.expr.as_const() {

@@ -6,6 +6,9 @@ use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
+use datafusion::functions_aggregate::count::count_udaf;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
+use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, Expr, GroupsAccumulator, Signature, Volatility,
@@ -20,22 +23,26 @@ use crate::engine::to_datafusion;
 
 /// Of integers or numerics.
 pub(super) fn exact_sum(values: Expr) -> Expr {
-    call(false, vec![values])
+    aggregate(false).call(vec![values])
 }
 
 /// Likewise.
 pub(super) fn exact_average(values: Expr) -> Expr {
-    call(true, vec![values])
+    aggregate(true).call(vec![values])
 }
 
 /// The average of all values, of which parts were summed and counted.
 pub(super) fn average_of_sums(sums: Expr, counts: Expr) -> Expr {
-    call(true, vec![sums, counts])
+    aggregate(true).call(vec![sums, counts])
 }
 
-fn call(is_average: bool, args: Vec<Expr>) -> Expr {
-    let signature = Signature::any(args.len(), Volatility::Immutable);
-    AggregateUDF::new_from_impl(ExactSum { is_average, signature }).call(args)
+/// All aggregates that a plan may name.
+pub(super) fn all_aggregates() -> Vec<Arc<AggregateUDF>> {
+    vec![count_udaf(), sum_udaf(), min_udaf(), max_udaf(), aggregate(false).into(), aggregate(true).into()]
+}
+
+fn aggregate(is_average: bool) -> AggregateUDF {
+    AggregateUDF::new_from_impl(ExactSum { is_average, signature: Signature::variadic_any(Volatility::Immutable) })
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -1,0 +1,38 @@
+//! Large joins and aggregates over several nodes. `datafusion-distributed` cuts DataFusion's plan into stages, between which rows are
+//! shuffled, broadcast or gathered; a flow is what one node does for one such query.
+//!
+//! ```text
+//!              n1, the gateway              n2                           n3
+//!   stage 1    scan ▶ filter                scan ▶ filter                scan ▶ filter      each the ranges whose leases it holds
+//!                 └───────────── shuffled by their keys, or broadcast ──────┘
+//!   stage 2    join ▶ partial aggregate     join ▶ partial aggregate     join ▶ partial aggregate
+//!                 └─────────────────────── gathered ────────────────────────┘
+//!   head       final aggregate ▶ sort ▶ all of the result, kept ▶ every flow says what it has read ▶ the first row
+//! ```
+//!
+//! A stage has a task on every node, or only one, at the gateway. What cannot travel, or is small, is read there by the query's own thread.
+//! A flow reads in a [leaf transaction](txn::Transaction::delegate), and computes on threads that end with it: when it is told to, or
+//! has not heard of its gateway for a while.
+//!
+//! Whatever fails, on whichever node, fails all flows, and they have had no effect. The gateway then runs the plan by itself. That is where
+//! locks are waited for, the snapshot moves, and errors come from; and a query outlives the death of a node.
+//!
+//! Invariant: `flows_are_whole` (no row leaves the gateway before every stream that it was made of has reached its end, with each piece
+//! once and in order, and every flow has reported its reads).
+//!
+//! Knows nothing of which operators DataFusion may execute. Sources: CockroachDB's DistSQL; TiFlash's MPP; Graefe's exchange operator (1990).
+
+mod channel;
+mod exchange;
+mod gateway;
+mod host;
+mod operators;
+mod placement;
+mod repeatable;
+mod shared;
+mod spec;
+mod stages;
+
+pub(super) use gateway::{Outcome, execute};
+pub use host::set_up_flow;
+pub(super) use placement::Placement;

@@ -1,0 +1,137 @@
+//! The library's way to the tasks of a node, through our transport.
+//!
+//! Its own `Worker` is not used at the other end. That keeps plans, with their hash tables and their running tasks, in a cache that lets
+//! go of them when it sees fit; and all that a plan of fixed stages needs is to be decoded and executed.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use datafusion::arrow::array::RecordBatch;
+use datafusion::common::{internal_datafusion_err, internal_err, not_impl_err};
+use datafusion::error::Result;
+use datafusion::execution::{SessionStateBuilder, TaskContext};
+use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
+use datafusion::prelude::SessionConfig;
+use datafusion_distributed::{
+    ChannelResolver, CoordinatorToWorkerMsg, DistributedCodec, DistributedExt, DistributedTaskContext,
+    ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse, MaybeEncoded, SetPlanRequest, WorkerChannel,
+    WorkerToCoordinatorMsg,
+};
+use datafusion_proto::bytes::physical_plan_from_bytes_with_extension_codec;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use http::HeaderMap;
+use sql_error::stack::with_room;
+use url::Url;
+
+use super::exchange::receive;
+use super::operators::{Codec, Plan};
+use super::repeatable::with_inline_shuffles;
+use super::shared::{Flow, LEVELS, Request, SetPlan};
+use crate::engine::{self, to_datafusion};
+use crate::executor::sum;
+
+/// What the library calls a node.
+pub(super) fn url_of(node: u64) -> Url {
+    Url::parse(&format!("node:{node}")).expect("a scheme and digits are a URL")
+}
+
+impl Flow {
+    /// DataFusion as the plans of this flow need it.
+    pub fn session(self: &Arc<Self>, config: SessionConfig) -> SessionStateBuilder {
+        let config = config.with_extension(self.clone()).with_distributed_user_codec(Codec);
+        SessionStateBuilder::new()
+            .with_config(config.with_distributed_channel_resolver(Channels(self.clone())))
+            .with_runtime_env(self.runtime.clone())
+            .with_physical_optimizer_rules(Vec::new())
+            .with_scalar_functions(self.functions.clone())
+            .with_aggregate_functions(sum::all_aggregates())
+    }
+
+    /// Takes in this node's task of a stage that has so many.
+    pub fn set_plan(self: &Arc<Self>, stage: u64, task_count: usize, plan: MaybeEncoded<Plan>) -> Result<()> {
+        let Some(task_index) = self.spec.nodes[..task_count].iter().position(|node| *node == self.node()) else {
+            return internal_err!("this node has no task of stage {stage}");
+        };
+        let config = engine::config().with_extension(Arc::new(DistributedTaskContext { task_index, task_count }));
+        let context = self.session(config).build().task_ctx();
+        let codec = DistributedCodec::new_combined_with_user(context.session_config());
+        let plan = match plan {
+            MaybeEncoded::Decoded(plan) => plan,
+            MaybeEncoded::Encoded(plan) => physical_plan_from_bytes_with_extension_codec(&plan, &context, &codec)?,
+        };
+        let plan = if self.pool.is_deterministic() { with_inline_shuffles(plan)? } else { plan };
+        self.add_task(stage, (plan, context));
+        Ok(())
+    }
+}
+
+struct Channels(Arc<Flow>);
+
+#[async_trait]
+impl ChannelResolver for Channels {
+    async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>> {
+        let node = url.path().parse().map_err(|_| internal_datafusion_err!("{url} is no node"))?;
+        Ok(Box::new(Channel { flow: self.0.clone(), node }))
+    }
+}
+
+/// From a flow to that of a node, which may be the same.
+struct Channel {
+    flow: Arc<Flow>,
+    node: u64,
+}
+
+impl Channel {
+    async fn send_plan(&self, request: SetPlanRequest, context: &Arc<TaskContext>) -> Result<()> {
+        let stage = request.task_key.stage_id as u64;
+        if self.node == self.flow.node() {
+            return self.flow.set_plan(stage, request.task_count, request.plan);
+        }
+        let plan = with_room(LEVELS, || request.plan.encode(context))?.into();
+        self.flow.call(self.node, Request::SetPlan(SetPlan { stage, plan })).await.map_err(to_datafusion)
+    }
+}
+
+#[async_trait]
+impl WorkerChannel for Channel {
+    /// Nothing follows the plan, either way: the flows are ended by their gateway, and report then.
+    async fn coordinator_channel(
+        &mut self,
+        _: HeaderMap,
+        request: SetPlanRequest,
+        _: BoxStream<'static, CoordinatorToWorkerMsg>,
+        _: ExecutionPlanMetricsSet,
+        context: &Arc<TaskContext>,
+    ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
+        // The library would look at an error only after the last batch, which then never comes.
+        if let Err(error) = self.send_plan(request, context).await {
+            self.flow.fail(engine::from_datafusion(error));
+        }
+        Ok(stream::empty().boxed())
+    }
+
+    /// The head that it asks for is in the plan already.
+    async fn execute_task(
+        &mut self,
+        _: HeaderMap,
+        request: ExecuteTaskRequest,
+        _: ExecutionPlanMetricsSet,
+        _: &Arc<TaskContext>,
+    ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
+        let stage = request.task_key.stage_id as u64;
+        let batches = |partition: usize| match self.flow.clone() {
+            flow if self.node == flow.node() => {
+                stream::once(async move { flow.execute(stage, partition).await.map_err(to_datafusion) })
+                    .try_flatten()
+                    .boxed()
+            }
+            flow => receive(flow, self.node, stage, partition as u64).map_err(to_datafusion).boxed(),
+        };
+        Ok((request.target_partition_start..request.target_partition_end).map(batches).collect())
+    }
+
+    async fn get_worker_info(&mut self, _: GetWorkerInfoRequest) -> Result<GetWorkerInfoResponse> {
+        not_impl_err!("nodes agree on their versions when they connect")
+    }
+}

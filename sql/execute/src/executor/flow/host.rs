@@ -1,0 +1,188 @@
+//! The life of a flow on its node: it is set up, answers the other flows, and ends.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use datafusion::execution::memory_pool::MemoryConsumer;
+use datafusion_distributed::MaybeEncoded;
+use futures::future::OptionFuture;
+use parking_lot::Mutex;
+use prost::Message;
+use sql_catalog::peer_message;
+use sql_context::CancelToken;
+use sql_context::interrupt::{self, Work};
+use sql_context::memory::Account;
+use sql_error::SqlError;
+use sql_error::stack::contained_async;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
+use txn::Transaction;
+
+use super::exchange::Outbox;
+use super::shared::{Call, Flow, LEVELS, Pull, Request, SetPlan, Setup};
+use super::spec::{FlowSpec, ScanSpec};
+use crate::engine::from_datafusion;
+use crate::executor::Result;
+use crate::peers::{FlowId, Service};
+use crate::{Resources, Running};
+
+/// A flow ends by itself when its gateway has not renewed it for so long.
+pub(super) const EXPIRY: Duration = Duration::from_secs(5);
+
+/// Of each of a flow's threads.
+const STACK_BYTES: usize = 8 << 20;
+
+/// Answers a gateway's request to take part in its query. `running` gives what the flow runs in, for its transaction.
+///
+/// # Errors
+/// Why the node does not, in words for people.
+pub async fn set_up_flow(
+    request: Bytes,
+    resources: &Resources,
+    running: impl FnOnce(Arc<Transaction>) -> Running,
+) -> Result<Bytes, String> {
+    let Setup { spec, transaction } = Setup::decode(request).map_err(|error| error.to_string())?;
+    let (id, spec) = peer_message::decode(&spec)?;
+    let host = Host::start(id, spec, running(resources.database.begin_leaf(transaction))).await;
+    let host = host.map_err(|error| error.to_string())?;
+    let answer = host.server.number.encode_to_vec();
+    resources.apart.tasks().spawn("keep a flow", async move {
+        let Server { flow, renewed, .. } = &*host.server;
+        let expired = async { while tokio::time::timeout(EXPIRY, renewed.notified()).await.is_ok() {} };
+        tokio::select! {
+            biased;
+            () = flow.ended.cancelled() => {}
+            () = expired => {}
+        }
+        drop(host);
+    });
+    Ok(answer.into())
+}
+
+/// A flow, which ends when this is dropped.
+pub(super) struct Host {
+    server: Arc<Server>,
+    pool: Option<clock::TaskPool>,
+}
+
+/// What answers for a flow.
+struct Server {
+    flow: Arc<Flow>,
+    /// Tells it from one that a late copy of its setup would make, which has read nothing.
+    number: u64,
+    /// By stage and partition.
+    outboxes: Mutex<BTreeMap<(u64, u64), Arc<Outbox>>>,
+    renewed: Notify,
+    /// Given back before the gateway hears that it has finished, whose next query may need them.
+    workers: Mutex<Option<OwnedSemaphorePermit>>,
+}
+
+impl Host {
+    /// Of a flow that runs in a leaf transaction.
+    pub async fn start(id: FlowId, spec: FlowSpec, running: Running) -> Result<Host> {
+        let resources = running.resources.clone();
+        // Its scans need as many of their own.
+        let wanted =
+            u32::try_from(spec.partitions).ok().filter(|count| *count > 0).map(|count| count.saturating_mul(2));
+        let workers = wanted.and_then(|count| resources.workers.clone().try_acquire_many_owned(count).ok());
+        let workers = workers.ok_or_else(|| SqlError::internal("it has no workers to spare"))?;
+        let plan = |scan: &ScanSpec| Ok((scan.fragment.plan_in(&running.catalog)?, Mutex::default()));
+        let (scans, functions) = (spec.scans.iter().map(plan).collect::<Result<_>>()?, spec.functions(&running)?);
+        let ended = CancelToken::new();
+        let work = Work::of(ended.clone());
+        let pool = resources.apart.tasks().pool(spec.partitions, STACK_BYTES, move || interrupt::adopt(&work)).await;
+        let pool = pool.map_err(SqlError::internal)?;
+        let flow = Arc::new(Flow {
+            id,
+            spec,
+            running,
+            scans,
+            functions,
+            runtime: resources.engine.runtime(Account::open(&resources.memory)),
+            bytes_received: 0.into(),
+            ended,
+            failure: OnceLock::new(),
+            pool: pool.tasks.clone(),
+            tasks: Mutex::new(Some(BTreeMap::new())),
+            tasks_changed: Notify::new(),
+        });
+        let number = resources.peers.new_number();
+        let (outboxes, renewed, workers) = (Mutex::default(), Notify::new(), Mutex::new(Some(workers)));
+        let server = Arc::new(Server { flow, number, outboxes, renewed, workers });
+        let serving = server.clone();
+        let is_new = resources.peers.serve(
+            Service::Flow(id),
+            Box::new(move |request| {
+                let server = serving.clone();
+                Box::pin(
+                    async move { server.answer(request).await.map(Bytes::from).map_err(|error| error.to_string()) },
+                )
+            }),
+        );
+        is_new.then(|| Host { server, pool: Some(pool) }).ok_or_else(|| SqlError::internal("it was set up twice"))
+    }
+
+    /// Drops it, and returns once the memory of its operators is free.
+    pub async fn stop(mut self) {
+        let pool = self.pool.take();
+        drop(self);
+        OptionFuture::from(pool.map(clock::TaskPool::stop)).await;
+    }
+
+    pub fn flow(&self) -> &Arc<Flow> {
+        &self.server.flow
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        let flow = self.flow();
+        flow.running.resources.peers.withdraw(Service::Flow(flow.id));
+        flow.end();
+        self.server.workers.lock().take();
+    }
+}
+
+impl Server {
+    async fn answer(&self, request: Bytes) -> Result<Vec<u8>> {
+        let flow = self.flow.clone();
+        if flow.ended.is_cancelled() {
+            return Err(flow.why_ended());
+        }
+        match Call::decode(request).map_err(SqlError::internal)?.request {
+            Some(Request::SetPlan(SetPlan { stage, plan })) => {
+                let (tasks, plan) = (flow.spec.node_count(), MaybeEncoded::Encoded(plan.into()));
+                self.flow.spawn(async move { flow.set_plan(stage, tasks, plan).map_err(from_datafusion) }).await?;
+            }
+            Some(Request::Pull(Pull { stage, partition, sequence })) => {
+                return Ok(self.outbox(stage, partition).take(sequence).await?.encode_to_vec());
+            }
+            Some(Request::Renew(())) => self.renewed.notify_one(),
+            Some(Request::Finish(number)) => {
+                flow.ended.cancel();
+                self.workers.lock().take();
+                let report = (number == self.number).then(|| flow.report().encode_to_vec());
+                return report.ok_or_else(|| SqlError::internal("it is not the flow that was set up"));
+            }
+            None => return Err(SqlError::internal("a message of another version")),
+        }
+        Ok(Vec::new())
+    }
+
+    /// A partition is executed from the first time that it is asked for.
+    fn outbox(&self, stage: u64, partition: u64) -> Arc<Outbox> {
+        let open = || {
+            let (flow, outbox) = (self.flow.clone(), Arc::new(Outbox::default()));
+            let own = outbox.clone();
+            drop(self.flow.spawn(async move {
+                let reservation = MemoryConsumer::new("outbox").register(&flow.runtime.memory_pool);
+                let fill = async { own.fill(flow.execute(stage, partition as usize).await?, reservation).await };
+                own.close(contained_async(LEVELS, Box::pin(fill)).await);
+                Ok(())
+            }));
+            outbox
+        };
+        self.outboxes.lock().entry((stage, partition)).or_insert_with(open).clone()
+    }
+}

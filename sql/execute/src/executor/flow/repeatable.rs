@@ -1,0 +1,111 @@
+//! What makes flows do the same in every run of a simulated cluster. The library draws the identity of a query by itself, and DataFusion's
+//! shuffle wakes its consumers in the order of a hash table whose seed nobody can set.
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::metrics::Time;
+use datafusion::physical_plan::repartition::{BatchPartitioner, RepartitionExec};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, execute_stream_partitioned,
+};
+use datafusion_distributed::{NetworkBoundaryExt, Stage};
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, TryFutureExt, TryStreamExt, stream};
+
+use super::operators::{ExprVisitor, Plan};
+
+/// The same plan of all stages, as that of a query without identity: a flow knows only one.
+pub(super) fn without_identity(plan: Plan) -> Result<Plan> {
+    let plan = plan.transform_up(|operator| match operator.as_network_boundary().map(|it| (it, it.input_stage())) {
+        Some((boundary, Stage::Local(stage))) => {
+            let mut stage = stage.clone();
+            stage.query_id = Default::default();
+            Ok(Transformed::yes(boundary.with_input_stage(Stage::Local(stage))? as Plan))
+        }
+        _ => Ok(Transformed::no(operator)),
+    });
+    Ok(plan?.data)
+}
+
+/// The same plan, with shuffles in its uppermost stage that start no task.
+pub(super) fn with_inline_shuffles(plan: Plan) -> Result<Plan> {
+    let plan = plan.transform_down(|operator| {
+        Ok(match operator.downcast_ref::<RepartitionExec>() {
+            Some(shuffle) => Transformed::yes(InlineShuffleExec::over(shuffle.input(), shuffle.properties())),
+            None if operator.is_network_boundary() => Transformed::new(operator, false, TreeNodeRecursion::Jump),
+            None => Transformed::no(operator),
+        })
+    });
+    Ok(plan?.data)
+}
+
+/// The batches of each partition.
+type Shuffled = Arc<Vec<Vec<RecordBatch>>>;
+
+/// Deals out all of its input before it gives a row: simulated tables are small.
+#[derive(Debug)]
+struct InlineShuffleExec {
+    input: Plan,
+    properties: Arc<PlanProperties>,
+    shuffled: OnceLock<Shared<BoxFuture<'static, Result<Shuffled, Arc<DataFusionError>>>>>,
+}
+
+impl InlineShuffleExec {
+    fn over(input: &Plan, properties: &Arc<PlanProperties>) -> Plan {
+        Arc::new(InlineShuffleExec { input: input.clone(), properties: properties.clone(), shuffled: OnceLock::new() })
+    }
+}
+
+async fn shuffle(input: Plan, properties: Arc<PlanProperties>, context: Arc<TaskContext>) -> Result<Shuffled> {
+    let mut partitioner = BatchPartitioner::try_new(properties.partitioning.clone(), Time::new(), 0, 1)?;
+    let mut shuffled = vec![Vec::new(); properties.partitioning.partition_count()];
+    let mut batches = stream::select_all(execute_stream_partitioned(input, context)?);
+    while let Some(batch) = batches.try_next().await? {
+        for part in partitioner.partition_iter(batch)? {
+            let (partition, part) = part?;
+            shuffled[partition].push(part);
+        }
+    }
+    Ok(Arc::new(shuffled))
+}
+
+impl ExecutionPlan for InlineShuffleExec {
+    fn name(&self) -> &str {
+        "InlineShuffleExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        vec![&self.input]
+    }
+
+    fn apply_expressions(&self, _: &mut ExprVisitor<'_>) -> Result<TreeNodeRecursion> {
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
+        Ok(InlineShuffleExec::over(&children[0], &self.properties))
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let begin = || shuffle(self.input.clone(), self.properties.clone(), context).map_err(Arc::new).boxed().shared();
+        let shuffled = self.shuffled.get_or_init(begin).clone().map_err(DataFusionError::Shared);
+        let batches = shuffled.map_ok(move |all| stream::iter(all[partition].clone().into_iter().map(Ok)));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches.try_flatten_stream())))
+    }
+}
+
+impl DisplayAs for InlineShuffleExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}

@@ -1,0 +1,109 @@
+//! What every flow of a query is told before any plan: the plans of its stages name scans by their places here, and functions by name.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::logical_expr::ScalarUDF;
+use serde::{Deserialize, Serialize};
+use sql_bind::tree::ColumnId;
+use sql_error::SqlError;
+use sql_types::PgType;
+use txn::Span;
+
+use crate::Running;
+use crate::columns::BatchBuilder;
+use crate::executor::Result;
+use crate::executor::distributed::{EXPRESSION_LEVELS_MAX, Fragment, Part, WireExpr};
+use crate::executor::function::{Function, column_name};
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::executor) struct FlowSpec {
+    /// In the order of a stage's tasks. The gateway is the first.
+    pub(super) nodes: Vec<u64>,
+    /// How many each task has, and how many threads each flow.
+    pub partitions: usize,
+    pub(super) scans: Vec<ScanSpec>,
+    functions: Vec<FunctionSpec>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ScanSpec {
+    pub fragment: Fragment,
+    /// Its spans, each with the node that is to read it.
+    parts: Vec<(u64, Vec<u8>, Vec<u8>)>,
+}
+
+/// See [`Function`].
+#[derive(Serialize, Deserialize)]
+struct FunctionSpec {
+    name: String,
+    expr: WireExpr,
+    columns: Vec<(ColumnId, PgType)>,
+    gives_keys: bool,
+}
+
+impl FlowSpec {
+    pub(super) fn new(nodes: Vec<u64>, partitions: usize, scans: Vec<ScanSpec>) -> Self {
+        FlowSpec { nodes, partitions, scans, functions: Vec::new() }
+    }
+
+    pub fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Takes in a function, and gives it back as the other nodes will have it.
+    ///
+    /// # Errors
+    /// When it does not travel.
+    pub fn add_function(
+        &mut self,
+        Function { name, expr, columns, gives_keys, running, .. }: Function,
+    ) -> Result<Function> {
+        let expr = WireExpr::of(&expr, &running.eval_context(), EXPRESSION_LEVELS_MAX);
+        let expr = expr.ok_or_else(|| SqlError::internal("an expression does not travel"))?;
+        let spec = FunctionSpec { name, expr, columns, gives_keys };
+        spec.to_function(&running).inspect(|_| self.functions.push(spec))
+    }
+
+    pub(super) fn functions(&self, running: &Running) -> Result<Vec<Arc<ScalarUDF>>> {
+        self.functions.iter().map(|spec| Ok(Arc::new(ScalarUDF::new_from_impl(spec.to_function(running)?)))).collect()
+    }
+
+    /// All that is read.
+    pub fn spans(&self) -> Vec<Span> {
+        self.scans.iter().flat_map(ScanSpec::parts).map(|(_, span)| span).collect()
+    }
+}
+
+impl ScanSpec {
+    pub fn new(fragment: Fragment, parts: impl IntoIterator<Item = Part>) -> Self {
+        let part = |Part { node, span, .. }| (node, span.start.into(), span.end.into());
+        ScanSpec { fragment, parts: parts.into_iter().map(part).collect() }
+    }
+
+    pub fn parts(&self) -> impl Iterator<Item = (u64, Span)> {
+        self.parts
+            .iter()
+            .map(|(node, start, end)| (*node, Span { start: start.clone().into(), end: end.clone().into() }))
+    }
+
+    pub fn builder(&self) -> BatchBuilder {
+        BatchBuilder::new(self.fragment.columns().map(|(id, ty)| (column_name(id), ty)))
+    }
+
+    pub fn schema(&self) -> SchemaRef {
+        self.builder().schema()
+    }
+}
+
+impl FunctionSpec {
+    fn to_function(&self, running: &Running) -> Result<Function> {
+        Ok(Function::new(
+            self.name.clone(),
+            self.expr.to_expr()?,
+            self.columns.clone(),
+            self.gives_keys,
+            running.clone(),
+        ))
+    }
+}

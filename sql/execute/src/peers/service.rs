@@ -1,0 +1,106 @@
+//! What a node does for the queries of others. Such a message begins with the service that it is for; a question, being JSON, never does.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use txn::TxnId;
+
+use super::{PeerHandler, Peers};
+
+/// Tells the flows of one distributed query from all others: by its transaction, and a number that its gateway has given out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FlowId([u8; 24]);
+
+/// Whom a message is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Service {
+    /// Runs fragments of distributed scans.
+    Fragments,
+    /// Sets flows up.
+    FlowSetup,
+    /// A flow that is under way.
+    Flow(FlowId),
+}
+
+impl Service {
+    fn address(self, request: &[u8]) -> Bytes {
+        match self {
+            Service::Fragments => [&[0], request].concat(),
+            Service::FlowSetup => [&[1], request].concat(),
+            Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
+        }
+        .into()
+    }
+
+    /// The service that a message is for, and the request.
+    pub(super) fn of(message: &Bytes) -> Option<(Service, Bytes)> {
+        let (service, request) = match message.split_first()? {
+            (0, request) => (Service::Fragments, request),
+            (1, request) => (Service::FlowSetup, request),
+            (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
+            _ => return None,
+        };
+        Some((service, message.slice_ref(request)))
+    }
+}
+
+/// Those of one node.
+#[derive(Default)]
+pub(super) struct Services {
+    handlers: BTreeMap<Service, Arc<PeerHandler>>,
+    numbers: u64,
+}
+
+impl Peers {
+    /// Says who answers for a service from now on; `false` if somebody does already, who stays.
+    pub fn serve(&self, service: Service, handler: PeerHandler) -> bool {
+        let mut services = self.services.lock();
+        let Entry::Vacant(entry) = services.handlers.entry(service) else { return false };
+        entry.insert(Arc::new(handler));
+        true
+    }
+
+    /// Nobody answers for a service any more.
+    pub(crate) fn withdraw(&self, service: Service) {
+        // It is dropped without the lock.
+        let _handler = self.services.lock().handlers.remove(&service);
+    }
+
+    /// One that this process has not given out before.
+    pub(crate) fn new_number(&self) -> u64 {
+        let mut services = self.services.lock();
+        services.numbers += 1;
+        services.numbers
+    }
+
+    pub(crate) fn new_flow_id(&self, transaction: TxnId) -> FlowId {
+        let mut id = [0; 24];
+        id[..16].copy_from_slice(&transaction.to_bytes());
+        id[16..].copy_from_slice(&self.new_number().to_be_bytes());
+        FlowId(id)
+    }
+
+    /// Asks a service of a node, which may be this one, once.
+    pub(crate) async fn call(
+        &self,
+        node_id: u64,
+        service: Service,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
+        match node_id == self.node_id {
+            true => self.answer_call(service, request).await,
+            false => self.network.ask_peer(node_id, service.address(&request), timeout).await,
+        }
+    }
+
+    pub(super) async fn answer_call(&self, service: Service, request: Bytes) -> Result<Bytes, String> {
+        let handler = self.services.lock().handlers.get(&service).cloned();
+        let absence = if matches!(service, Service::Flow(_)) { "its flow has ended" } else { "it runs no queries yet" };
+        handler.ok_or(absence)?(request).await
+    }
+}
