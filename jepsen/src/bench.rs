@@ -127,6 +127,8 @@ enum Piece {
     AccessPaths,
     /// The queries of TPC-H.
     TpcH,
+    /// Those, and then the same with the leases of the large tables on all nodes.
+    TpcHOverNodes,
     /// CREATE, ALTER, TRUNCATE and DROP, also beside 5,000 tables.
     Definitions,
 }
@@ -251,10 +253,15 @@ impl Bench<'_> {
         if asks(Piece::AccessPaths) {
             self.report.add_answers(access_paths::TITLE, system, access_paths::measure(port).await?);
         }
-        if asks(Piece::TpcH) {
+        if asks(Piece::TpcH) || asks(Piece::TpcHOverNodes) {
             let scale = self.arguments.tpch_scale;
             let title = format!("The queries of TPC-H at scale factor {scale}");
             self.report.add_answers(&title, system, tpch::measure(port, scale).await?);
+            if let Subject::Meridian { cluster, .. } = self.subject
+                && self.arguments.includes(Piece::TpcHOverNodes)
+            {
+                tpch::over_nodes(port, scale, [0, 1, 2].map(|index| cluster.node(index).region())).await?;
+            }
         }
         if self.arguments.includes(Piece::Definitions) {
             definitions::load_schemas(name, port, &self.arguments.schemas).await?;

@@ -1,15 +1,17 @@
 //! The 22 queries of TPC-H with the values of its validation run. The figures are no TPC results.
 
-use std::time::Instant;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use tokio_postgres::{Client, SimpleQueryMessage};
 use tpchgen::generators::{
     CustomerGenerator, LineItemGenerator, NationGenerator, OrderGenerator, PartGenerator, PartSuppGenerator,
     RegionGenerator, SupplierGenerator,
 };
 
 use super::load::with_values;
-use super::queries::{Answer, ask, copy_at_once};
+use super::queries::{Answer, ask, compare, copy_at_once};
 use crate::cluster::connect;
 
 const TABLES: &str = "
@@ -80,12 +82,62 @@ pub(super) async fn measure(port: u16, scale: f64) -> Result<Vec<Answer>> {
         begun.elapsed() - loaded
     );
     client.batch_execute("VACUUM ANALYZE").await?;
+    ask_all(&client, scale).await
+}
+
+/// Gives each of three regions the leases of a third of the two large tables, and asks each query with `distsql` and without.
+/// REQUIRES: the tables are there.
+pub(super) async fn over_nodes(port: u16, scale: f64, regions: [&str; 3]) -> Result<()> {
+    const ORDER_KEYS_A_SCALE: f64 = 6e6;
+    let client = connect(port).await?;
+    let [one, two] = [1.0, 2.0].map(|thirds| (scale * ORDER_KEYS_A_SCALE * thirds / 3.0).round());
+    for (table, key) in [("orders", "o_orderkey"), ("lineitem", "l_orderkey")] {
+        let partition = format!(
+            "ALTER TABLE {table} PARTITION BY RANGE ({key}) (PARTITION p0 VALUES FROM (MINVALUE) TO ({one}),
+                PARTITION p1 VALUES FROM ({one}) TO ({two}), PARTITION p2 VALUES FROM ({two}) TO (MAXVALUE))"
+        );
+        client.batch_execute(&partition).await?;
+        for (third, region) in regions.iter().enumerate() {
+            let zone = format!("CONFIGURE ZONE USING lease_preferences = '[[+region={region}]]'");
+            client.batch_execute(&format!("ALTER PARTITION p{third} OF TABLE {table} {zone}")).await?;
+        }
+        wait_for_three_leaseholders(&client, table).await?;
+    }
+    let spread = ask_all(&client, scale).await?;
+    client.batch_execute("SET distsql = off").await?;
+    let title = format!("TPC-H at scale factor {scale}, the leases of orders and lineitem on three nodes");
+    compare(&title, &spread, "with distsql = off", &ask_all(&client, scale).await?)
+}
+
+/// And until no lease has moved for a while.
+async fn wait_for_three_leaseholders(client: &Client, table: &str) -> Result<()> {
+    const PATIENCE: Duration = Duration::from_secs(120);
+    let holder = |message| match message {
+        SimpleQueryMessage::Row(row) => row.get("leaseholder").map(str::to_owned),
+        _ => None,
+    };
+    let (begun, mut former) = (Instant::now(), Vec::new());
+    loop {
+        // A range that nobody reads has no lease.
+        client.batch_execute(&format!("SELECT count(*) FROM {table}")).await?;
+        let ranges = client.simple_query(&format!("SHOW RANGES FROM TABLE {table}")).await?;
+        let leases = Vec::from_iter(ranges.into_iter().filter_map(holder));
+        if leases == former && BTreeSet::from_iter(&leases).len() == 3 {
+            return Ok(());
+        }
+        ensure!(begun.elapsed() < PATIENCE, "the leases of {table} stay at {leases:?}");
+        former = leases;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+    }
+}
+
+async fn ask_all(client: &Client, scale: f64) -> Result<Vec<Answer>> {
     let mut answers = Vec::new();
     for (number, values) in (1..).zip(VALUES) {
         let template = tpchgen::q_and_a::queries::query(number).context("TPC-H has 22 queries")?;
         let values = values.replace("SF", &scale.to_string());
         let query = with_values(&as_one_query(template), ':', &values.split(',').collect::<Vec<_>>());
-        answers.push(ask(&client, &format!("Q{number}"), &query).await?);
+        answers.push(ask(client, &format!("Q{number}"), &query).await?);
     }
     Ok(answers)
 }
