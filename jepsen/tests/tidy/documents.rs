@@ -105,8 +105,10 @@ fn asserted_names(source: &Source) -> Vec<&str> {
 }
 
 fn test_names(source: &Source) -> impl Iterator<Item = &str> {
-    let is_test = |tokens: &&[Token]| tokens[0].is("test") && tokens[1].is("]") && tokens[2].is("fn");
-    source.tokens.windows(4).filter(is_test).filter_map(|tokens| tokens[3].word())
+    source.tokens.windows(5).filter(|tokens| tokens[0].is("test") && tokens[1].is("]")).filter_map(|tokens| {
+        let item = &tokens[2 + usize::from(tokens[2].is("async"))..];
+        item[1].word().filter(|_| item[0].is("fn"))
+    })
 }
 
 /// Whether the file defines the symbol. Of `Type::method`, it must define the method and name the type.
