@@ -105,6 +105,10 @@ fn a_plan_stays_at_its_gateway_if_it_is_small_gives_much_or_depends_on_the_sessi
         }
         run(&mut far, "SET distsql = always").await.expect("set");
         assert_eq!(spread(&mut far, "SELECT t.id FROM t JOIN u ON t.id + 0 = u.t_id LIMIT 1").await, "");
+        let groups = "(SELECT k, count(*) AS c FROM t GROUP BY 1) AS groups";
+        let own = "(SELECT g, 1 / (g - 30000) AS v FROM generate_series(1, 30000) g) AS own";
+        let stops_early = format!("SELECT c, v FROM {own} LEFT JOIN {groups} ON k = g + v LIMIT 1");
+        assert_eq!(run(&mut far, &stops_early).await.expect("it does not come to the last row").len(), 1);
         run(&mut near, "SET distsql = always").await.expect("set");
         assert_eq!(spread(&mut near, JOIN).await, "", "it holds all leases");
     });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
 use sql_bind::tree::{Node, Rel, Traits};
+use sql_error::stack::level;
 use sql_plan::estimate;
 
 use super::operators::ScanExec;
@@ -37,7 +38,7 @@ impl<'p> Placement<'p> {
         let (mode, resources) = (Mode::of(run), &run.running.resources);
         // After a failure it is all begun again.
         let may_try = run.flow_failure.is_none() && !run.plan.traits.has(Traits::EFFECTS);
-        if mode == Mode::Off || !may_try || !is_suitable(operators) {
+        if mode == Mode::Off || !may_try || !is_suitable(operators) || !reads_all(operators[0]) {
             return None;
         }
         let top = operators[0];
@@ -47,7 +48,7 @@ impl<'p> Placement<'p> {
         let mut rows_at_gateway = result_rows(top, run);
         let is_small = rows_at_gateway * (VALUE_BYTES * top.columns.len()) as f64 <= (RESULT_BYTES_MAX / 2) as f64;
         for leaf in leaves {
-            match place_scan(leaf, top, partitions, run).await.filter(|_| scans.len() < SCANS_MAX) {
+            match place_scan(leaf, partitions, run).await.filter(|_| scans.len() < SCANS_MAX) {
                 Some((spec, rows)) => {
                     scans.push(*leaf);
                     specs.push(spec);
@@ -82,24 +83,34 @@ fn is_suitable(operators: &[&Rel]) -> bool {
         && operators.iter().any(shuffles)
 }
 
+/// Whether the gateway alone would read all its leaves to their ends, as a flow does. Below a LIMIT, a join may never come to most of their rows.
+fn reads_all(rel: &Rel) -> bool {
+    distributed::needs_all_rows(rel)
+        || is_drained(rel)
+        || (passes_rows_on(rel) && rel.inputs.iter().all(|input| level(|| reads_all(input))))
+}
+
+/// Whether nothing above it stops before its end, as the planner has told the scans whose rows it passes on.
+fn is_drained(rel: &Rel) -> bool {
+    match &rel.node {
+        Node::Scan(scan) => scan.access.is_unordered,
+        _ => passes_rows_on(rel) && rel.inputs.iter().any(|input| level(|| is_drained(input))),
+    }
+}
+
+fn passes_rows_on(rel: &Rel) -> bool {
+    matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Join(..))
+}
+
 fn result_rows(top: &Rel, run: &Execution<'_>) -> f64 {
     let needed = if let Node::Sort(_, needed) = &top.node { run.row_count(needed).ok().flatten() } else { None };
     needed.map_or(f64::INFINITY, |rows| rows as f64).min(estimate(top))
 }
 
 /// A leaf as its leaseholders would read it, and how many rows that is expected to be.
-async fn place_scan<'p>(
-    leaf: &'p Rel,
-    top: &Rel,
-    partitions: usize,
-    run: &mut Execution<'p>,
-) -> Option<(ScanSpec, f64)> {
+async fn place_scan<'p>(leaf: &'p Rel, partitions: usize, run: &mut Execution<'p>) -> Option<(ScanSpec, f64)> {
     let (operators, scan) =
         distributed::pipeline(leaf).filter(|_| matches!(leaf.node, Node::Scan(_) | Node::Filter(_) | Node::Map(_)))?;
-    // Below a LIMIT, a join may never come to most of its rows.
-    if !scan.access.is_unordered && !distributed::needs_all_rows(top) {
-        return None;
-    }
     if Mode::of(run) == Mode::Auto && !column_scan::is_large(operators[0], scan, run)? {
         return None;
     }
