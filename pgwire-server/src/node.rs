@@ -33,7 +33,7 @@ use prost::Message;
 use raft_groups::disk::Dir;
 use raft_groups::network::{GrpcConfig, GrpcTransport, NodeTls};
 use raft_groups::{Class, GroupConfig, Handler, NodeId, Transport, WalOptions};
-use sql::{SqlNode, SqlNodeConfig, SqlSettings};
+use sql::{ColumnCacheSize, ColumnFileRoom, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
@@ -88,6 +88,18 @@ pub struct NodeOptions {
     pub fault_hooks: bool,
     /// How it begins, when its data directory is new.
     pub beginning: Beginning,
+}
+
+impl NodeOptions {
+    fn column_cache_size(&self, data: &dyn Dir) -> ColumnCacheSize {
+        let file = ColumnFileRoom {
+            directory: self.data.clone(),
+            capacity_bytes: self.memory.column_file_on(data.free_bytes().unwrap_or(0)),
+            // Long before writes are refused.
+            free_bytes_min: self.settings.disk_floor_bytes.saturating_mul(4),
+        };
+        ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) }
+    }
 }
 
 /// A node that serves.
@@ -180,6 +192,7 @@ impl StartingNode {
         let http_listener = http_listener.with_context(|| format!("cannot listen on {}", self.options.http_addr))?;
         let http_addr = http_listener.local_addr()?;
         let transport = self.seen_transport();
+        let columns = self.options.column_cache_size(&*self.storage.dir);
         let begin = begin(self.options.beginning, &*transport);
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting, admin) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
@@ -220,7 +233,7 @@ impl StartingNode {
             waiting,
         };
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
-        let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory).await?;
+        let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory, columns).await?;
         let (access, tasks) = (self.options.access, connections.clone());
         let shared = Arc::new(Shared { sql, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
@@ -260,6 +273,7 @@ async fn start_sql(
     queries: &Tasks,
     random: &Random,
     memory: MemoryBudget,
+    column_cache: ColumnCacheSize,
 ) -> Result<(SqlNode, txn::SharedCounts)> {
     time.register(kv).await.map_err(|error| anyhow::anyhow!("the node cannot be registered: {error}"))?;
     let database = txn::Database::new(
@@ -278,11 +292,7 @@ async fn start_sql(
         tasks: clients.clone(),
         query_tasks: queries.clone(),
         random: random.fork("sql"),
-        settings: SqlSettings {
-            query_memory_bytes: memory.sql,
-            column_cache_bytes: memory.column_cache,
-            ..SqlSettings::default()
-        },
+        settings: SqlSettings { query_memory_bytes: memory.sql, column_cache, ..SqlSettings::default() },
     });
     Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
 }

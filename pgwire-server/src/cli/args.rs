@@ -288,6 +288,10 @@ pub(super) struct Start {
     /// How many mebibytes of the columns that large scans have read are kept for the next ones. [default: a 16th of --memory-mib]
     #[arg(long)]
     pub column_cache_mib: Option<u32>,
+    /// How many more mebibytes of them may be kept in the data directory, until the node stops. [default: 16 times
+    /// --column-cache-mib, but at most a tenth of what is free there at the start]
+    #[arg(long)]
+    pub column_file_mib: Option<u32>,
     /// A node silent for longer is taken for dead, and the copies it held are made anew on others.
     #[arg(long, default_value = "5m", value_parser = parse_duration)]
     pub node_dead_after: Duration,

@@ -154,6 +154,7 @@ fn memory(start: &Start) -> MemoryBudget {
         sql: start.max_sql_memory_mib.map_or(usual.sql, bytes),
         block_cache: start.cache_mib.map_or(usual.block_cache, bytes),
         column_cache: start.column_cache_mib.map_or(usual.column_cache, bytes),
+        column_file: start.column_file_mib.map(|mib| u64::from(mib) << 20),
         ..usual
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|---|---|
 //! | statements and sessions | 32 MiB | 256 MiB | 4 GiB |
 //! | column cache | 32 MiB | 256 MiB | 4 GiB |
+//! | its file, on a disk with ten times as much free | 512 MiB | 4 GiB | 64 GiB |
 //! | block cache | 8 MiB | 64 MiB | 1 GiB |
 //! | row cache | 4 MiB | 32 MiB | 512 MiB |
 //! | a memtable, and the log's newest entries | 4 MiB | 16 MiB | 64 MiB |
@@ -25,6 +26,8 @@ pub struct MemoryBudget {
     pub sql: usize,
     /// The columns that large scans leave for the next ones.
     pub column_cache: usize,
+    /// Not memory: the file for those that it has no room for. If not given, see [`MemoryBudget::column_file_on`].
+    pub column_file: Option<u64>,
     /// The storage engine's blocks.
     pub block_cache: usize,
     /// The rows that were read by key lately.
@@ -44,12 +47,18 @@ impl MemoryBudget {
         MemoryBudget {
             sql: bytes / 16,
             column_cache: bytes / 16,
+            column_file: None,
             block_cache: bytes / 64,
             row_cache: bytes / 128,
             memtable: (bytes / 1024).clamp(16 << 20, 64 << 20).min(bytes / 128),
             bulk_batch: (bytes / 512).min(8 << 20),
             awake_replicas: (bytes >> 21).min(4_096),
         }
+    }
+
+    /// How large the column cache's file may grow on a disk that has so many bytes free.
+    pub fn column_file_on(&self, free_bytes: u64) -> u64 {
+        self.column_file.unwrap_or((16 * self.column_cache as u64).min(free_bytes / 10))
     }
 }
 

@@ -11,22 +11,31 @@
 //! At first only the columns that were asked for are kept. A page that is read again for want of one, though unchanged, leaves all that
 //! compress well, while there is much room: to read a row costs more than to decode all of it. A page displaces only such as have not been used for long: a table that is larger
 //! than the cache would otherwise push each of its pages out just before it is wanted again.
+//!
+//! The columns of a page that finds no room go to [a file](mod@file), each by itself, so that a scan reads only those that it needs.
 
 mod column;
+mod file;
 mod packed;
+mod stored;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use column::Column;
+pub use file::ColumnFileRoom;
+pub(crate) use stored::Kept;
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clock::Tasks;
 use parking_lot::Mutex;
 use sql_storage::{StoredColumn, pack};
 use txn::{Span, Validator};
+
+use file::ColumnFile;
 
 /// A page may be displaced once there have been so many uses since its own for each page that is kept.
 const IDLE_ROUNDS: u64 = 8;
@@ -36,6 +45,15 @@ const SMALL_PAGE_ROWS: usize = 1_024;
 
 /// What a page takes beside its keys and columns.
 const PAGE_BYTES: usize = 512;
+
+/// How much the column cache of a node may hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ColumnCacheSize {
+    /// Bytes of memory.
+    pub memory_bytes: usize,
+    /// For what that has no room for.
+    pub file: Option<ColumnFileRoom>,
+}
 
 /// All that decides what is decoded for a column. Its ID is not enough: that of one whose addition was rolled back is given again.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -58,13 +76,13 @@ pub(crate) struct CachedPage {
     pub keys: [Bytes; 2],
     pub validator: Validator,
     pub rows: usize,
-    pub columns: BTreeMap<ColumnKey, Arc<Column>>,
+    pub columns: BTreeMap<ColumnKey, Kept>,
 }
 
 impl CachedPage {
     fn bytes(&self) -> usize {
         let keys = self.keys.iter().chain([&self.span.start, &self.span.end]).map(Bytes::len);
-        PAGE_BYTES + keys.chain(self.columns.values().map(|column| column.bytes())).sum::<usize>()
+        PAGE_BYTES + keys.chain(self.columns.values().map(Kept::memory_bytes)).sum::<usize>()
     }
 }
 
@@ -79,6 +97,9 @@ pub(crate) enum Found {
 pub(crate) struct ColumnCache {
     capacity_bytes: usize,
     pages: Mutex<Pages>,
+    file: Option<Arc<ColumnFile>>,
+    /// Where the file is read and written.
+    tasks: Tasks,
 }
 
 /// They do not overlap.
@@ -113,13 +134,33 @@ impl Pages {
 }
 
 impl ColumnCache {
-    pub fn new(capacity_bytes: usize) -> Self {
-        ColumnCache { capacity_bytes, pages: Mutex::default() }
+    /// It does without a file that cannot be made.
+    pub fn new(size: &ColumnCacheSize, tasks: Tasks) -> Self {
+        let file = size.file.as_ref().filter(|room| room.capacity_bytes > 0 && size.memory_bytes > 0);
+        let file = file.and_then(|room| {
+            let made = ColumnFile::create(room);
+            made.inspect_err(|error| tracing::warn!(%error, "the column cache does without a file")).ok()
+        });
+        ColumnCache { capacity_bytes: size.memory_bytes, pages: Mutex::default(), file, tasks }
     }
 
     /// Whether it can spare room for columns that nobody has asked for yet.
     pub fn has_room(&self) -> bool {
-        self.pages.lock().bytes < self.capacity_bytes / 2
+        self.pages.lock().bytes < self.capacity_bytes / 2 || self.file.as_ref().is_some_and(|file| file.has_much_room())
+    }
+
+    /// Some columns of a page; `None` if it lacks one, or the file does not give it back. Then the page is forgotten.
+    pub async fn columns(&self, page: &CachedPage, keys: &[ColumnKey]) -> Option<Vec<Arc<Column>>> {
+        let kept: Vec<Kept> = keys.iter().map(|key| page.columns.get(key).cloned()).collect::<Option<_>>()?;
+        if let Some(columns) = kept.iter().map(Kept::in_memory).collect() {
+            return Some(columns);
+        }
+        let loaded = self.tasks.blocking(move || kept.iter().map(Kept::load).collect::<std::io::Result<_>>()).await;
+        let forget = |error: &_| {
+            tracing::warn!(%error, "a page of the column cache cannot be read back");
+            self.pages.lock().remove(&page.span.end);
+        };
+        loaded.inspect_err(forget).ok()
     }
 
     /// What there is at the start of a span.
@@ -139,7 +180,20 @@ impl ColumnCache {
     }
 
     /// Keeps a page in place of those that it overlaps, if there is room. One that has the same rows passes its other columns on.
-    pub fn offer(&self, mut page: CachedPage) {
+    pub async fn offer(&self, page: CachedPage) {
+        // An eighth of the memory is left to say what the file has.
+        let reserve = if self.file.is_some() { self.capacity_bytes / 8 } else { 0 };
+        let Some(mut page) = self.keep(page, self.capacity_bytes - reserve) else { return };
+        let Some(file) = self.file.clone().filter(|file| file.has_room_for(page.bytes())) else { return };
+        let store = move || page.columns.values_mut().try_for_each(|column| column.store(&file)).map(|()| page);
+        match self.tasks.blocking(store).await {
+            Ok(page) => drop(self.keep(page, self.capacity_bytes)),
+            Err(error) => tracing::debug!(%error, "a page is not kept in the column cache"),
+        }
+    }
+
+    /// Gives the page back unless all fit into so many bytes of memory with it. Then no idle page is left, in the file either.
+    fn keep(&self, mut page: CachedPage, capacity_bytes: usize) -> Option<CachedPage> {
         let mut pages = self.pages.lock();
         pages.uses += 1;
         for former in pages.overlapping(&page.span).cloned().collect::<Vec<_>>() {
@@ -148,11 +202,14 @@ impl ColumnCache {
             }
             pages.remove(&former.span.end);
         }
-        while pages.bytes + page.bytes() > self.capacity_bytes {
+        while pages.bytes + page.bytes() > capacity_bytes {
             let idle_until = pages.uses.saturating_sub(IDLE_ROUNDS * pages.by_end.len() as u64);
-            let Some(end) = pages.by_use.range(..idle_until).map(|(_, end)| end.clone()).next() else { return };
+            let Some(end) = pages.by_use.range(..idle_until).map(|(_, end)| end.clone()).next() else {
+                return Some(page);
+            };
             pages.remove(&end);
         }
         pages.add(Arc::new(page));
+        None
     }
 }

@@ -30,6 +30,7 @@ mod running;
 mod sequences;
 
 pub use advisory::{AdvisoryLocks, AdvisoryMark};
+pub use column_cache::{ColumnCacheSize, ColumnFileRoom};
 pub use columns::ColumnRows;
 pub use cursor_position::{CursorPosition, CursorTargets};
 pub use index_load::{Duplicate, IndexLoad};

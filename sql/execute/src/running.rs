@@ -13,7 +13,7 @@ use sql_types::Datum;
 use tokio::sync::Semaphore;
 use txn::Transaction;
 
-use crate::column_cache::ColumnCache;
+use crate::column_cache::{ColumnCache, ColumnCacheSize};
 use crate::cursor_position::CursorPosition;
 use crate::deferred::DeferredChecks;
 use crate::engine::Engine;
@@ -45,7 +45,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// With threads from `query_tasks`, and so much memory for statements and for the column cache.
+    /// With threads from `query_tasks`, and so much memory for statements.
     ///
     /// # Errors
     /// When DataFusion cannot be set up.
@@ -55,16 +55,16 @@ impl Resources {
         tasks: clock::Tasks,
         query_tasks: clock::Tasks,
         memory_bytes: usize,
-        column_cache_bytes: usize,
+        column_cache: &ColumnCacheSize,
     ) -> Result<Self, SqlError> {
         Ok(Resources {
             database,
             apart: Apart::new(query_tasks),
             memory: Pool::new(memory_bytes),
             peers,
-            tasks,
             engine: Engine::new()?,
-            columns: ColumnCache::new(column_cache_bytes),
+            columns: ColumnCache::new(column_cache, tasks.clone()),
+            tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),
         })
     }

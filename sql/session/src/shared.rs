@@ -13,7 +13,7 @@ use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
 use sql_context::{RowIds, User};
 use sql_error::SqlError;
 use sql_execute::peers::Peers;
-use sql_execute::{NodeSequences, Resources};
+use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
 
 use crate::admission::Admission;
 use crate::cluster::ClusterView;
@@ -52,8 +52,8 @@ pub struct SqlSettings {
     pub ddl_wait_ms: u64,
     /// Bytes that statements and sessions may hold together, beyond what each may anyway.
     pub query_memory_bytes: usize,
-    /// Bytes of the columns that large scans leave for the next ones.
-    pub column_cache_bytes: usize,
+    /// The room for the columns that large scans leave for the next ones.
+    pub column_cache: ColumnCacheSize,
     /// Values of a sequence a node takes at a time.
     pub sequence_cache: i64,
     /// How often a node that has listeners looks for notifications that it was not told of.
@@ -70,7 +70,7 @@ impl Default for SqlSettings {
             dropped_poll_ms: 5_000,
             ddl_wait_ms: 10_000,
             query_memory_bytes: 256 << 20,
-            column_cache_bytes: 128 << 20,
+            column_cache: ColumnCacheSize { memory_bytes: 128 << 20, file: None },
             sequence_cache: 32,
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
@@ -123,7 +123,7 @@ impl Shared {
                 tasks.clone(),
                 query_tasks,
                 settings.query_memory_bytes,
-                settings.column_cache_bytes,
+                &settings.column_cache,
             )?),
             sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
             admission: Arc::default(),

@@ -38,7 +38,7 @@ pub(crate) enum Column {
 }
 
 #[derive(Debug)]
-pub(crate) struct Integers(Packed, Option<NullBuffer>);
+pub(crate) struct Integers(pub(super) Packed, pub(super) Option<NullBuffer>);
 
 impl Integers {
     #[inline]

@@ -1,15 +1,21 @@
 //! Integers as their distances from the least of them, in as few bits each as the greatest distance needs.
 
+use bytes::Bytes;
+
 /// A wider value that begins at the end of a byte would not lie within eight of them.
 const PACKED_BITS_MAX: u32 = 57;
 
-#[derive(Debug)]
+#[derive(Clone, prost::Message)]
 pub(crate) struct Packed {
+    #[prost(sint64, tag = "1")]
     least: i64,
-    bits: usize,
+    #[prost(uint32, tag = "2")]
+    bits: u32,
+    #[prost(uint64, tag = "3")]
     mask: u64,
     /// The lowest bit first. Eight can be read wherever a value begins.
-    bytes: Box<[u8]>,
+    #[prost(bytes = "bytes", tag = "4")]
+    bytes: Bytes,
 }
 
 impl Packed {
@@ -30,7 +36,7 @@ impl Packed {
             }
         }
         bytes.extend_from_slice(&rest.to_le_bytes());
-        Packed { least, bits: bits as usize, mask: u64::MAX.unbounded_shr(u64::BITS - bits), bytes: bytes.into() }
+        Packed { least, bits, mask: u64::MAX.unbounded_shr(u64::BITS - bits), bytes: bytes.into() }
     }
 
     #[inline]
@@ -41,7 +47,7 @@ impl Packed {
     /// Of a value from the least one.
     #[inline]
     pub fn distance(&self, at: usize) -> u64 {
-        let bit = at * self.bits;
+        let bit = at * self.bits as usize;
         let word = self.bytes[bit / 8..].first_chunk().expect("the last value is padded");
         u64::from_le_bytes(*word) >> (bit % 8) & self.mask
     }

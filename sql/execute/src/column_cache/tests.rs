@@ -1,20 +1,35 @@
+use std::os::unix::fs::FileExt;
+
+use futures::executor::block_on;
 use sql_types::{Datum, Numeric, PgType};
 
 use super::*;
 use crate::columns::{ColumnBuilder, data_type};
 
-/// Compresses values, which must all come back as they were, in both ways.
-fn compressed(ty: PgType, values: &[Datum]) -> Column {
+fn room(blocks: usize) -> ColumnFileRoom {
+    let capacity_bytes = (blocks * file::BLOCK_BYTES) as u64;
+    ColumnFileRoom { directory: std::env::temp_dir(), capacity_bytes, free_bytes_min: 0 }
+}
+
+fn file(blocks: usize) -> Arc<ColumnFile> {
+    ColumnFile::create(&room(blocks)).unwrap()
+}
+
+/// Compresses values, which must all come back as they were, in both ways, after they have been in a file.
+fn compressed(ty: PgType, values: &[Datum]) -> Arc<Column> {
     let mut builder = ColumnBuilder::new(&data_type(ty), pack);
     values.iter().for_each(|value| builder.push(value));
-    let (column, mut slot) = (Column::compress(&builder.finish()), Datum::Null);
+    let (mut kept, mut slot) = (Kept::Memory(Arc::new(Column::compress(&builder.finish()))), Datum::Null);
+    let in_memory = kept.load().unwrap();
+    kept.store(&file(100)).unwrap();
+    let column = kept.load().unwrap();
     for (at, value) in values.iter().enumerate().rev() {
         column.load(ty, at, &mut slot).unwrap();
         assert_eq!(format!("{slot:?}"), format!("{value:?}"));
         builder.push(value);
     }
     assert_eq!(&column.take(&Vec::from_iter((0..values.len() as u32).rev())).unwrap(), &builder.finish());
-    column
+    in_memory
 }
 
 #[test]
@@ -51,9 +66,15 @@ fn columns_take_the_room_that_their_values_need() {
 
 fn page(start: u8, column: u32, index: u64) -> CachedPage {
     let [start, end] = [start, start + 1].map(|key| Bytes::from(vec![key]));
-    let columns = [(ColumnKey(column, 0, Vec::new()), Arc::new(compressed(PgType::Int8, &[Datum::Int8(7)])))].into();
+    let columns =
+        [(ColumnKey(column, 0, Vec::new()), Kept::Memory(compressed(PgType::Int8, &[Datum::Int8(7)])))].into();
     let validator = Validator { index, ..Validator::default() };
     CachedPage { keys: [start.clone(), start.clone()], span: Span { start, end }, validator, rows: 1, columns }
+}
+
+fn cache(memory_bytes: usize, file_blocks: usize) -> ColumnCache {
+    let file = Some(room(file_blocks));
+    ColumnCache::new(&ColumnCacheSize { memory_bytes, file }, Tasks::deterministic(tokio::runtime::Handle::current()))
 }
 
 /// Scans pages, and offers those that are missing. Answers how many were not.
@@ -61,29 +82,69 @@ fn hits(cache: &ColumnCache, starts: std::ops::Range<u8>) -> usize {
     let is_kept = |page: &CachedPage| {
         let is_kept = matches!(cache.find(&page.span), Found::Page(_));
         if !is_kept {
-            cache.offer(page.clone());
+            block_on(cache.offer(page.clone()));
         }
         is_kept
     };
     starts.map(|start| page(start, 1, 1)).filter(is_kept).count()
 }
 
-#[test]
-fn a_table_that_is_too_large_keeps_its_part_until_another_is_wanted_instead() {
-    let cache = ColumnCache::new(10 * page(0, 1, 1).bytes());
+#[tokio::test]
+async fn a_table_that_is_too_large_keeps_its_part_until_another_is_wanted_instead() {
+    let cache = cache(10 * page(0, 1, 1).bytes(), 0);
     assert_eq!([hits(&cache, 0..30), hits(&cache, 0..30), hits(&cache, 0..30)], [0, 10, 10]);
     let other: Vec<_> = (0..10).map(|_| hits(&cache, 100..110)).collect();
     assert_eq!((other[1], other[9]), (0, 10));
     assert_eq!(cache.pages.lock().bytes, cache.capacity_bytes);
 }
 
-#[test]
-fn columns_are_joined_only_under_one_validator() {
-    let cache = ColumnCache::new(1 << 20);
+#[tokio::test]
+async fn columns_are_joined_only_under_one_validator() {
+    let cache = cache(1 << 20, 0);
     let columns_after = |page: CachedPage| {
-        cache.offer(page.clone());
+        block_on(cache.offer(page.clone()));
         let Found::Page(kept) = cache.find(&page.span) else { panic!("it is kept") };
         kept.columns.keys().map(|key| key.0).collect::<Vec<_>>()
     };
     assert_eq!([page(0, 1, 5), page(0, 2, 5), page(0, 3, 6)].map(columns_after), [vec![1], vec![1, 2], vec![3]]);
+}
+
+#[test]
+fn the_blocks_of_a_file_are_used_again_in_any_order() {
+    let (file, random, mut kept) = (file(12), clock::Random::from_seed(1), Vec::new());
+    for _ in 0..300 {
+        let bytes = Vec::from_iter((0..random.range(0, 40_000)).map(|_| random.next_u64() as u8));
+        while !file.has_room_for(bytes.len()) {
+            assert_eq!(file.write(&bytes).unwrap_err().kind(), std::io::ErrorKind::StorageFull);
+            kept.swap_remove(random.range(0, kept.len() as u64) as usize);
+        }
+        kept.push((file.write(&bytes).unwrap(), bytes));
+        assert!(kept.iter().all(|(extent, bytes)| extent.read().unwrap() == bytes));
+    }
+    assert!(file.file.metadata().unwrap().len() <= 12 * file::BLOCK_BYTES as u64);
+}
+
+#[test]
+fn a_file_leaves_the_last_room_of_its_disk_alone() {
+    let file = ColumnFile::create(&ColumnFileRoom { free_bytes_min: u64::MAX, ..room(1) }).unwrap();
+    assert_eq!(file.write(b"column").unwrap_err().kind(), std::io::ErrorKind::StorageFull);
+}
+
+#[tokio::test]
+async fn what_finds_no_memory_goes_to_the_file_and_is_forgotten_if_that_is_damaged() {
+    let (key, values) = (ColumnKey(1, 0, Vec::new()), Vec::from_iter((0..3_800).map(|n| Datum::Int8(n << 20))));
+    let column = Kept::Memory(compressed(PgType::Int8, &values));
+    let wide = |start| CachedPage { columns: [(key.clone(), column.clone())].into(), ..page(start, 1, 1) };
+    // Memory for two such pages, and a file for three.
+    let cache = cache(3 * wide(0).bytes(), 3 * 2);
+    (0..8).for_each(|start| block_on(cache.offer(wide(start))));
+    let last_value = |start| {
+        let Found::Page(page) = cache.find(&wide(start).span) else { return None };
+        block_on(cache.columns(&page, std::slice::from_ref(&key)))?[0].integer(3_799)
+    };
+    assert_eq!((0..8).filter(|start| last_value(*start) == Some(3_799 << 20)).count(), 5);
+    cache.file.as_ref().unwrap().file.write_all_at(b"damage", 100).unwrap();
+    assert_eq!(Vec::from_iter((0..5).filter(|start| last_value(*start).is_none())), [2]);
+    cache.offer(wide(2)).await;
+    assert_eq!(last_value(2), Some(3_799 << 20));
 }

@@ -12,7 +12,7 @@ use txn::{KeyValue, Page, Revalidated, ScanRequest, Span};
 
 use super::condition::Condition;
 use crate::Running;
-use crate::column_cache::{CachedPage, Column, ColumnKey, Found};
+use crate::column_cache::{CachedPage, Column, ColumnKey, Found, Kept};
 use crate::columns::BatchBuilder;
 use crate::executor::Result;
 
@@ -70,10 +70,12 @@ impl Source {
         let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
         // A page of which only some rows are wanted is neither used nor replaced.
         let is_part = former.as_ref().is_some_and(|page| page.keys[0] < request.start || request.end <= page.keys[1]);
-        let kept = former.as_ref().and_then(|page| {
-            let columns = self.keys.iter().map(|key| page.columns.get(key).cloned()).collect::<Option<_>>()?;
-            Some((page.validator, ColumnPage { rows: page.rows, columns, was_cached: true, selected: None }))
-        });
+        let kept = match former.as_ref().filter(|_| !is_part) {
+            Some(page) => cache.columns(page, &self.keys).await.map(|columns| {
+                (page.validator, ColumnPage { rows: page.rows, columns, was_cached: true, selected: None })
+            }),
+            None => None,
+        };
         let answer = match is_part {
             true => Revalidated::Read(running.transaction.scan(&request).await?, None),
             false => running.transaction.revalidate(&request, kept.as_ref().map(|(validator, _)| *validator)).await?,
@@ -95,7 +97,8 @@ impl Source {
                 let is_missing = |key: &ColumnKey| !columns.contains_key(key) && !former.columns.contains_key(key);
                 columns.extend(self.unasked_columns(&rows, is_missing)?);
             }
-            cache.offer(CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns });
+            let columns = columns.into_iter().map(|(key, column)| (key, Kept::Memory(column))).collect();
+            cache.offer(CachedPage { span: Span { start, end }, keys, validator, rows: rows.len(), columns }).await;
         }
         Ok(Some(ColumnPage { rows: rows.len(), columns, was_cached: false, selected: None }))
     }
