@@ -148,6 +148,10 @@ mutants! {
     LocksNotReplicated = "locks-not-replicated",
     /// A conditional put does not look whether its key exists.
     ConditionUnchecked = "condition-unchecked",
+    /// A run of puts does not look whether its span is vacant.
+    VacancyUnchecked = "vacancy-unchecked",
+    /// The latches of a write leave when it is acknowledged, though it has not applied yet.
+    AcknowledgedUnseen = "acknowledged-unseen",
     /// A write that no refresh vouches for does not look whether its key was written since it was read.
     OverwriteUnchecked = "overwrite-unchecked",
     /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.

@@ -26,7 +26,7 @@ mod validator;
 
 pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
-pub use ingest::Ingest;
+pub use ingest::{Ingest, PutRun};
 pub use locking::{AcquireLock, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;
 pub use requests::*;

@@ -241,7 +241,7 @@ struct Evaluation<'a> {
     txn: Option<&'a TxnMeta>,
     stand: Stand,
     overlay: Overlay<'a>,
-    /// The new keys of sorted runs, which go past the overlay: nothing else in their batch looks there.
+    /// What is written as sorted runs, which go past the overlay: nothing else in their batch looks there.
     ingested: Ingested,
     stats: MvccStats,
     observed: Timestamp,
@@ -293,6 +293,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::Scan(scan) => self.scan(scan),
             RequestKind::Refresh(refresh) => self.refresh(refresh).map(|()| done()),
             RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),
+            RequestKind::PutRun(put) => self.put_run(put),
             RequestKind::Put(put) => self.put(put).map(|()| done()),
             RequestKind::Delete(delete) => {
                 self.write(&delete.key, None, delete.sequence, delete.read_at).map(|_| done())

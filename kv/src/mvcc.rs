@@ -52,7 +52,7 @@ pub use cache::CachedEngine;
 pub use clear::clear_span;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};
-pub use ingest::Ingested;
+pub use ingest::{Ingested, first_key, is_vacant};
 pub use lock::{ReplicatedLock, acquire_lock, find_locked_keys, locks_on, resolve_locks};
 pub use refresh::{Changes, RefreshOutcome, refresh};
 pub use resolve::{

@@ -3,7 +3,7 @@
 //! ```text
 //!   send ─▶ lease check ▶ latches ▶ lock table ▶ evaluate ─┬▶ read: answer
 //!                                                          └▶ write: lease check on the final timestamp ▶ propose
-//!   log ─▶ apply: effects ⧺ applied state, one engine batch ─▶ the waiting request is answered, its latches leave
+//!   log ─▶ the waiting request is answered ─▶ apply: effects ⧺ applied state, one engine batch ─▶ its latches leave
 //! ```
 //!
 //! - [`Replica::serve`] is the leaseholder's side ([`mod@send`], [`propose`], [`lease`]); its [`ConcurrencyManager`] keeps
@@ -25,7 +25,6 @@
 pub mod admin;
 mod apply;
 mod audit;
-mod bulk_frontier;
 mod check;
 mod clear;
 mod closed_timestamp;
@@ -42,6 +41,7 @@ mod propose;
 mod proposer;
 mod recover;
 mod resolve;
+mod runs;
 mod send;
 pub mod state;
 mod touched;
@@ -172,7 +172,7 @@ pub struct Replica {
     history: WriteHistory,
     load: load::LoadMeter,
     split_finder: load_split::SplitFinder,
-    frontier: bulk_frontier::BulkFrontier,
+    split_ahead: runs::SplitAhead,
     checks: check::Checks,
     limits: Arc<CheckLimits>,
 }
@@ -245,7 +245,7 @@ impl Replica {
             history,
             load: load::LoadMeter::default(),
             split_finder: load_split::SplitFinder::default(),
-            frontier: bulk_frontier::BulkFrontier::default(),
+            split_ahead: runs::SplitAhead::default(),
             checks: check::Checks::default(),
             limits,
         }))
@@ -316,7 +316,6 @@ impl Replica {
     pub fn count_requests(&self, node: u64, batch: &BatchRequest) {
         self.load.count(node, batch.requests.len() as u64);
         self.split_finder.note(batch, &self.random);
-        self.frontier.note(batch, || u64::try_from(self.stats().total_bytes()).unwrap_or(0));
     }
 
     /// Takes what was counted into what is known of the load, and looks for a key to split at while that is above the cluster's

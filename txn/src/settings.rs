@@ -16,6 +16,8 @@ pub struct Settings {
     pub resolve_delay: Duration,
     /// Bytes of one batch of a bulk load. Stores ingest one of several mebibytes as a file.
     pub bulk_batch_bytes: usize,
+    /// From so many keys of one index on, a large insert sends them as a sorted run.
+    pub run_keys_min: usize,
     /// Batches of a bulk load on their way at once.
     pub bulk_batches_in_flight: usize,
     /// Bytes of one key with its value; more is refused.
@@ -42,6 +44,7 @@ impl Default for Settings {
             parallel_commit_keys: 256,
             resolve_delay: Duration::from_millis(150),
             bulk_batch_bytes: 8 << 20,
+            run_keys_min: 2_048,
             bulk_batches_in_flight: 2,
             max_write_bytes: 32 << 20,
             read_span_bytes: 256 << 10,

@@ -31,6 +31,10 @@ const BUSY_MAX: Duration = Duration::from_secs(1_800);
 /// Odd, so that no two of its multiples are the same modulo 2³²; and each is far from the one before.
 const SCATTER: u32 = 0x9e37_79b1;
 
+/// Each with its table, what its keys are the multiples of, and what it is called.
+const COPIES: [(&str, u32, &str); 3] =
+    [("copied", 1, "COPY"), ("appended", 1, "COPY behind a row"), ("added", SCATTER, "COPY in no order beside a row")];
+
 /// Each with the table that it writes, and what it is called.
 const WRITES: [(&str, &str, &str); 4] = [
     ("made", "CREATE TABLE AS", "CREATE TABLE made AS SELECT * FROM copied"),
@@ -59,8 +63,8 @@ pub(super) async fn on_accounts([port, other_port]: [u16; 2], system: System, re
     Ok(())
 }
 
-/// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then with keys in no order into one that
-/// has a row; then has the server copy and change those rows.
+/// Copies so much CSV, in one statement, into an empty table that exists and has a primary key; then into one that has a row, with
+/// keys in order and in none; then has the server copy and change those rows.
 pub(super) async fn copy_csv(
     port: u16,
     servers: &[u32],
@@ -69,12 +73,14 @@ pub(super) async fn copy_csv(
     report: &mut Report,
 ) -> Result<()> {
     let client = connect(port).await?;
-    for table in ["copied", "added", "selected"] {
+    for table in ["copied", "appended", "added", "selected"] {
         let columns = "id bigint PRIMARY KEY, amount numeric(9, 2), day date, note text";
         client.batch_execute(&format!("CREATE TABLE {table} ({columns})")).await?;
     }
-    client.batch_execute("INSERT INTO added VALUES (-1); INSERT INTO selected VALUES (-1)").await?;
-    for (table, factor, verb) in [("copied", 1, "COPY"), ("added", SCATTER, "COPY in no order beside a row")] {
+    for table in ["appended", "added", "selected"] {
+        client.batch_execute(&format!("INSERT INTO {table} VALUES (-1)")).await?;
+    }
+    for (table, factor, verb) in COPIES {
         let begun = Instant::now();
         let rows = send_csv(&client, table, mebibytes, factor).await?;
         report.add_time(&format!("{verb} of {mebibytes} MiB of CSV, {rows} rows"), system, begun);

@@ -201,6 +201,8 @@ impl SimCluster {
                 return Ok(());
             }
             slot.lives += 1;
+            let stalls = self.shared.random.fork(&format!("stalls of node {index} life {}", slot.lives));
+            slot.engine.stall(stalls, self.shared.settings.stalled_writes);
             slot.standing = Standing::Starting;
             slot.gate = Gate::default();
             let parts = Parts {

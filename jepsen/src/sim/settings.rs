@@ -23,6 +23,8 @@ pub struct SimSettings {
     pub thinking: Duration,
     /// The share of parallel commits whose coordinator is cut off in the middle.
     pub stalled_commits: f64,
+    /// The chance that a storage engine is behind, and keeps a writer waiting, each time that is asked.
+    pub stalled_writes: f64,
     /// Whether followers are read at beside the workload.
     pub follower_reads: bool,
     /// What each session asks for first.
@@ -43,6 +45,7 @@ impl Default for SimSettings {
             rate: Some(20),
             thinking: Duration::ZERO,
             stalled_commits: 0.0,
+            stalled_writes: 0.0,
             follower_reads: false,
             prelude: None,
             far: None,

@@ -1,9 +1,10 @@
 //! A sorted run of a bulk load, as one request.
 
 use bytes::Bytes;
+use clock::Timestamp;
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::Span;
+use super::{Put, Span};
 
 /// See [`RequestKind::Ingest`](super::RequestKind::Ingest).
 #[derive(Clone, PartialEq, prost::Message)]
@@ -14,6 +15,34 @@ pub struct Ingest {
     /// Keys and values in turn, each behind its length as a varint.
     #[prost(bytes = "bytes", tag = "2")]
     packed: Bytes,
+}
+
+/// See [`RequestKind::PutRun`](super::RequestKind::PutRun).
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct PutRun {
+    /// The keys with their values.
+    #[prost(message, required, tag = "1")]
+    pub run: Ingest,
+    /// [`Put::sequence`], the same for all.
+    #[prost(uint32, tag = "2")]
+    pub sequence: u32,
+    /// [`Put::read_at`] of each.
+    #[prost(message, optional, tag = "3")]
+    pub read_at: Option<Timestamp>,
+    /// [`Put::expects_absent`] of each.
+    #[prost(bool, tag = "4")]
+    pub expects_absent: bool,
+}
+
+impl PutRun {
+    /// The requests that it stands for.
+    pub fn puts(&self) -> impl Iterator<Item = Put> {
+        let PutRun { ref run, sequence, read_at, expects_absent } = *self;
+        run.entries().map(move |(key, value)| {
+            let [key, value] = [key, value].map(|part| run.packed.slice_ref(part));
+            Put { key, value, sequence, read_at, expects_absent, expects_lock: false }
+        })
+    }
 }
 
 impl Ingest {
@@ -35,6 +64,16 @@ impl Ingest {
     pub fn entries(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let mut rest = &self.packed[..];
         std::iter::from_fn(move || take_entry(&mut rest))
+    }
+
+    /// Its keys, each of which holds on to all of it.
+    pub fn keys(&self) -> impl Iterator<Item = Bytes> {
+        self.entries().map(|(key, _)| self.packed.slice_ref(key))
+    }
+
+    /// Bytes of its keys and values, about.
+    pub fn size_bytes(&self) -> usize {
+        self.packed.len()
     }
 
     /// Whether it decodes to its end, and its keys are strictly ascending and lie in its span.

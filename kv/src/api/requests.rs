@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{AcquireLock, Ingest, LockStrength, MvccStats, SequenceSpan, TxnId, TxnMeta, TxnStatus, Validator};
+use super::{AcquireLock, Ingest, LockStrength, MvccStats, PutRun, SequenceSpan, TxnId, TxnMeta, TxnStatus, Validator};
 use crate::descriptor::RangeDescriptor;
 
 /// Several requests, evaluated in order at one timestamp.
@@ -70,7 +70,7 @@ pub struct Request {
     /// Which one. `None` comes only from a newer or broken peer, and is refused.
     #[prost(
         oneof = "RequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
     pub kind: Option<RequestKind>,
 }
@@ -151,6 +151,10 @@ pub enum RequestKind {
     /// yet, as of an index that is being filled. A batch of these has no other requests, and their spans ascend.
     #[prost(message, tag = "24")]
     Ingest(Ingest),
+    /// As a `Put` for each key of a sorted run, by a transaction that goes on; but many times cheaper where the run's span holds
+    /// nothing yet. It is alone in its batch.
+    #[prost(message, boxed, tag = "25")]
+    PutRun(Box<PutRun>),
 }
 
 impl From<RequestKind> for Request {
@@ -174,7 +178,7 @@ impl BatchRequest {
     pub fn exceeds_keys(&self, limit: usize) -> bool {
         let keys = self.requests.iter().map(|request| match &request.kind {
             Some(RequestKind::EndTxn(end)) => 1 + end.intents.len() + end.locks.len(),
-            Some(RequestKind::Ingest(_)) => usize::MAX,
+            Some(RequestKind::Ingest(_) | RequestKind::PutRun(_)) => usize::MAX,
             _ => request.span_resolution().map_or(1, |_| usize::MAX),
         });
         keys.fold(0, usize::saturating_add) > limit
@@ -187,6 +191,15 @@ impl BatchRequest {
 }
 
 impl Request {
+    /// The sorted run that it writes, if any.
+    pub fn run(&self) -> Option<&Ingest> {
+        match self.kind.as_ref()? {
+            RequestKind::Ingest(run) => Some(run),
+            RequestKind::PutRun(put) => Some(&put.run),
+            _ => None,
+        }
+    }
+
     /// Itself, if it resolves the intents of a span, which may be any number.
     pub fn span_resolution(&self) -> Option<&ResolveIntents> {
         match &self.kind {

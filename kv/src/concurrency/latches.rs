@@ -9,6 +9,9 @@
 //! read at a timestamp below a write's does not conflict with it: whichever runs first, the read
 //! does not see the write, and the write stays above the read.
 //!
+//! That ends when the write is [acknowledged](LatchGuard::acknowledge). From then on a read below it may be one of its own transaction,
+//! or one for which it is uncertain, and has to find it.
+//!
 //! The keys of a large batch stay together in a sorted list, which is entered and left as a whole.
 //!
 //! Invariant: `latch_isolation` (no two conflicting guards are held at once). The module knows nothing of
@@ -93,11 +96,23 @@ impl LatchSpan {
 /// Says once that a guard is gone.
 #[derive(Debug, Default)]
 struct Released {
+    is_acknowledged: AtomicBool,
     done: AtomicBool,
     notify: Notify,
 }
 
 impl Released {
+    /// The access that a newcomer has to be taken for, to know whether it waits for this guard.
+    fn met_by(&self, access: LatchAccess) -> LatchAccess {
+        match access {
+            // Not the last timestamp: a latch on that is in no reader's way.
+            LatchAccess::Read(read) if self.is_acknowledged.load(Ordering::Acquire) => {
+                LatchAccess::Read(read.max(Timestamp::MAX.prev()))
+            }
+            _ => access,
+        }
+    }
+
     fn set(&self) {
         self.done.store(true, Ordering::Release);
         self.notify.notify_waiters();
@@ -131,12 +146,9 @@ struct HeldList {
 }
 
 impl HeldList {
-    fn conflicts(&self, span: &LatchSpan) -> bool {
+    fn conflicts(&self, span: &LatchSpan, access: LatchAccess) -> bool {
         let from = self.keys.partition_point(|key| key.start < span.start);
-        self.keys[from..]
-            .iter()
-            .take_while(|key| span.contains(&key.start))
-            .any(|key| key.access.conflicts(span.access))
+        self.keys[from..].iter().take_while(|key| span.contains(&key.start)).any(|key| key.access.conflicts(access))
     }
 }
 
@@ -215,7 +227,7 @@ fn listed(list: Option<&Arc<Vec<LatchSpan>>>) -> &[LatchSpan] {
 impl Inner {
     fn collect_conflicts(&self, span: &LatchSpan, before: &mut Vec<Arc<Released>>) {
         let mut add = |held: &Held| {
-            if held.access.conflicts(span.access) {
+            if held.access.conflicts(held.released.met_by(span.access)) {
                 before.push(held.released.clone());
             }
         };
@@ -230,11 +242,12 @@ impl Inner {
             }
         }
         for held in &self.spans {
-            if held.span.access.conflicts(span.access) && held.span.overlaps(span) {
+            if held.span.access.conflicts(held.released.met_by(span.access)) && held.span.overlaps(span) {
                 before.push(held.released.clone());
             }
         }
-        before.extend(self.lists.iter().filter(|list| list.conflicts(span)).map(|list| list.released.clone()));
+        let lists = self.lists.iter().filter(|list| list.conflicts(span, list.released.met_by(span.access)));
+        before.extend(lists.map(|list| list.released.clone()));
     }
 
     fn insert(&mut self, sequence: u64, span: &LatchSpan, released: &Arc<Released>) {
@@ -269,7 +282,7 @@ impl Inner {
                 .iter()
                 .filter(|held| held.sequence < sequence)
                 .any(|held| held.span.access.conflicts(span.access) && held.span.overlaps(span))
-            || self.lists.iter().any(|list| list.sequence < sequence && list.conflicts(span))
+            || self.lists.iter().any(|list| list.sequence < sequence && list.conflicts(span, span.access))
     }
 }
 
@@ -285,6 +298,11 @@ impl LatchGuard {
             let conflict = spans.any(|span| inner.has_earlier_conflict(self.sequence, span));
             assert!(!conflict, "latch_isolation: a conflicting guard entered before is still held");
         }
+    }
+
+    /// Its writes are about to be acknowledged, though the engine lacks them: readers who come from now on wait, whatever their timestamp.
+    pub fn acknowledge(&self) {
+        self.released.is_acknowledged.store(true, Ordering::Release);
     }
 
     /// Whether nothing stands before it, so that [`LatchGuard::ready`] returns at once.

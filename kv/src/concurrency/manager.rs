@@ -177,6 +177,11 @@ impl ConcurrencyManager {
     /// Returns once no write can land at or below the timestamp any more: later ones are placed above it, and those under way are over.
     pub async fn close_writes_until(&self, timestamp: Timestamp) {
         self.timestamp_cache.raise_low_water(timestamp);
+        self.wait_for_writers().await;
+    }
+
+    /// Returns once the writes that are under way have applied, or cannot any more. For whoever reads the engine without latches.
+    pub async fn wait_for_writers(&self) {
         self.latches.wait_for_writers().await;
     }
 

@@ -19,6 +19,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clock::Random;
 use parking_lot::RwLock;
 
 use super::{Cursor, Engine, EngineError, Reader, WriteBatch};
@@ -74,6 +75,8 @@ struct State {
     is_poisoned: bool,
     /// The batch that failed, where it is found when the store is opened anew.
     in_doubt: Option<WriteBatch>,
+    /// Decides whether it is behind, with that chance.
+    stalls: Option<(Random, f64)>,
 }
 
 impl MemoryEngine {
@@ -90,6 +93,11 @@ impl MemoryEngine {
     /// Has somebody see and decide about every call from now on; nobody, for `None`.
     pub fn interfere(&self, interference: Option<Interference>) {
         *self.interference.write() = interference;
+    }
+
+    /// From now on it says, with some chance each time, that it [is behind](Engine::is_behind).
+    pub fn stall(&self, random: Random, chance: f64) {
+        self.shared.write().stalls = Some((random, chance));
     }
 
     /// Whether a call has failed: nothing is written any more.
@@ -205,6 +213,10 @@ impl Engine for MemoryEngine {
         drop(state);
         self.consult(false, true);
         Ok(())
+    }
+
+    fn is_behind(&self) -> bool {
+        self.shared.read().stalls.as_ref().is_some_and(|(random, chance)| random.chance(*chance))
     }
 
     fn sync(&self) -> Result<(), EngineError> {

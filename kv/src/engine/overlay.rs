@@ -14,7 +14,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::merged::merged;
-use super::{Cursor, EngineError, Head, Reader, WriteBatch, WriteOp};
+use super::{Cursor, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
 
 const PREFETCHED_BYTES_MAX: usize = 4 << 20;
 
@@ -94,6 +94,16 @@ impl<'a> Overlay<'a> {
     /// Deletes a key, which need not exist.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
         self.writes.insert(key.into(), None);
+    }
+
+    /// Takes on all writes of a run.
+    pub fn write_run(&mut self, run: &dyn Run) {
+        for WriteOp { key, value } in run.to_batch().ops {
+            match value {
+                Some(value) => self.put(key, value),
+                None => self.delete(key),
+            }
+        }
     }
 
     /// Whether nothing is pending.

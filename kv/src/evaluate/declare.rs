@@ -28,6 +28,7 @@ fn addressed(kind: &RequestKind) -> (&[u8], Option<&[u8]>) {
         RequestKind::Scan(scan) => (&scan.start, Some(&scan.end)),
         RequestKind::Put(put) => (&put.key, None),
         RequestKind::Ingest(run) => of(&run.span),
+        RequestKind::PutRun(put) => of(&put.run.span),
         RequestKind::Delete(delete) => (&delete.key, None),
         RequestKind::AcquireLock(lock) => (&lock.key, None),
         RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_) => (&[], None),
@@ -83,7 +84,8 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
                 Ok(LockStrength::None) | Err(_) => return refuse("a lock of an unknown strength"),
                 Ok(_) => true,
             },
-            RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_) => true,
+            RequestKind::PutRun(_) if last > 0 => return refuse("a run of puts is alone in its batch"),
+            RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_) | RequestKind::PutRun(_) => true,
             RequestKind::Increment(_) | RequestKind::EnterRange(_) if batch.header.txn.is_some() => {
                 return refuse("counters and the directory are not part of a transaction");
             }
@@ -139,6 +141,7 @@ pub(crate) fn declare(
             RequestKind::Ingest(Ingest { span, .. }) => {
                 out.latch(&span.start, Some(span.end.clone()), LatchAccess::Write(write))
             }
+            RequestKind::PutRun(put) => out.put_run(&put.run, write),
             RequestKind::Put(put) => out.write(&put.key, write, LockStrength::of_write(false)),
             RequestKind::Delete(delete) => out.write(&delete.key, write, LockStrength::of_write(true)),
             RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN, LockStrength::Exclusive),
@@ -214,6 +217,13 @@ impl Declared {
     fn write(&mut self, key: &Bytes, write: Timestamp, lock: LockStrength) {
         self.latch(key, None, LatchAccess::Write(write));
         self.locks.push(LockSpan { start: key.clone(), end: None, access: LockAccess::Lock(lock) });
+    }
+
+    /// Locks between its keys are not in its way.
+    fn put_run(&mut self, run: &Ingest, write: Timestamp) {
+        self.latch(&run.span.start, Some(run.span.end.clone()), LatchAccess::Write(write));
+        let access = LockAccess::Lock(LockStrength::of_write(false));
+        self.locks.extend(run.keys().map(|start| LockSpan { start, end: None, access }));
     }
 
     fn clear(&mut self, span: &Span) {

@@ -10,6 +10,8 @@ use crate::mvcc::{self, Resolution, Search};
 
 /// Bytes of intents and values after which a command that resolves them ends. Each intent names its transaction, so this bounds their number too.
 const PIECE_BYTES: usize = 4 << 20;
+/// The same for a span: more than one step of a [`Search`] finds.
+const SPAN_PIECE_BYTES: usize = 12 << 20;
 /// Keys cleared in one command.
 const KEYS_A_PIECE: u64 = 10_000;
 
@@ -41,7 +43,12 @@ impl Evaluation<'_> {
         }
         let (start, end) = keys::bounds(&resolve.span);
         let (overlay, stats) = (&mut self.overlay, &mut self.stats);
-        let outcome = mvcc::resolve_span(overlay, stats, &start, &end, &resolution, PIECE_BYTES)?;
+        let outcome = mvcc::resolve_span(overlay, stats, &start, &end, &resolution, SPAN_PIECE_BYTES)?;
+        match outcome.committed {
+            run if self.input.batch.requests.len() == 1 => self.ingested = run,
+            // The next request may look there.
+            run => self.overlay.write_run(&run),
+        }
         let done_to = outcome.resume.as_ref().map_or(end, |rest| rest.start.clone());
         let (mut search, mut locked) = (Search::UNBOUNDED, Vec::new());
         mvcc::find_locked_keys(&self.overlay, (&start, &done_to), txn, &mut search, &mut locked)?;

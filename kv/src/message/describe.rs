@@ -74,6 +74,7 @@ fn kind_words(kind: &RequestKind) -> String {
         RequestKind::Get(get) => format!("get {}", get.key.escape_ascii()),
         RequestKind::Scan(scan) => format!("scan {}..{}", scan.start.escape_ascii(), scan.end.escape_ascii()),
         RequestKind::Ingest(run) => format!("ingest from {}", run.span.start.escape_ascii()),
+        RequestKind::PutRun(put) => format!("put a run from {}", put.run.span.start.escape_ascii()),
         RequestKind::Put(put) => format!("put {}", put.key.escape_ascii()),
         RequestKind::Delete(delete) => format!("delete {}", delete.key.escape_ascii()),
         RequestKind::EndTxn(end) => {

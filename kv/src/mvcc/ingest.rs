@@ -1,24 +1,26 @@
-//! The versions of a bulk load, made without a look-up for each key, and replicated as they came.
+//! The versions or intents of many keys, made without a look-up for each, and replicated as they came.
 //!
 //! ```text
 //!   leaseholder   one cursor goes along with the run to find the keys that exist; mostly it ends at its first step
-//!   log           the other keys with their values, packed as in the request, and one timestamp for all
-//!   each replica  makes a version of each, on the way into the engine's file
+//!   log           the other keys with their values, packed as in the request, and one timestamp or transaction for all
+//!   each replica  makes a version or an intent of each, on the way into the engine's file
 //! ```
 
+use bytes::Bytes;
 use clock::Timestamp;
 
-use super::value::{MARKS_LEN, put_version};
+use super::value::{IntentEncoder, MARKS_LEN, put_version};
 use super::{MvccStats, key};
-use crate::api::Ingest;
+use crate::api::{Done, Ingest, Span, TxnMeta};
 use crate::engine::{EngineError, Reader, Run, RunVisitor};
+use crate::keys;
 
 /// Entries that are stepped over on the way to a key before it is sought.
 const STEPS_BEFORE_SEEK: usize = 16;
 
 type Entry<'a> = (&'a [u8], &'a [u8]);
 
-/// The first versions of keys, all of one timestamp.
+/// Writes of many keys, all of one timestamp and one form.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Ingested {
     #[prost(message, required, tag = "1")]
@@ -26,22 +28,56 @@ pub struct Ingested {
     /// Each lies above the one before it, and none is empty.
     #[prost(message, repeated, tag = "2")]
     runs: Vec<Ingest>,
+    /// Without one, they are the first versions of their keys.
+    #[prost(oneof = "Form", tags = "3, 4")]
+    form: Option<Form>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+enum Form {
+    /// The intents of this transaction, on keys that have nothing.
+    #[prost(message, boxed, tag = "3")]
+    Intents(Box<TxnMeta>),
+    /// Versions, each in place of its key's intent.
+    #[prost(message, tag = "4")]
+    Committed(Done),
 }
 
 impl Ingested {
-    /// None so far.
+    /// For first versions; none so far.
     pub fn at(timestamp: Timestamp) -> Self {
-        Ingested { timestamp, runs: Vec::new() }
+        Ingested { timestamp, runs: Vec::new(), form: None }
     }
 
-    /// Whether it has no version.
+    /// Intents at a transaction's write timestamp and sequence number. REQUIRES: the run is well formed, not empty, and its span
+    /// [is vacant](is_vacant).
+    pub fn intents(txn: TxnMeta, run: Ingest, stats: &mut MvccStats) -> Self {
+        // What counts is said by whoever reads or resolves.
+        let txn = TxnMeta { ignored: Vec::new(), held_since: None, ..txn };
+        let encoder = IntentEncoder::new(&txn);
+        for (key, value) in run.entries() {
+            stats.key(1, key.len());
+            stats.intent(1, encoder.encoded_len(value));
+        }
+        Ingested { timestamp: txn.write_timestamp, runs: vec![run], form: Some(Form::Intents(Box::new(txn))) }
+    }
+
+    /// What the intents on these keys become, which ascend. It is for the caller to count that.
+    pub(super) fn committed(timestamp: Timestamp, rows: &[(Bytes, Bytes)]) -> Self {
+        let runs = Vec::from_iter(Ingest::of(rows.iter().map(|(key, value)| (&key[..], &value[..]))));
+        Ingested { timestamp, runs, form: Some(Form::Committed(Done {})) }
+    }
+
+    /// Whether it writes nothing.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
-    /// Whether a run is well formed, and lies above all so far.
+    /// Whether a run of first versions is well formed, and lies above all so far.
     pub fn may_add(&self, run: &Ingest) -> bool {
-        run.is_well_formed() && self.runs.last().is_none_or(|last| last.span.end <= run.span.start)
+        self.form.is_none()
+            && run.is_well_formed()
+            && self.runs.last().is_none_or(|last| last.span.end <= run.span.start)
     }
 
     /// Adds a version for each key of which the reader holds nothing. Answers the other entries, which are left to
@@ -84,22 +120,53 @@ impl Run for Ingested {
     }
 
     fn size_bytes_up_to(&self, most: usize) -> usize {
-        let beside = key::version(&[], self.timestamp).len() + MARKS_LEN;
+        let beside = match &self.form {
+            Some(Form::Intents(txn)) => IntentEncoder::new(txn).encoded_len(&[]),
+            _ => key::version(&[], self.timestamp).len() + MARKS_LEN,
+        };
         let add = |sum, (key, value): Entry<'_>| Some(sum + key.len() + value.len() + beside).filter(|sum| *sum < most);
         self.entries().try_fold(0, add).unwrap_or(most)
     }
 
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError> {
+        let intents = if let Some(Form::Intents(txn)) = &self.form { Some(IntentEncoder::new(txn)) } else { None };
         let mut encoded = Vec::new();
         self.entries().try_for_each(|(key, value)| {
             encoded.clear();
             key::put_prefix(&mut encoded, key);
-            key::put_timestamp(&mut encoded, self.timestamp);
+            if matches!(self.form, Some(Form::Committed(_))) {
+                visit(&encoded, None)?;
+            }
+            if intents.is_none() {
+                key::put_timestamp(&mut encoded, self.timestamp);
+            }
             let key_len = encoded.len();
-            put_version(&mut encoded, Some(value), false);
+            match &intents {
+                Some(intents) => intents.put(&mut encoded, value),
+                None => put_version(&mut encoded, Some(value), false),
+            }
             visit(&encoded[..key_len], Some(&encoded[key_len..]))
         })
     }
+}
+
+/// The first key in `[start, end)` that has a version or an intent; an empty `end` is the end of the keyspace.
+///
+/// # Errors
+/// [`EngineError`] when the store cannot be read.
+pub fn first_key(reader: &dyn Reader, start: &[u8], end: &[u8]) -> Result<Option<Bytes>, EngineError> {
+    let (from, to) = key::span(start, end);
+    let mut cursor = reader.cursor(&from, &to, false);
+    cursor.advance()?.then(|| key::decode(cursor.key()).map(|(key, _)| key)).transpose()
+}
+
+/// Whether a span has no version, no intent, and nothing that is kept by key beside them, such as a replicated lock.
+///
+/// # Errors
+/// [`EngineError`] when the store cannot be read.
+pub fn is_vacant(reader: &dyn Reader, Span { start, end }: &Span) -> Result<bool, EngineError> {
+    let (from, to) = keys::key_local_span(start, end);
+    Ok(first_key(reader, start, end)?.is_none() && !reader.cursor(&from, &to, false).advance()?)
 }
 
 /// The entries of whose keys the reader holds anything.

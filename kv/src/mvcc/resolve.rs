@@ -7,7 +7,7 @@ use super::key;
 use super::stats::walk;
 use super::value::Intent;
 use super::write::KeyState;
-use super::{FoundIntent, MvccStats};
+use super::{FoundIntent, Ingested, MvccStats};
 use crate::api::{ResolveIntents, SequenceSpan, Span, TxnId, TxnStatus};
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::keys;
@@ -51,6 +51,8 @@ pub struct ResolveOutcome {
     pub resolved: u64,
     /// What is left of the span when the limit was reached.
     pub resume: Option<Span>,
+    /// The values that were committed. They are in the statistics, but not in the overlay: it is for the caller to write them.
+    pub committed: Ingested,
 }
 
 /// The intent on a key.
@@ -138,10 +140,13 @@ fn resolve(
     Ok(true)
 }
 
+/// A search finds so many times as much of a span as of single keys. It is cheaper to resolve, and then is worth a file of the engine's.
+const SPAN_FACTOR: usize = 10;
+
 /// What a search for intents may still spend.
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
-    /// Bytes of the intents that it finds, with their keys. The first is found whatever its size.
+    /// Bytes of the intents that it finds, with their keys; those of a span count for less. The first is found whatever its size.
     pub bytes: usize,
     /// Entries that it looks at.
     pub entries: usize,
@@ -176,7 +181,8 @@ pub fn find_intents(
     };
     walk(reader, start, end, |entry| {
         let is_own = entry.timestamp.is_none() && Intent::owner_of(entry.value)? == txn;
-        let bytes = if is_own { entry.prefix.len() + entry.value.len() } else { 0 };
+        let share = if neighbours < search.neighbours_min { 1 } else { SPAN_FACTOR };
+        let bytes = if is_own { (entry.prefix.len() + entry.value.len()) / share } else { 0 };
         if entry.first_of_key && (search.entries == 0 || (bytes > search.bytes && !found.is_empty())) {
             resume = Some(key::unescaped(entry.prefix));
             return Ok(false);
@@ -241,8 +247,24 @@ pub fn resolve_span(
         }
         Ok(true)
     })?;
-    for state in found {
-        outcome.resolved += u64::from(resolve(overlay, stats, state, resolution)?);
+    outcome.resolved = found.len() as u64;
+    let mut rows = Vec::new();
+    for mut state in found {
+        match plain_commit(&state, resolution).cloned() {
+            Some(value) => {
+                state.count_out_intent(stats);
+                state.count_in_version(stats, resolution.timestamp, Some(&value));
+                rows.push((key::unescaped(&state.prefix), value));
+            }
+            None => _ = resolve(overlay, stats, state, resolution)?,
+        }
     }
-    Ok(outcome)
+    Ok(ResolveOutcome { committed: Ingested::committed(resolution.timestamp, &rows), ..outcome })
+}
+
+/// The value that a key's intent is committed with, if nothing but that and the timestamp is needed to write its version.
+fn plain_commit<'a>(state: &'a KeyState, resolution: &Resolution) -> Option<&'a Bytes> {
+    let (intent, _) = state.intent.as_ref()?;
+    let is_plain = !intent.txn.relaxed && resolution.timestamp > state.newest_timestamp();
+    resolution.committed_value(intent).flatten().filter(|_| is_plain)
 }

@@ -10,6 +10,7 @@
 use bytes::Bytes;
 use clock::Timestamp;
 use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 
 use crate::api::{SequenceSpan, TxnId, TxnMeta};
 use crate::engine::EngineError;
@@ -98,6 +99,29 @@ struct OnlyTxn {
 struct OnlyId {
     #[prost(message, required, tag = "1")]
     id: TxnId,
+}
+
+/// Encodes the intents of one write to keys that had none, without encoding their transaction anew for each.
+pub(super) struct IntentEncoder(Vec<u8>);
+
+impl IntentEncoder {
+    /// The field [`Intent::value`], which is the last that such an intent has.
+    const VALUE_TAG: u32 = 2;
+
+    pub(super) fn new(txn: &TxnMeta) -> Self {
+        IntentEncoder(Intent { txn: txn.clone(), value: None, history: Vec::new() }.encode_to_vec())
+    }
+
+    pub(super) fn encoded_len(&self, value: &[u8]) -> usize {
+        self.0.len() + key_len(Self::VALUE_TAG) + encoded_len_varint(value.len() as u64) + value.len()
+    }
+
+    pub(super) fn put(&self, out: &mut Vec<u8>, value: &[u8]) {
+        out.extend_from_slice(&self.0);
+        encode_key(Self::VALUE_TAG, WireType::LengthDelimited, out);
+        encode_varint(value.len() as u64, out);
+        out.extend_from_slice(value);
+    }
 }
 
 fn corrupt_intent(error: prost::DecodeError) -> EngineError {

@@ -5,7 +5,7 @@ use clock::Timestamp;
 use prost::Message;
 
 use super::MvccStats;
-use super::value::{Intent, VersionRef, encode_version};
+use super::value::{Intent, MARKS_LEN, VersionRef, encode_version};
 use super::{FoundIntent, key};
 use crate::api::TxnMeta;
 use crate::engine::{EngineError, Head, Overlay, Reader};
@@ -116,13 +116,35 @@ impl KeyState {
 
     /// Removes the intent, if there is one.
     pub(super) fn remove_intent(&mut self, overlay: &mut Overlay<'_>, stats: &mut MvccStats) {
-        if let Some((_, length)) = self.intent.take() {
-            stats.intent(-1, length);
-            if self.newest.is_none() {
-                stats.key(-1, self.key_len);
-            }
+        if self.count_out_intent(stats) {
             overlay.delete(self.prefix.clone());
         }
+    }
+
+    /// Takes it that the intent is gone; whether there was one.
+    pub(super) fn count_out_intent(&mut self, stats: &mut MvccStats) -> bool {
+        let Some((_, length)) = self.intent.take() else { return false };
+        stats.intent(-1, length);
+        if self.newest.is_none() {
+            stats.key(-1, self.key_len);
+        }
+        true
+    }
+
+    /// Takes it that a version is added above all others. REQUIRES: there is no intent.
+    pub(super) fn count_in_version(&mut self, stats: &mut MvccStats, timestamp: Timestamp, value: Option<&[u8]>) {
+        assert!(timestamp > self.newest_timestamp(), "versions_rise: a version is only added above the newest");
+        match self.newest {
+            Some((_, true, length)) => stats.live(-1, self.key_len, length),
+            Some(_) => {}
+            None => stats.key(1, self.key_len),
+        }
+        let length = MARKS_LEN + value.map_or(0, <[u8]>::len);
+        stats.version(1, length);
+        if value.is_some() {
+            stats.live(1, self.key_len, length);
+        }
+        self.newest = Some((timestamp, value.is_some(), length));
     }
 
     /// Adds a version above all others, in place of the intent if there is one.
@@ -134,23 +156,12 @@ impl KeyState {
         value: Option<&[u8]>,
         relaxed: bool,
     ) {
-        assert!(commit_timestamp > self.newest_timestamp(), "versions_rise: a version is only added above the newest");
         self.remove_intent(overlay, stats);
-        match self.newest {
-            Some((_, true, length)) => stats.live(-1, self.key_len, length),
-            Some(_) => {}
-            None => stats.key(1, self.key_len),
-        }
-        let encoded = encode_version(value, relaxed);
-        stats.version(1, encoded.len());
-        if value.is_some() {
-            stats.live(1, self.key_len, encoded.len());
-        }
-        self.newest = Some((commit_timestamp, value.is_some(), encoded.len()));
+        self.count_in_version(stats, commit_timestamp, value);
         let mut engine_key = Vec::with_capacity(self.prefix.len() + key::VERSION_SUFFIX_LEN);
         engine_key.extend_from_slice(&self.prefix);
         key::put_timestamp(&mut engine_key, commit_timestamp);
-        overlay.put(engine_key, encoded);
+        overlay.put(engine_key, encode_version(value, relaxed));
     }
 }
 

@@ -224,11 +224,14 @@ impl Shared {
         }
     }
 
-    /// Lets a replica forget old reads, and take in the load since the last look.
+    /// Lets a replica forget old reads, take in the load since the last look, and know how large it may grow.
     pub(super) fn age_replica(&self, held: &Held) {
         let now = self.wall_now();
         held.replica.forget_reads_before(Timestamp::new(now.wall_ns.saturating_sub(READS_KEPT_NS), 0));
         held.replica.measure_load(now, &self.registry.cluster().get());
+        if let Some(zones) = self.zones.get() {
+            held.replica.set_max_bytes(zones.at(&held.replica.descriptor().start).range_max_bytes);
+        }
     }
 
     /// Starts a task for a range, unless one is at it.

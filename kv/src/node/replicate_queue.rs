@@ -246,7 +246,7 @@ async fn act(
             shared.finish_merge(&held.replica).await.map_err(|error| error.to_string())?;
             return Ok(Next::Leave);
         }
-        Action::Split => split(shared, held, view.zone.range_max_bytes).await?,
+        Action::Split => split(shared, held).await?,
         Action::SplitAt { key } => split_at(shared, key).await?,
     }
     Ok(Next::Look)
@@ -349,9 +349,9 @@ async fn change(held: &Held, next: RangeDescriptor) -> Result<(), String> {
     held.replica.change_descriptor(next).await.map_err(|error| error.to_string())
 }
 
-/// Splits a range that has more than so many bytes.
-async fn split(shared: &Shared, held: &Held, max_bytes: u64) -> Result<(), String> {
-    let Some(key) = held.replica.find_split_key(max_bytes).await.map_err(|error| error.to_string())? else {
+/// Splits a range in its middle.
+async fn split(shared: &Shared, held: &Held) -> Result<(), String> {
+    let Some(key) = held.replica.find_split_key().await.map_err(|error| error.to_string())? else {
         return Err("the range is large, but has no key to split at".to_owned());
     };
     split_at(shared, key).await

@@ -13,6 +13,7 @@ mod leader_leases;
 mod leases;
 mod merges;
 mod recovery;
+mod runs;
 mod scans;
 mod settings;
 mod shared_clock;

@@ -118,15 +118,12 @@ impl Replica {
         self.tasks.blocking(count).await.map_err(|error: EngineError| self.engine_failed(&error))
     }
 
-    /// Where to split a range that has more than so many bytes: behind a bulk load that has filled it, or else in its middle. That is
-    /// found on a thread that may block, and not looked for again in a range that had no such place until it has grown. `None` when there is none.
+    /// The key in the middle of the range. It is found on a thread that may block, and not looked for again in a range that had no
+    /// such key until it has grown. `None` when there is none.
     ///
     /// # Errors
     /// When the engine fails.
-    pub async fn find_split_key(&self, max_bytes: u64) -> Result<Option<Bytes>, KvError> {
-        if let Some(key) = self.frontier.split_key(max_bytes).filter(|key| self.is_inside(key)) {
-            return Ok(Some(key));
-        }
+    pub async fn find_split_key(&self) -> Result<Option<Bytes>, KvError> {
         let bytes = self.stats().total_bytes();
         if self.upkeep.is_known_whole(bytes) {
             return Ok(None);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   entries ─▶ judged against the applied lease and generation ─▶ effects ⧺ applied record ⧺ statistics ─▶ engine, one batch
-//!                                                                    └ then: lease, proposals finished, events
+//!                └ a plain write is acknowledged                      └ then: lease, proposals finished, events
 //! ```
 //!
 //! Several entries share an engine batch; a split ends one, so that the right side begins with what the left had then, and so does a
@@ -208,6 +208,9 @@ impl Replica {
             return Ok(false);
         }
         self.audit_application(command.lease_sequence, staged.state.lease.sequence);
+        if command.trigger.is_none() {
+            self.acknowledge_proposal(proposal);
+        }
         if mutation::is(Mutant::ReplicaDiverges) && self.node_id == 3 && proposal.is_multiple_of(64) {
             command.batch.ops.pop();
         }
@@ -215,7 +218,6 @@ impl Replica {
         match command.trigger {
             Some(Trigger::Split(_) | Trigger::Merge(_) | Trigger::Clear(_)) => {
                 self.history.reset(staged.state.applied_index());
-                self.frontier.forget();
             }
             _ => self.history.note(&command.batch, staged.state.applied_index()),
         }
@@ -325,6 +327,10 @@ impl Replica {
     /// Hands the batch to the engine, where that may block, and then tells everyone.
     async fn flush(&self, staged: Staged) -> Result<(), StateMachineError> {
         let Staged { state, mut batch, view_changes, runs, after } = staged;
+        if self.tasks.is_deterministic() {
+            // A simulated engine cannot block its writers.
+            self.until_caught_up().await;
+        }
         if let Some(runs) = runs {
             let engine = self.engine.clone();
             self.tasks.blocking(move || runs.ingest(&*engine)).await.map_err(StateMachineError::new)?;

@@ -1,8 +1,8 @@
 //! Commands on their way: from proposal to application, or to the proof that they cannot apply.
 //!
 //! ```text
-//!   propose ─▶ registered under its ID with its latches ─▶ log ─▶ applied here   ─▶ answered, latches leave
-//!                                       │                    └▶ rejected by sequence ─▶ the same, may be tried again
+//!   propose ─▶ registered under its ID with its latches ─▶ log ─▶ certain to apply ─▶ answered ─▶ applied here ─▶ latches leave
+//!                                       │                    └▶ rejected by sequence ─▶ answered, latches leave; may be tried again
 //!                                       └ certainly not appended ─▶ the same
 //!                                       └ outcome unknown ─▶ kept until a newer lease sequence applies
 //! ```
@@ -10,8 +10,11 @@
 //! While a proposal waits for [its turn](super::GroupCommit), later commands join it, if they only write and were evaluated under the same
 //! lease. They become one command in one log entry, and have one outcome. Their latches keep them from depending on each other.
 //!
+//! A command that only writes is answered before the engine has it: the log makes it durable, and its latches keep away all who could tell.
+//! One with a trigger is answered once it has applied.
+//!
 //! Who waits may give up (its client is gone, its time is up): the registered command keeps the latches.
-//! Invariants: `propose_once`, `latches_until_outcome`, `sealed_is_final`.
+//! Invariants: `propose_once`, `latches_until_outcome`, `sealed_is_final`, `acknowledged_is_seen`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +43,7 @@ const KEPT_COMMAND_BYTES: usize = 256 << 10;
 /// What became of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProposalOutcome {
-    /// It applied.
+    /// It has applied; or it is about to, and whoever takes a latch on its keys will find that it has.
     Applied,
     /// It did not, and never will.
     Rejected,
@@ -64,7 +67,8 @@ struct Pending {
 struct Waiter {
     latches: Option<LatchGuard>,
     lock_updates: Vec<LockUpdate>,
-    done: oneshot::Sender<ProposalOutcome>,
+    /// Until it is told.
+    done: Option<oneshot::Sender<ProposalOutcome>>,
 }
 
 /// The proposals of this replica whose outcome is open, by ID.
@@ -142,7 +146,7 @@ impl Replica {
             return Err(KvError::too_large(bytes, COMMAND_LIMIT_BYTES));
         }
         let (done, mut outcome) = oneshot::channel();
-        let (own, waiter) = (command.proposal, Waiter { latches: Some(latches), lock_updates, done });
+        let (own, waiter) = (command.proposal, Waiter { latches: Some(latches), lock_updates, done: Some(done) });
         let (proposal, encoded) = if bytes <= KEPT_COMMAND_BYTES {
             (self.proposals.lock().keep(command, bytes, held.term, waiter), None)
         } else {
@@ -175,7 +179,7 @@ impl Replica {
         term: u64,
     ) -> oneshot::Receiver<ProposalOutcome> {
         let (done, outcome) = oneshot::channel();
-        self.register(command, Waiter { latches: None, lock_updates: Vec::new(), done });
+        self.register(command, Waiter { latches: None, lock_updates: Vec::new(), done: Some(done) });
         self.replicate(proposer, command.proposal, command.encode_to_vec().into(), term).await;
         outcome
     }
@@ -211,6 +215,19 @@ impl Replica {
 
     pub(super) fn has_open_proposals(&self) -> bool {
         !self.proposals.lock().open.is_empty()
+    }
+
+    /// A command is committed, and was judged to apply: who waits is told, and its latches stay.
+    pub(super) fn acknowledge_proposal(&self, proposal: u64) {
+        let mut proposals = self.proposals.lock();
+        let Some(pending) = proposals.open.get_mut(&proposal) else { return };
+        for Waiter { latches, done, .. } in &mut pending.waiters {
+            latches.iter().for_each(LatchGuard::acknowledge);
+            latches.take_if(|_| mutation::is(Mutant::AcknowledgedUnseen));
+            if let Some(done) = done.take() {
+                let _ = done.send(ProposalOutcome::Applied);
+            }
+        }
     }
 
     /// The outcome of a command is known: its locks change hands, its latches leave, and who waits is told.
@@ -255,7 +272,13 @@ impl Replica {
                 self.concurrency.update_locks(&lock_updates);
             }
             drop(latches);
-            let _ = done.send(outcome);
+            match done {
+                Some(done) => _ = done.send(outcome),
+                None => assert!(
+                    outcome != ProposalOutcome::Rejected,
+                    "acknowledged_is_seen: a command was rejected after it was acknowledged"
+                ),
+            }
         }
     }
 }

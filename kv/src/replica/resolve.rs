@@ -8,8 +8,9 @@
 //! Only what was found is latched: single keys, or a span where nothing else lies between them. Reads go on beside the commit of such
 //! a span: they are told of it, and find the same before and after.
 //!
-//! The snapshot has every intent there is to find: a transaction's end comes after its writes were answered. One that arrives later,
-//! having been sent twice, would not be found under latches either; whoever meets it asks the record.
+//! The snapshot has every intent there is to find: a transaction's end comes after its writes were answered, and those that were
+//! answered are waited for until they have applied. One that arrives later, having been sent twice, would not be found under
+//! latches either; whoever meets it asks the record.
 
 use std::collections::VecDeque;
 
@@ -23,7 +24,7 @@ use crate::engine::{EngineError, Reader};
 use crate::evaluate;
 use crate::mvcc::{self, Search};
 
-/// One step. Larger ones save little, and keep the range's other commands waiting behind theirs.
+/// One step. Larger ones keep the range's other commands waiting behind theirs, and save little unless they are one span.
 const STEP: Search = Search { bytes: 1 << 20, entries: 200_000, neighbours_min: 128 };
 
 /// [`mvcc::find_intents`], or its like.
@@ -50,6 +51,7 @@ impl Replica {
     ) -> Result<Cost, KvError> {
         let spans = batch.requests.iter().filter_map(Request::span_resolution).map(|resolve| resolve.span.clone());
         let mut cost = Cost::default();
+        self.concurrency.wait_for_writers().await;
         for find in [mvcc::find_intents as Find, mvcc::find_locked_keys] {
             let (mut found, mut rest) = (Vec::new(), Rest::from_iter(spans.clone()));
             while !found.is_empty() || !rest.is_empty() {

@@ -139,8 +139,16 @@ impl Replica {
         {
             return Ok(response);
         }
+        if let Some(run) = batch.requests.first().and_then(Request::run) {
+            // The run does not depend on it: a range that stays too large is split in its middle.
+            let split = tokio::time::timeout(self.timeout_of(batch) / 2, self.split_ahead_of(run));
+            if let Ok(Err(error)) = Box::pin(split).await {
+                tracing::debug!(range = self.range_id, %error, "a range was not split ahead of a load");
+            }
+        }
         if let [Request { kind: Some(kind) }] = &batch.requests[..] {
             match kind {
+                RequestKind::PutRun(put) => return Box::pin(self.put_run(batch, put, phase)).await,
                 RequestKind::PushTxn(_) => self.events.count(|counts| counts.pushes += 1),
                 RequestKind::SplitRange(split) => {
                     let right_range_id = Box::pin(self.split(split)).await?;
@@ -526,6 +534,6 @@ impl Sender for Replica {
 fn adds_data(batch: &BatchRequest) -> bool {
     batch.requests.iter().any(|request| match &request.kind {
         Some(RequestKind::Put(put)) => put.key.starts_with(&[keys::TABLE]),
-        kind => matches!(kind, Some(RequestKind::Ingest(_))),
+        _ => request.run().is_some(),
     })
 }

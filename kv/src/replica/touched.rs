@@ -80,7 +80,7 @@ impl Touched {
             return true;
         }
         let keys_of = |request: &Request| match &request.kind {
-            Some(RequestKind::Ingest(run)) => run.entries().take(ADMITTED_KEYS_MAX + 1).count(),
+            _ if let Some(run) = request.run() => run.entries().take(ADMITTED_KEYS_MAX + 1).count(),
             Some(RequestKind::ClearSpan(_)) => ADMITTED_KEYS_MAX + 1,
             _ if request.span_resolution().is_some() => ADMITTED_KEYS_MAX + 1,
             _ => 1,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::api::{BatchHeader, KvError, Request, RequestKind, Scan, Span};
+use crate::api::{BatchHeader, Ingest, KvError, Request, RequestKind, Scan, Span};
 use crate::descriptor::RangeDescriptor;
 
 /// The keys a request goes to: a span, or one key (with an empty end).
@@ -21,6 +21,7 @@ pub(crate) fn span_of(header: &BatchHeader, request: &Request) -> Result<Span, K
         Some(RequestKind::Scan(scan)) => Ok(Span { start: scan.start.clone(), end: scan.end.clone() }),
         Some(RequestKind::Put(put)) => point(&put.key),
         Some(RequestKind::Ingest(run)) => Ok(run.span.clone()),
+        Some(RequestKind::PutRun(put)) => Ok(put.run.span.clone()),
         Some(RequestKind::AcquireLock(lock)) => point(&lock.key),
         Some(RequestKind::Delete(delete)) => point(&delete.key),
         Some(RequestKind::EndTxn(_) | RequestKind::HeartbeatTxn(_)) => anchor(header.txn.as_ref()),
@@ -57,10 +58,8 @@ pub(super) fn within(request: &Request, descriptor: &RangeDescriptor) -> Request
             clip(&mut scan.start, &mut scan.end, descriptor);
             (scan.wants_validator, scan.cached) = (false, None);
         }
-        Some(RequestKind::Ingest(run)) => {
-            clip_span(&mut run.span, descriptor);
-            run.trim();
-        }
+        Some(RequestKind::Ingest(run)) => clip_run(run, descriptor),
+        Some(RequestKind::PutRun(put)) => clip_run(&mut put.run, descriptor),
         Some(RequestKind::Refresh(refresh)) => clip_span(&mut refresh.span, descriptor),
         Some(RequestKind::ResolveIntents(resolve)) => clip_span(&mut resolve.span, descriptor),
         Some(RequestKind::ReleaseLocks(release)) => clip_span(&mut release.span, descriptor),
@@ -69,6 +68,11 @@ pub(super) fn within(request: &Request, descriptor: &RangeDescriptor) -> Request
         _ => {}
     }
     request
+}
+
+fn clip_run(run: &mut Ingest, descriptor: &RangeDescriptor) {
+    clip_span(&mut run.span, descriptor);
+    run.trim();
 }
 
 fn clip_span(span: &mut Span, descriptor: &RangeDescriptor) {
@@ -118,10 +122,8 @@ pub(super) fn may_repeat(header: &BatchHeader, request: &Request) -> bool {
 /// Whether the request takes room on disk that a full one cannot give. What frees room, or ends what others wait
 /// for, is let through.
 pub(super) fn needs_room(request: &Request) -> bool {
-    matches!(
-        request.kind.as_ref(),
-        Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Ingest(_) | RequestKind::Increment(_))
-    )
+    request.run().is_some()
+        || matches!(request.kind, Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Increment(_)))
 }
 
 /// The reverse or forward scan in a request, if it is one.

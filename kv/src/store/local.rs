@@ -18,8 +18,9 @@ use crate::engine::{EngineError, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
 
 /// The format of what is on disk and on the wire; a node refuses a newer store. Since 2, a new store keeps rows in a tree of their own, where
-/// an earlier program would not find them. Since 3, the log has the rows of bulk loads in a form that an earlier program would pass over.
-pub const FORMAT_VERSION: u32 = 3;
+/// an earlier program would not find them. Since 3, the log has the rows of bulk loads in a form that an earlier program would pass over;
+/// since 4, intents too, which it would take for committed rows.
+pub const FORMAT_VERSION: u32 = 4;
 
 /// Where a store keeps its identity. It sorts outside all ranges, and outside everything kept by range.
 const IDENTITY_KEY: &[u8] = b"\x01si";

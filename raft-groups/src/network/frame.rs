@@ -8,7 +8,7 @@ use super::endpoint::Identity;
 use crate::NodeId;
 
 /// The version of everything nodes say to each other; peers must agree on it.
-pub(super) const FORMAT_VERSION: u32 = 5;
+pub(super) const FORMAT_VERSION: u32 = 6;
 
 /// One message on a stream.
 #[derive(Clone, PartialEq, prost::Message)]

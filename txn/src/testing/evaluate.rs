@@ -90,6 +90,7 @@ impl Ranges {
             RequestKind::Scan(scan) => scan.start.clone(),
             RequestKind::Put(put) => put.key.clone(),
             RequestKind::Ingest(run) => run.span.start.clone(),
+            RequestKind::PutRun(put) => put.run.span.start.clone(),
             RequestKind::Delete(delete) => delete.key.clone(),
             RequestKind::Refresh(refresh) => refresh.span.start.clone(),
             RequestKind::ResolveIntents(resolve) => resolve.span.start.clone(),
@@ -114,6 +115,10 @@ impl Ranges {
                     let versions = self.versions.entry(key.to_vec().into()).or_default();
                     versions.insert(progress.write_timestamp, Some(value.to_vec().into()));
                 }
+                Ok(ResponseKind::Done(Done {}))
+            }
+            RequestKind::PutRun(run) => {
+                run.puts().try_for_each(|put| self.one(&RequestKind::Put(put).into(), progress).map(drop))?;
                 Ok(ResponseKind::Done(Done {}))
             }
             RequestKind::Put(put) => {

@@ -12,7 +12,7 @@ pub fn kind_of(request: &Request) -> &'static str {
     match request.kind.as_ref().expect("tests send what they know") {
         RequestKind::Get(_) => "get",
         RequestKind::Scan(_) => "scan",
-        RequestKind::Put(_) | RequestKind::Ingest(_) => "put",
+        RequestKind::Put(_) | RequestKind::PutRun(_) | RequestKind::Ingest(_) => "put",
         RequestKind::Delete(_) => "delete",
         RequestKind::EndTxn(_) => "end",
         RequestKind::Refresh(_) => "refresh",
@@ -64,6 +64,10 @@ fn request(request: &Request) -> String {
         }
         RequestKind::Put(put) if put.expects_absent => format!("put {}={} if absent", key(&put.key), value(&put.value)),
         RequestKind::Put(put) => format!("put {}={}", key(&put.key), value(&put.value)),
+        RequestKind::PutRun(run) => {
+            let puts = Vec::from_iter(run.puts().map(|put| self::request(&RequestKind::Put(put).into())));
+            format!("run of {}", puts.join(" and "))
+        }
         RequestKind::Ingest(run) => {
             let entries = run
                 .entries()

@@ -70,6 +70,7 @@ impl Runner {
                     (settings.write_buffer_bytes, settings.write_batch_bytes) = (limit, limit);
                     settings.bulk_batch_bytes = limit;
                 }
+                settings.run_keys_min = parsed(&mut args, "run_keys_min")?.unwrap_or(settings.run_keys_min);
                 if let Some(limit) = parsed(&mut args, "parallel_commit_keys")? {
                     settings.parallel_commit_keys = limit;
                 }

@@ -37,17 +37,23 @@ fn into_runs(mut batch: BulkBatch) -> Vec<Request> {
     batch.sort();
     let (mut rows, mut runs) = (batch.iter().peekable(), Vec::new());
     while let Some(&(first, _)) = rows.peek() {
-        let index = kv::keys::decode_index_prefix(first).map(|(.., rest)| &first[..first.len() - rest.len()]);
-        let is_of_run = |(key, _): &(&[u8], &[u8])| match index {
-            Some(prefix) => key.starts_with(prefix),
-            None => kv::keys::decode_index_prefix(key).is_none(),
-        };
+        let is_in_index = in_index_of(first);
+        let is_of_run = |(key, _): &(&[u8], &[u8])| is_in_index(key);
         let mut last = None;
         let of_index = std::iter::from_fn(|| rows.next_if(is_of_run));
         let run = Ingest::of(of_index.filter(|(key, _)| last.replace(*key) != Some(key)));
         runs.extend(run.map(|run| RequestKind::Ingest(run).into()));
     }
     runs
+}
+
+/// Tells whether a key lies in the same index as this one; or in none, if that does.
+pub(super) fn in_index_of(first: &[u8]) -> impl Fn(&[u8]) -> bool {
+    let index = kv::keys::decode_index_prefix(first).map(|(.., rest)| &first[..first.len() - rest.len()]);
+    move |key| match index {
+        Some(prefix) => key.starts_with(prefix),
+        None => kv::keys::decode_index_prefix(key).is_none(),
+    }
 }
 
 const MAX_ATTEMPTS: u32 = 5;

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | is small | read, and buffered | they are among its read spans |
 //! | would have its read spans condensed | read, and buffered | each write says when its key was read |
-//! | has more than it may buffer, and brings many | not read, but written at once | each write is conditional, and leaves an intent |
+//! | has more than it may buffer, and brings many | not read, but written at once, as sorted runs | each write is conditional, and leaves an intent |
 //!
 //! A condensed span covers the keys between those that were read, so two who load different keys into one table would fail each other.
 //!
@@ -15,7 +15,9 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
+use kv::api::Ingest;
 
+use super::bulk::in_index_of;
 use super::{GetOptions, ReadKind, State, Transaction};
 use crate::buffer::{Condition, write_cost};
 use crate::spans::point_cost;
@@ -72,11 +74,51 @@ impl Transaction {
         self.finish_bulk().await?;
         self.spill().await?;
         let condition = Condition { expects_absent: true, ..Condition::default() };
-        for (key, value, condition) in with_conditions(unique, condition, others) {
-            self.buffer(key, Some(value), condition)?;
+        let writes = in_order(with_conditions(unique, condition, others).collect());
+        writes.iter().try_for_each(|(key, value, _)| self.check_size(key, Some(value)))?;
+        let (mut rest, mut runs) = (&writes[..], Vec::new());
+        let (settings, mut has_intents) = (&self.gateway.settings, !self.state.lock().intents.is_empty());
+        while !rest.is_empty() {
+            // The least key goes the usual way, which anchors the transaction, and sends that one ahead of all others.
+            let is_first = !std::mem::replace(&mut has_intents, true);
+            let (run, later) = rest.split_at(if is_first { 1 } else { run_length(rest, settings) });
+            if is_first || run.len() < settings.run_keys_min {
+                for (key, value, condition) in run.iter().cloned() {
+                    self.buffer(key, Some(value), condition)?;
+                }
+            } else {
+                let packed = Ingest::of(run.iter().map(|(key, value, _)| (&key[..], &value[..])));
+                runs.extend(packed.map(|packed| (packed, run[0].2)));
+            }
+            rest = later;
         }
-        self.spill().await
+        drop(writes);
+        self.spill().await?;
+        if runs.is_empty() { Ok(()) } else { self.write_runs(runs).await }
     }
+}
+
+/// A key, its value, and what its range is to check.
+type Write = (Bytes, Bytes, Condition);
+
+/// The last write of each key, by key.
+fn in_order(mut writes: Vec<Write>) -> Vec<Write> {
+    writes.reverse();
+    writes.sort_by(|one, other| one.0.cmp(&other.0));
+    writes.dedup_by(|one, other| one.0 == other.0);
+    writes
+}
+
+/// How many of the first writes can be one run: they are of one index, and have one condition. REQUIRES: there is one.
+fn run_length(writes: &[Write], settings: &Settings) -> usize {
+    let ((first, _, condition), mut bytes) = (&writes[0], 0);
+    let is_in_index = in_index_of(first);
+    let joins = |(key, value, own): &&Write| {
+        let has_room = bytes == 0 || bytes < settings.bulk_batch_bytes;
+        bytes += write_cost(key, value.len());
+        has_room && own == condition && is_in_index(key)
+    };
+    writes.iter().take_while(joins).count()
 }
 
 /// The unique ones last, so that none is replaced by a write without its condition.
@@ -84,7 +126,7 @@ fn with_conditions(
     unique: Vec<(Bytes, Bytes)>,
     condition: Condition,
     others: Vec<(Bytes, Bytes)>,
-) -> impl Iterator<Item = (Bytes, Bytes, Condition)> {
+) -> impl Iterator<Item = Write> {
     let others = others.into_iter().map(|(key, value)| (key, value, Condition::default()));
     others.chain(unique.into_iter().map(move |(key, value)| (key, value, condition)))
 }

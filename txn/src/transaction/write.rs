@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use kv::api::Request;
+use kv::api::{Ingest, PutRun, Request, RequestKind};
 
 use super::Transaction;
 use super::refresh::Attempts;
@@ -49,14 +49,11 @@ impl Transaction {
     }
 
     /// Answers how many bytes are buffered with it.
-    pub(super) fn buffer(&self, key: Bytes, value: Option<Bytes>, mut condition: Condition) -> Result<usize, Error> {
+    pub(super) fn buffer(&self, key: Bytes, value: Option<Bytes>, condition: Condition) -> Result<usize, Error> {
         self.check_size(&key, value.as_deref())?;
         let mut state = self.state.lock();
         state.check_active()?;
-        if !state.is_serializable() && !condition.expects_absent {
-            condition.read_at.get_or_insert(state.meta.read_timestamp);
-        }
-        let sequence = state.next_sequence();
+        let (condition, sequence) = (state.complete(condition), state.next_sequence());
         state.buffer.write(key, value, sequence, condition);
         Ok(state.buffer.bytes())
     }
@@ -95,6 +92,28 @@ impl Transaction {
         Ok(())
     }
 
+    /// Makes intents of runs, past the buffer. REQUIRES: that is empty, and the transaction has intents already.
+    pub(super) async fn write_runs(&self, runs: Vec<(Ingest, Condition)>) -> Result<(), Error> {
+        let (requests, all_written) = {
+            let mut state = self.state.lock();
+            state.check_active()?;
+            state.statement_spilled = true;
+            let (sequence, cap_bytes) = (state.next_sequence(), self.gateway.settings.intent_span_bytes);
+            let requests = Vec::from_iter(runs.into_iter().map(|(run, condition)| {
+                state.intents.insert(run.span.clone(), cap_bytes);
+                let Condition { read_at, expects_absent } = state.complete(condition);
+                Request::from(RequestKind::PutRun(Box::new(PutRun { run, sequence, read_at, expects_absent })))
+            }));
+            self.keep_alive(&mut state);
+            (requests, std::mem::replace(&mut state.all_written, false))
+        };
+        try_join_all(requests.into_iter().map(|request| self.send_writes(vec![request]))).await?;
+        let mut state = self.state.lock();
+        state.spills += 1;
+        state.all_written = all_written;
+        Ok(())
+    }
+
     /// Sees to all that must be so before what is buffered is sent as intents.
     pub(super) fn expect_intents(&self, state: &mut super::State) {
         state.choose_anchor();
@@ -123,6 +142,14 @@ impl Transaction {
 }
 
 impl super::State {
+    /// Below SERIALIZABLE no refresh vouches for a write, so it says at which snapshot it was decided.
+    fn complete(&self, mut condition: Condition) -> Condition {
+        if !self.is_serializable() && !condition.expects_absent {
+            condition.read_at.get_or_insert(self.meta.read_timestamp);
+        }
+        condition
+    }
+
     /// Anchors the record at a key that is written, while it can still be chosen: where nothing but unreplicated locks point to
     /// the former anchor, a push there finds nothing, and costs at most the lock.
     pub(super) fn choose_anchor(&mut self) {

@@ -126,6 +126,10 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
     if matches!(options.workload.as_str(), "scan" | "bank" | "monotonic") && random("distsql").chance(0.3) {
         settings.prelude = Some("SET vectorize = 'always'; SET distsql = 'always'");
     }
+    if random("runs").chance(0.5) {
+        // Where nothing is buffered, every insert but a transaction's first is a run.
+        settings.transactions.run_keys_min = 1;
+    }
     if random("bulk").chance(0.3) {
         // The runs of one index overlap.
         settings.transactions.bulk_batch_bytes = 512;
@@ -192,6 +196,10 @@ fn make_smaller(options: &RunOptions, settings: &mut SimSettings) {
     }
     if Random::from_seed(options.seed).fork("stalled commits").chance(0.4) {
         settings.stalled_commits = 0.1;
+    }
+    if Random::from_seed(options.seed).fork("stalled writes").chance(0.25) {
+        // What is acknowledged has often not applied when its client comes back.
+        settings.stalled_writes = 0.3;
     }
     let catalog = Random::from_seed(options.seed).fork("catalog");
     if options.workload == "ddl" && catalog.chance(0.6) {

@@ -68,3 +68,22 @@ fn a_run_must_lie_above_those_before_it() {
         [false, false, false, true]
     );
 }
+
+proptest! {
+    #[test]
+    fn a_replica_makes_of_a_run_the_intents_that_puts_would_have_left(new in rows(), padding in 0..200_usize) {
+        let new: Rows = new.into_iter().map(|(key, value)| (key, value.repeat(padding))).collect();
+        let Some(run) = Ingest::of(entries(&new)) else { return Ok(()) };
+        let (write_timestamp, ignored) = (Timestamp::new(5, 1), vec![Default::default()]);
+        let held_since = Some(Timestamp::new(4, 0));
+        let txn = TxnMeta { anchor: "a".into(), write_timestamp, sequence: 9, ignored, held_since, ..TxnMeta::default() };
+        let (reader, mut stats, mut expected) = (MemoryEngine::new().snapshot(), MvccStats::default(), MvccStats::default());
+        let mut overlay = Overlay::new(&*reader);
+        for (key, value) in &new {
+            let mode = WriteMode::Intent { txn: &txn, sequence: 9 };
+            write(&mut overlay, &mut expected, key, Some(value.clone().into()), mode).unwrap();
+        }
+        let replicated = Ingested::decode(&Ingested::intents(txn, run, &mut stats).encode_to_vec()[..]).unwrap();
+        prop_assert_eq!((replicated.to_batch(), stats), (overlay.into_batch(), expected));
+    }
+}

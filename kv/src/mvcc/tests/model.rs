@@ -183,9 +183,12 @@ impl World {
             }
         }
         let outcome = self
-            .change(|overlay, stats| resolve_span(overlay, stats, b"", b"", &resolution, usize::MAX))
+            .change(|overlay, stats| {
+                let outcome = resolve_span(overlay, stats, b"", b"", &resolution, usize::MAX);
+                outcome.inspect(|outcome| overlay.write_run(&outcome.committed))
+            })
             .expect("resolves");
-        assert_eq!(outcome, ResolveOutcome { resolved, resume: None });
+        assert_eq!((outcome.resolved, outcome.resume), (resolved, None));
     }
 
     fn gc(&mut self, threshold: Timestamp) {

@@ -239,11 +239,14 @@ impl Runner {
         let resolution = Resolution { txn: txn.id, epoch: txn.epoch, status, timestamp, ignored: txn.ignored.clone() };
         let words = args.words[2..].to_vec();
         let max_bytes = usize::try_from(args.number("max_bytes")).ok().filter(|max| *max > 0).unwrap_or(usize::MAX);
-        let outcome = self.change(|overlay, stats| match words[..] {
-            [key] => resolve_key(overlay, stats, key.as_bytes(), &resolution)
-                .map(|found| ResolveOutcome { resolved: u64::from(found), resume: None }),
-            [start, end] => resolve_span(overlay, stats, start.as_bytes(), end.as_bytes(), &resolution, max_bytes),
-            _ => resolve_span(overlay, stats, b"", b"", &resolution, max_bytes),
+        let outcome = self.change(|overlay, stats| {
+            let outcome = match words[..] {
+                [key] => resolve_key(overlay, stats, key.as_bytes(), &resolution)
+                    .map(|found| ResolveOutcome { resolved: u64::from(found), ..ResolveOutcome::default() }),
+                [start, end] => resolve_span(overlay, stats, start.as_bytes(), end.as_bytes(), &resolution, max_bytes),
+                _ => resolve_span(overlay, stats, b"", b"", &resolution, max_bytes),
+            };
+            outcome.inspect(|outcome| overlay.write_run(&outcome.committed))
         })?;
         let rest = outcome.resume.as_ref().map_or(String::new(), |rest| format!(", resume {}", show_span(rest)));
         Ok(format!("{} resolved{rest}", outcome.resolved))

@@ -127,24 +127,6 @@ fn clearing_waits_for_an_intent_that_the_statistics_have_missed() {
 }
 
 #[test]
-fn a_load_leaves_nearly_full_ranges_behind() {
-    simulate(610, async {
-        let mut cluster = Cluster::new(610);
-        cluster.settings.range_split_bytes = 1 << 20;
-        cluster.add("").await;
-        for first in (0..4_000).step_by(50) {
-            let keys = Vec::from_iter((first..first + 50).map(|number| row(&format!("{number:04}"))));
-            let run = Ingest::of(keys.iter().map(|key| (&key[..], &[7; 1_000][..]))).expect("it has entries");
-            cluster.send(1, RequestKind::Ingest(run)).await.expect("ingested");
-            pass(1).await;
-        }
-        let all = cluster.node(1).store().all().into_iter().filter(|(id, _)| *id >= DATA_RANGE_ID);
-        let eighths = Vec::from_iter(all.map(|(_, held)| held.replica.stats().total_bytes() >> 17));
-        assert_eq!((eighths.len(), &eighths[..4]), (5, &[6; 4][..]), "{eighths:?}");
-    });
-}
-
-#[test]
 fn runs_that_overlap_and_come_twice_are_ingested_once_over_ranges() {
     simulate(602, async {
         let mut cluster = Cluster::of(602, 3).await;
@@ -224,7 +206,7 @@ fn the_spans_of_a_large_transaction_are_resolved_in_few_commands_and_nothing_els
         };
         let requests = (0..6_000).step_by(200).map(resolve).collect();
         let resolved = cluster.send_batch(2, BatchRequest { header: BatchHeader::default(), requests }).await;
-        assert_eq!(resolved.expect("resolved").cost.consensus_rounds, 7, "six steps, and one in the other range");
+        assert_eq!(resolved.expect("resolved").cost.consensus_rounds, 5, "four steps, and one in the other range");
         cluster.check_replica_equality().await;
         assert_eq!((own_count + others_count, intents_left(&cluster)), (6_000, others_count as i64));
         let rows = cluster.scan(3, "0000", "5200", false, 0).await.expect("read").rows;

@@ -4,7 +4,7 @@ use super::*;
 use crate::command::Trigger;
 
 fn keep(proposals: &mut Proposals, command: Command, bytes: usize, term: u64) -> u64 {
-    let waiter = Waiter { latches: None, lock_updates: Vec::new(), done: oneshot::channel().0 };
+    let waiter = Waiter { latches: None, lock_updates: Vec::new(), done: None };
     proposals.keep(command, bytes, term, waiter)
 }
 

@@ -1,6 +1,6 @@
 //! Rows and their index entries, written.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use bytes::Bytes;
 use clock::TimeSlice;
@@ -228,8 +228,11 @@ impl<'a> Writer<'a> {
 }
 
 fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {
-    let mut seen = BTreeSet::new();
-    claims.iter().find(|claim| claims.len() > 1 && !seen.insert(&claim.key))
+    if claims.len() < 2 {
+        return None;
+    }
+    let mut seen = HashSet::with_capacity_and_hasher(claims.len(), foldhash::fast::RandomState::default());
+    claims.iter().find(|claim| !seen.insert(&claim.key))
 }
 
 fn add_entry<'r>(
