@@ -3,7 +3,7 @@
 //! ```text
 //!   text ─ lexer ─▶ tokens ─ grammar ─▶ syntax tree ─ levels ─▶ Statement
 //!          PostgreSQL's      PostgreSQL's rules,      how deep     its tree, its annotations,
-//!          lexical rules     on sqlparser's Parser    it nests     its text
+//!          lexical rules     in our own grammar       it nests     its text
 //! ```
 //!
 //! 1. [`parse()`] hands the whole text to the `lexer`, once. It joins string continuations, ends operators where PostgreSQL does, and
@@ -11,12 +11,12 @@
 //! 2. The `grammar` reads the tokens from left to right and never goes back, so its time is linear, and the token at which it stops is
 //!    the one that a syntax error names. `grammar/statement.rs` recognises every statement by its first words: **a new statement
 //!    begins there**.
-//! 3. Each rule is a method that takes tokens from sqlparser's `Parser` and builds sqlparser's tree. Where a routine of sqlparser reads
-//!    just what PostgreSQL reads (CASE, when a constraint is checked), the rule calls it, and our `Dialect` leads it back to our expressions.
-//!    The other rules are ours, because sqlparser has no hooks for names, types, FROM or the clauses of a query, and its routines for
-//!    them take reserved words and the syntax of other databases.
-//! 4. What sqlparser's tree has no place for is a node of ours: a whole statement is a [`StatementKind`], a clause is one of the
-//!    [`Annotations`].
+//! 3. The lexer and the grammar are Meridian's own. sqlparser supplies the syntax tree types, the token cursor (`Parser`) and a few
+//!    routines: CASE, constraint timing, ASC/DESC and DISCARD. Our `Dialect` only routes their subexpressions back to our grammar.
+//!    sqlparser's other routines are not used, because they accept reserved words and the syntax of other databases, and it has no
+//!    hooks for names, types, FROM or the clauses of a query.
+//! 4. Syntax that sqlparser's tree cannot express becomes a [`StatementKind`] or one of the [`Annotations`]. Some is encoded in
+//!    existing nodes instead, such as [`BETWEEN_SYMMETRIC`] and [`ROWS_FROM`].
 //! 5. `levels` measures the tree, so that whoever walks it has room on the stack: see [`sql_error::stack`].
 //!
 //! | the text has | the error |
