@@ -6,16 +6,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
-use jepsen::allocator::AllocatorArguments;
-use jepsen::bench;
-use jepsen::client::Isolation;
-use jepsen::cluster::{Cluster, ClusterConfig};
-use jepsen::history::History;
-use jepsen::sim::command::SimArguments;
-use jepsen::sim::mutants::MutantArguments;
-use jepsen::workload;
-use jepsen::{control, matrix, pgbench, report, run, suite};
-use pgwire_server::cli::parse_duration;
+use jepsen_harness::cluster::{Cluster, ClusterConfig};
+use jepsen_harness::{control, matrix, parse_duration, pgbench, run};
+use jepsen_sim::allocator::AllocatorArguments;
+use jepsen_sim::command::SimArguments;
+use jepsen_sim::mutants::MutantArguments;
+use jepsen_workloads::client::Isolation;
+use jepsen_workloads::history::History;
+use jepsen_workloads::{report, workload};
 
 /// Clusters of real processes on this machine: to use, to break, to measure.
 #[derive(Debug, Parser)]
@@ -37,11 +35,11 @@ enum Command {
     /// Bring known bugs back, one at a time, and see whether the simulated suite catches them.
     Mutants(MutantArguments),
     /// Run the end-to-end suite: drivers, psql, pgbench and faults against real processes.
-    Suite(suite::SuiteArguments),
+    Suite(jepsen_suite::SuiteArguments),
     /// Run random statements on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
-    Differential(suite::differential::DifferentialArguments),
+    Differential(jepsen_suite::differential::DifferentialArguments),
     /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
-    Regress(suite::regress::RegressArguments),
+    Regress(jepsen_suite::regress::RegressArguments),
     /// Run workloads against PostgreSQL, at each isolation level, and compare what is found with what it promises.
     Control(control::ControlArguments),
     /// Check a history that a run left behind, again.
@@ -51,7 +49,7 @@ enum Command {
     /// Let the product decide where replicas and leases go in a large cluster of numbers, from several starts, and plot what comes of it.
     Allocator(AllocatorArguments),
     /// Put closed-loop load on a fresh cluster, and on PostgreSQL where one is installed, side by side.
-    Bench(bench::BenchArguments),
+    Bench(jepsen_bench::BenchArguments),
 }
 
 #[derive(Debug, Args)]
@@ -94,7 +92,7 @@ struct CheckArguments {
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     if let Command::Sim(arguments) = arguments.command {
-        return jepsen::sim::command::run(&arguments);
+        return jepsen_sim::command::run(&arguments);
     }
     pgwire_server::logging::start(pgwire_server::logging::LogFormat::Text, "warn,jepsen=info");
     // Each client of a check with many is a file.
@@ -127,14 +125,14 @@ async fn obey(command: Command) -> Result<()> {
         Command::Run(arguments) => run::run(&arguments).await,
         Command::Matrix(arguments) => matrix::run(&arguments).await,
         Command::Sim(_) => bail!("simulation runs by itself"),
-        Command::Mutants(arguments) => jepsen::sim::mutants::run(&arguments).await,
-        Command::Suite(arguments) => suite::run(&arguments).await,
-        Command::Differential(arguments) => suite::differential::run(&arguments).await,
-        Command::Regress(arguments) => suite::regress::run(&arguments).await,
+        Command::Mutants(arguments) => jepsen_sim::mutants::run(&arguments).await,
+        Command::Suite(arguments) => jepsen_suite::run(&arguments).await,
+        Command::Differential(arguments) => jepsen_suite::differential::run(&arguments).await,
+        Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
         Command::Check(arguments) => check(&arguments),
-        Command::Allocator(arguments) => jepsen::allocator::run(&arguments),
-        Command::Bench(arguments) => bench::run(&arguments).await,
+        Command::Allocator(arguments) => jepsen_sim::allocator::run(&arguments),
+        Command::Bench(arguments) => jepsen_bench::run(&arguments).await,
         Command::Pgbench(arguments) => pgbench::run(&arguments).await,
     }
 }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use jepsen::client::{Client, run_anywhere};
-use jepsen::sim::links::LinkFault;
-use jepsen::sim::strike::Death;
-use jepsen::sim::{Monitor, SimCluster, SimSettings};
+use jepsen_sim::links::LinkFault;
+use jepsen_sim::strike::Death;
+use jepsen_sim::{Monitor, SimCluster, SimSettings};
+use jepsen_workloads::client::{Client, run_anywhere};
 use kv::api::Span;
 use tokio::time::{Instant, sleep};
 

@@ -6,12 +6,12 @@ mod costs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use jepsen::sim::parallel_runner::{self, RunnerOptions};
-use jepsen::sim::plan::Fault;
-use jepsen::sim::run::{founding_of, plan_of, settings_of};
-use jepsen::sim::strike::Blow;
-use jepsen::sim::{Outcome, RunOptions, SimSettings};
-use jepsen::workload;
+use jepsen_sim::parallel_runner::{self, RunnerOptions};
+use jepsen_sim::plan::Fault;
+use jepsen_sim::run::{founding_of, plan_of, settings_of};
+use jepsen_sim::strike::Blow;
+use jepsen_sim::{Outcome, RunOptions, SimSettings};
+use jepsen_workloads::workload;
 
 /// Runs each in a fresh process.
 fn run(runs: Vec<RunOptions>, mutant: Option<&str>) -> Vec<Outcome> {
@@ -145,7 +145,7 @@ fn a_founder_that_dies_at_any_step_founds_one_cluster() {
     let dies = |fault: &Fault| matches!(fault, Fault::Strike(0, strike) if !matches!(strike.blow, Blow::Fails { .. } | Blow::Stalls(_)));
     let is_early = |options: &RunOptions| {
         let numbers = options.faults.iter().flatten();
-        numbers.copied().all(|number| number >= jepsen::sim::plan::founding::FIRST_NUMBER)
+        numbers.copied().all(|number| number >= jepsen_sim::plan::founding::FIRST_NUMBER)
     };
     let runs = all_alone("set", 1, false, |_, fault| dies(fault)).filter(is_early).take(24);
     for outcome in run(runs.collect(), None) {

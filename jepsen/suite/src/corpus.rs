@@ -1,0 +1,110 @@
+//! The sqllogictest files of `sql/tests/corpus`, on Meridian and on PostgreSQL: what they expect is what PostgreSQL answers.
+//!
+//! Each file runs in a database of its own. Values are compared in their text forms, `NULL` and `(empty)` aside; errors by SQLSTATE.
+//! A record that Meridian does not answer so is marked `onlyif postgresql`, below a comment that says why, and is counted.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use async_trait::async_trait;
+use jepsen_harness::cluster::{Cluster, connect, connect_to_database};
+use sqllogictest::{AsyncDB, Condition, DBOutput, DefaultColumnType, Record, Runner};
+use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
+
+use super::differential::{files_in, start_postgres};
+
+pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
+    let postgres = start_postgres(cluster, "corpus").await?;
+    let theirs = run("postgresql", postgres.port()).await;
+    postgres.stop().await;
+
+    let theirs = theirs?;
+    let ours = run("meridian", cluster.node(1).ports().sql).await?;
+    Ok(format!("records pass: {theirs} on postgresql, {ours} on meridian"))
+}
+
+/// Runs the whole corpus on the fresh server at a loopback port, and returns the number of records that passed.
+/// `server` is its label in `onlyif` and `skipif` lines: `meridian` or `postgresql`.
+///
+/// # Errors
+/// With every record that failed.
+pub async fn run(server: &str, port: u16) -> Result<usize> {
+    let mut count = 0;
+    let mut failures = Vec::new();
+    for (number, file) in files_in("../sql/tests/corpus")?.iter().enumerate() {
+        let ran = run_file(server, port, &format!("corpus_{number}"), file, |error| failures.push(error)).await;
+        count += ran.with_context(|| format!("{} on {server}", file.display()))?;
+    }
+
+    ensure!(failures.is_empty(), "{} records fail on {server}:\n{}", failures.len(), failures.join("\n"));
+    Ok(count)
+}
+
+/// Runs a file to its end, and tells of each record that fails. Returns how many records are meant for the server.
+async fn run_file(
+    server: &str,
+    port: u16,
+    database: &str,
+    file: &Path,
+    mut fails: impl FnMut(String),
+) -> Result<usize> {
+    connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
+    let client = connect_to_database(([127, 0, 0, 1], port).into(), database).await?;
+    client.batch_execute("SET TimeZone = 'UTC'").await?;
+    let mut connection = Some(Connection(client));
+    let mut runner = Runner::new(|| std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
+    runner.add_label(server);
+    let mut count = 0;
+    for record in sqllogictest::parse_file(file)? {
+        if let Record::Statement { conditions, .. } | Record::Query { conditions, .. } = &record {
+            let is_meant = |condition: &Condition| match condition {
+                Condition::OnlyIf { label } => label == server,
+                Condition::SkipIf { label } => label != server,
+            };
+            count += usize::from(conditions.iter().all(is_meant));
+        }
+        if let Err(error) = runner.run_async(record).await {
+            fails(error.to_string());
+        }
+    }
+    Ok(count)
+}
+
+struct Connection(Client);
+
+#[async_trait]
+impl AsyncDB for Connection {
+    type Error = tokio_postgres::Error;
+    type ColumnType = DefaultColumnType;
+
+    async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Self::Error> {
+        let mut output = DBOutput::StatementComplete(0);
+        for message in self.0.simple_query(sql).await? {
+            match (message, &mut output) {
+                (SimpleQueryMessage::RowDescription(columns), _) => {
+                    output = DBOutput::Rows { types: vec![DefaultColumnType::Any; columns.len()], rows: Vec::new() };
+                }
+                (SimpleQueryMessage::Row(row), DBOutput::Rows { rows, .. }) => rows.push(vec![line(&row)]),
+                (SimpleQueryMessage::CommandComplete(rows), DBOutput::StatementComplete(count)) => *count = rows,
+                _ => {}
+            }
+        }
+        Ok(output)
+    }
+
+    async fn shutdown(&mut self) {}
+
+    fn error_sql_state(error: &Self::Error) -> Option<String> {
+        error.code().map(|state| state.code().to_owned())
+    }
+}
+
+/// A row as the files write it, and sort it.
+fn line(row: &SimpleQueryRow) -> String {
+    let value = |place| match row.get(place) {
+        None => "NULL".to_owned(),
+        Some("") => "(empty)".to_owned(),
+        Some(text) => text.replace('\n', "\\n"),
+    };
+    (0..row.len()).map(value).collect::<Vec<_>>().join(" ")
+}

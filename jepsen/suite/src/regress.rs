@@ -1,0 +1,61 @@
+//! PostgreSQL's own regression scripts on Meridian and on PostgreSQL in lockstep: a measure of how much of its SQL is there.
+//!
+//! The scripts are not part of this repository. They come from Debian's source package when they are first needed.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use jepsen_harness::cluster::{Cluster, child_command};
+
+use super::differential::{ports, start_postgres};
+use super::{drivers, on_own_cluster};
+
+/// `jepsen regress`
+#[derive(Clone, Debug, Args)]
+pub struct RegressArguments {
+    /// `src/test/regress` of PostgreSQL 15's source; without it, Debian's is fetched into `~/.cache/meridian/regress`.
+    #[arg(long)]
+    scripts: Option<PathBuf>,
+    /// Only these scripts, such as `int4,join`, after the one that makes the tables which all use.
+    #[arg(long)]
+    only: Option<String>,
+    /// Write the statements that end differently into this directory, a file for each script.
+    #[arg(long)]
+    output: Option<PathBuf>,
+}
+
+/// Prints, for each script, the share of its statements that end alike and what blocks most of the rest.
+///
+/// # Errors
+/// When the scripts cannot be had, and when a statement has met an internal error or lost its connection.
+pub async fn run(arguments: &RegressArguments) -> Result<()> {
+    let scripts = match &arguments.scripts {
+        Some(scripts) => scripts.clone(),
+        None => fetched_scripts().await?,
+    };
+    let status = on_own_cluster("regress", Cluster::start, async |cluster| {
+        let (postgres, mut command) = (start_postgres(cluster, "postgresql").await?, drivers::command("regress.py"));
+        command.args(ports(cluster, &postgres)).arg(&scripts);
+        command.args(arguments.only.iter().flat_map(|only| ["--only", only]));
+        command.args(arguments.output.iter().flat_map(|output| [Path::new("--output"), output]));
+        command.stdout(Stdio::inherit()).stderr(Stdio::inherit()).status().await.with_context(drivers::cannot_run)
+    });
+    ensure!(status.await?.success(), "the scripts did not run cleanly");
+    Ok(())
+}
+
+async fn fetched_scripts() -> Result<PathBuf> {
+    let home = std::env::var_os("HOME").context("HOME is not set: say where the scripts are with --scripts")?;
+    let scripts = Path::new(&home).join(".cache/meridian/regress");
+    if !scripts.exists() {
+        let mut fetch = child_command("bash");
+        let status = fetch.arg(drivers::path("regress_source.sh")).arg(&scripts).status().await?;
+        ensure!(
+            status.success(),
+            "Debian's source of PostgreSQL 15 cannot be had: say where its scripts are with --scripts"
+        );
+    }
+    Ok(scripts)
+}
