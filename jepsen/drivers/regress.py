@@ -1,13 +1,13 @@
 """Runs PostgreSQL's regression scripts on Meridian and on PostgreSQL in lockstep, and tells how many statements end alike.
 
-usage: regress.py MERIDIAN_PORT POSTGRESQL_PORT SCRIPTS [--only NAME,...] [--output DIRECTORY]
+usage: regress.py MERIDIAN_PORT POSTGRESQL_PORT SCRIPTS [--only NAME,...] [--output DIRECTORY] [--floor PERCENT]
 
 SCRIPTS is `src/test/regress` of PostgreSQL's source. The scripts run in the order of its schedule, in one database, each in a session of
 its own. Two outcomes are equal if both are errors of one SQLSTATE, or if command tags, column names, built-in column types and rows
 are the same; the order of rows counts where the statement says ORDER BY outside parentheses. Every statement counts, EXPLAIN too.
 
 A statement that fails because an earlier one did is put down to what blocked that one. It ends with status 1 if Meridian has
-ended a connection, or answered with an internal error.
+ended a connection, or answered with an internal error, or if the share of equal outcomes is below the floor.
 """
 
 import argparse
@@ -130,11 +130,12 @@ def main():
     parser.add_argument("scripts", type=Path)
     parser.add_argument("--only", type=lambda names: names.split(","))
     parser.add_argument("--output", type=Path)
+    parser.add_argument("--floor", type=float, default=0)
     arguments = parser.parse_args()
     schedule = (arguments.scripts / "parallel_schedule").read_text().splitlines()
     names = [name for line in schedule if line.startswith("test:") for name in line.split()[1:]]
     if unknown := set(arguments.only or []) - set(names):
-        sys.exit(f"there is no script {', '.join(unknown)}")
+        sys.exit(f"there is no script {', '.join(unknown)}; valid names: {', '.join(sorted(names))}")
     for port in arguments.ports:
         Server(port, "postgres").connection.exec_(b"CREATE DATABASE regression")
     environment, blockers, total, all_blocked = {"PG_ABS_SRCDIR": str(arguments.scripts.resolve())}, Blockers(), 0, Counter()
@@ -151,6 +152,8 @@ def main():
     faults = sum(times for blocker, times in all_blocked.items() if blocker == DISCONNECTED or blocker.startswith("XX"))
     equal = total - all_blocked.total()
     print(f"\n{equal} of {total} statements end alike: {equal / total:.1%}; {faults} meet a disconnect or an internal error")
+    if 100 * equal / total < arguments.floor:
+        sys.exit(f"{equal / total:.2%} is below the floor of {arguments.floor}%")
     sys.exit(1 if faults else 0)
 
 

@@ -7,10 +7,15 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use clap::builder::ArgPredicate;
 use jepsen_harness::cluster::{Cluster, child_command};
 
 use super::differential::{ports, start_postgres};
 use super::{drivers, on_own_cluster};
+
+/// The percentage of all statements that must end alike. Raise it as compatibility grows. It is a little below the
+/// measured figure, because a statement that times out on a slow machine counts as a difference.
+const FLOOR_PERCENT: f64 = 65.5;
 
 /// `jepsen regress`
 #[derive(Clone, Debug, Args)]
@@ -24,25 +29,31 @@ pub struct RegressArguments {
     /// Write the statements that end differently into this directory, a file for each script.
     #[arg(long)]
     output: Option<PathBuf>,
+    /// Fail if a smaller percentage of the statements ends alike. With --only, there is no floor unless one is given.
+    #[arg(long, default_value_t = FLOOR_PERCENT, default_value_if("only", ArgPredicate::IsPresent, "0"))]
+    floor: f64,
 }
 
 /// Prints, for each script, the share of its statements that end alike and what blocks most of the rest.
 ///
 /// # Errors
-/// When the scripts cannot be had, and when a statement has met an internal error or lost its connection.
+/// When the scripts cannot be had, when a statement has met an internal error or lost its connection, and when the
+/// result is below the floor.
 pub async fn run(arguments: &RegressArguments) -> Result<()> {
+    ensure!((0.0..=100.0).contains(&arguments.floor), "--floor must be a percentage from 0 to 100");
+
     let scripts = match &arguments.scripts {
         Some(scripts) => scripts.clone(),
         None => fetched_scripts().await?,
     };
     let status = on_own_cluster("regress", Cluster::start, async |cluster| {
         let (postgres, mut command) = (start_postgres(cluster, "postgresql").await?, drivers::command("regress.py"));
-        command.args(ports(cluster, &postgres)).arg(&scripts);
+        command.args(ports(cluster, &postgres)).arg(&scripts).arg(format!("--floor={}", arguments.floor));
         command.args(arguments.only.iter().flat_map(|only| ["--only", only]));
         command.args(arguments.output.iter().flat_map(|output| [Path::new("--output"), output]));
         command.stdout(Stdio::inherit()).stderr(Stdio::inherit()).status().await.with_context(drivers::cannot_run)
     });
-    ensure!(status.await?.success(), "the scripts did not run cleanly");
+    ensure!(status.await?.success(), "the regression run failed; the reason is printed above");
     Ok(())
 }
 
