@@ -11,36 +11,47 @@ use crate::tokens::paths;
 
 /// Our crates, lowest first, each with those that it may depend on beside [`EVERYWHERE`] and, among the rooms of `sql`, [`EVERY_ROOM`].
 /// Its tests may use any lower crate. Outside `sql`, only its facade is seen.
-const EDGES: [(&str, &[&str]); 18] = [
+const EDGES: &[(&str, &[&str])] = &[
+    // First, so that it can depend on none of the others.
+    ("jepsen-tidy", &[]),
     ("clock", &[]),
+    ("golden", &[]),
+    // Before the database's crates, so that a change to those cannot rebuild them.
+    ("jepsen-workloads", &[]),
+    ("jepsen-harness", &["jepsen-workloads"]),
+    ("jepsen-suite", &["jepsen-workloads", "jepsen-harness"]),
+    ("jepsen-bench", &["jepsen-harness"]),
+    ("golden", &[]),
     ("raft-groups", &[]),
-    ("kv", &["raft-groups"]),
-    ("txn", &["kv"]),
-    ("sql-error", &["kv", "txn"]),
+    ("kv-types", &[]),
+    ("kv", &["raft-groups", "kv-types"]),
+    ("txn", &["kv-types"]),
+    ("sql-error", &["kv-types", "txn"]),
     ("sql-types", &[]),
     ("sql-context", &["txn"]),
     ("sql-parser", &[]),
-    ("sql-storage", &["kv"]),
-    ("sql-catalog", &["kv", "txn", "sql-storage"]),
+    ("sql-storage", &["kv-types"]),
+    ("sql-catalog", &["kv-types", "txn", "sql-storage"]),
     ("sql-functions", &["sql-storage", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     ("sql-plan", &["sql-catalog", "sql-bind"]),
     (
         "sql-execute",
-        &["kv", "txn", "sql-parser", "sql-storage", "sql-catalog", "sql-functions", "sql-bind", "sql-plan"],
+        &["kv-types", "txn", "sql-parser", "sql-storage", "sql-catalog", "sql-functions", "sql-bind", "sql-plan"],
     ),
     (
         "sql-session",
-        &["kv", "txn", "sql-parser", "sql-catalog", "sql-functions", "sql-bind", "sql-plan", "sql-execute"],
+        &["kv-types", "txn", "sql-parser", "sql-catalog", "sql-functions", "sql-bind", "sql-plan", "sql-execute"],
     ),
     ("sql", &["sql-parser", "sql-catalog", "sql-execute", "sql-session"]),
     ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
-    ("jepsen", &["raft-groups", "kv", "txn", "sql", "pgwire-server"]),
+    ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "pgwire-server", "jepsen-workloads", "jepsen-harness"]),
+    ("jepsen", &["pgwire-server", "jepsen-workloads", "jepsen-harness", "jepsen-sim", "jepsen-suite", "jepsen-bench"]),
 ];
 const EVERYWHERE: &str = "clock";
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
-/// What the rooms of `sql` see of `kv`: the forms of keys and of zones, which they write. All access to data goes through `txn`.
-const FORMATS_OF_KV: [&str; 3] = ["encoding", "keys", "zone"];
+/// What the rooms of `sql` see of `kv`: the forms of keys, versions and zones. All access to data goes through `txn`.
+const FORMATS_OF_KV: [&str; 4] = ["encoding", "keys", "version", "zone"];
 
 fn is_room(name: &str) -> bool {
     name.starts_with("sql-")
@@ -72,7 +83,9 @@ fn sql_sees_only_the_formats_of_kv() {
     let mut wrong = BTreeSet::new();
     for source in sources().iter().filter(|source| is_room(&source.package)) {
         let tokens = &source.product;
-        let imports = (0..tokens.len()).filter(|at| tokens[*at].is("kv")).flat_map(|at| paths(&tokens[at..]));
+        let imports = (0..tokens.len())
+            .filter(|at| tokens[*at].is("kv") || tokens[*at].is("kv_types"))
+            .flat_map(|at| paths(&tokens[at..]));
         for module in imports.filter_map(|import| import.path.get(1).copied()) {
             if !FORMATS_OF_KV.contains(&module) {
                 wrong.insert(format!("{} may not see kv::{module}: go through txn", source.path));

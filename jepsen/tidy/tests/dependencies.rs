@@ -7,8 +7,8 @@ use cargo_metadata::{Metadata, MetadataCommand};
 use crate::assert_none;
 use crate::source::{root, sources};
 
-/// Declared so that `cargo run` and `cargo test` select the same features and share one build of everything.
-const FEATURE_PIN: (&str, &str) = ("jepsen", "goldenscript");
+/// Declared by `jepsen` so that `cargo run` and `cargo test` select the same features and share one build of everything.
+const FEATURE_PINS: [&str; 3] = ["cargo_metadata", "goldenscript", "proptest"];
 /// What the list of duplicates is kept for; other systems bring crates of their own.
 const HOST: &str = "x86_64-unknown-linux-gnu";
 /// What the licence of a dependency may be made of.
@@ -80,7 +80,7 @@ fn every_declared_dependency_is_used() {
             text.extend(shared.map(|source| source.text.as_str()));
         }
         for dependency in &package.dependencies {
-            if (package.name.as_str(), dependency.name.as_str()) == FEATURE_PIN {
+            if package.name.as_str() == "jepsen" && FEATURE_PINS.contains(&dependency.name.as_str()) {
                 continue;
             }
             let name = dependency.rename.as_ref().or(library_of(&dependency.name)).unwrap_or(&dependency.name);

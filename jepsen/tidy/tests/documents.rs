@@ -1,27 +1,15 @@
-//! The documents say what is so: their links, the table of invariants, and the index of `ARCHITECTURE.md`.
+//! The documents say what is so: the table of invariants, and the code index.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::assert_none;
+use crate::links::resolve;
 use crate::source::{Source, all_files, read, root, sources};
 use crate::tokens::{Token, introduces_item, tokenize};
 
-#[test]
-fn links_in_the_documents_lead_somewhere() {
-    let mut dead = Vec::new();
-    for name in ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"] {
-        let text = read(&root().join(name));
-        for piece in text.split("](").skip(1) {
-            let target = piece.split(')').next().unwrap_or_default().split('#').next().unwrap_or_default();
-            let is_path = !target.is_empty() && !target.contains("://");
-            if is_path && !root().join(target).exists() {
-                dead.push(format!("{name} links to {target}, which is not there"));
-            }
-        }
-    }
-    assert_none(&dead);
-}
+const INVARIANTS: &str = "docs/internals/invariants.md";
+const CODE_INDEX: &str = "docs/internals/code-index.md";
 
 #[test]
 fn every_invariant_is_checked_by_its_name() {
@@ -52,7 +40,7 @@ fn every_asserted_name_is_an_invariant_of_the_table() {
     let unlisted: Vec<String> = asserted
         .into_iter()
         .filter(|(name, _)| !listed.contains(*name))
-        .map(|(name, path)| format!("{path} asserts {name}, which ARCHITECTURE.md does not list"))
+        .map(|(name, path)| format!("{path} asserts {name}, which {INVARIANTS} does not list"))
         .collect();
     assert_none(&unlisted);
 }
@@ -60,10 +48,11 @@ fn every_asserted_name_is_an_invariant_of_the_table() {
 #[test]
 fn the_index_says_where_things_are() {
     let mut wrong = Vec::new();
-    for row in table("Where is") {
+    for row in table_rows(CODE_INDEX) {
         let [topic, link, symbol] = &row[..] else { panic!("{row:?} is not a topic, a link and a symbol") };
         let path = link.split_once("](").map_or("", |(_, target)| target.trim_end_matches(')'));
-        let Some(source) = sources().iter().find(|source| source.path == path) else {
+        let target = resolve(Path::new(CODE_INDEX), path).unwrap_or_default();
+        let Some(source) = sources().iter().find(|source| Path::new(&source.path) == target) else {
             wrong.push(format!("{topic}: {link} leads to no source file"));
             continue;
         };
@@ -74,18 +63,19 @@ fn the_index_says_where_things_are() {
     assert_none(&wrong);
 }
 
-/// The cells of the table in the section of `ARCHITECTURE.md` whose heading begins so, without the table's head.
-fn table(heading: &str) -> Vec<Vec<String>> {
-    let text = read(&root().join("ARCHITECTURE.md"));
-    let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap_or_default();
+/// The cells of all tables of a page, without the header rows.
+fn table_rows(page: &str) -> Vec<Vec<String>> {
+    let text = read(&root().join(page));
     let cells = |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().to_owned()).collect();
-    let rows: Vec<Vec<String>> = section.lines().filter(|line| line.starts_with('|')).skip(2).map(cells).collect();
-    assert!(!rows.is_empty(), "ARCHITECTURE.md has no table under \"{heading}\"");
+
+    let lines = text.split("\n\n").flat_map(|block| block.lines().filter(|line| line.starts_with('|')).skip(2));
+    let rows: Vec<Vec<String>> = lines.map(cells).collect();
+    assert!(!rows.is_empty(), "{page} has no table");
     rows
 }
 
 fn invariants() -> BTreeSet<String> {
-    table("Invariants").iter().map(|row| row[0].trim_matches('`').to_owned()).collect()
+    table_rows(INVARIANTS).iter().map(|row| row[0].trim_matches('`').to_owned()).collect()
 }
 
 /// The names that messages begin with, in lower case with underscores and before a colon; and those under which the simulator reports
@@ -93,7 +83,7 @@ fn invariants() -> BTreeSet<String> {
 fn asserted_names(source: &Source) -> Vec<&str> {
     let is_name = |name: &&str| name.chars().all(|character| character.is_ascii_lowercase() || character == '_');
     let (reported, named) = (tokenize("report("), tokenize("fn name(&self) -> &'static str {"));
-    let is_simulator = source.path.starts_with("jepsen/src/sim/");
+    let is_simulator = source.path.starts_with("jepsen/sim/src/");
     let name_at = |at: usize| {
         let (text, before) = (source.tokens[at].text()?, &source.tokens[..at]);
         if is_simulator && (before.ends_with(&reported) || before.ends_with(&named)) {

@@ -1,9 +1,10 @@
-//! The README's table of features is made of the corpus, in which a line `# feature: …` says what the records below it are about.
+//! The manual's table of features is made of the corpus, in which a line `# feature: …` says what the records below it are about.
 
 use std::collections::BTreeMap;
 
 use crate::source::{all_files, read, root};
 
+const PAGE: &str = "docs/testing/compatibility.md";
 const HEAD: &str = "| Feature | PostgreSQL 15 | Meridian |\n|---|--:|--:|\n";
 
 /// How many records PostgreSQL answers as they are written, and how many of those Meridian does.
@@ -22,7 +23,7 @@ fn the_table_of_features_is_what_the_corpus_tests() {
         _ => format!("| {feature} | {postgresql} | {meridian} |\n"),
     };
     let table = format!("{HEAD}{}\n", features.into_iter().map(row).collect::<String>());
-    assert!(read(&root().join("README.md")).contains(&table), "put this table into README.md:\n\n{table}");
+    assert!((read(&root().join(PAGE)) + "\n").contains(&table), "put this table into {PAGE}:\n\n{table}");
 }
 
 fn counts() -> BTreeMap<String, Count> {

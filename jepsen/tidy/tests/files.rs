@@ -4,7 +4,7 @@ use crate::assert_none;
 use crate::source::{root, sources};
 
 const MAX_FILE_LINES: usize = 600;
-const ROOT: [&str; 14] = [
+const ROOT: [&str; 16] = [
     "pgwire-server",
     "sql",
     "txn",
@@ -12,6 +12,8 @@ const ROOT: [&str; 14] = [
     "raft-groups",
     "clock",
     "jepsen",
+    "docs",
+    "scripts",
     "Cargo.toml",
     "Cargo.lock",
     "README.md",

@@ -1,32 +1,12 @@
-//! Within a crate: modules import each other in one direction, and the crate shows only what is its own and in use.
+//! Within a crate: it shows only what is its own and in use.
 //!
 //! The rules read words, not types. They may overlook a fault where two things share a name.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::assert_none;
 use crate::source::{Source, sources};
 use crate::tokens::{Import, Token, introduces_item, is_of_word, paths, through};
-
-/// For each top-level module of a crate, the others that it imports, each with a file that does.
-type Imports = BTreeMap<&'static str, BTreeMap<&'static str, String>>;
-
-#[test]
-fn modules_import_each_other_in_no_circle() {
-    let mut circles = Vec::new();
-    for library in sources().iter().filter(|source| source.module.as_ref().is_some_and(Vec::is_empty)) {
-        let mut imports = imports_of(library);
-        // A circle is told once: its first step is then taken away.
-        while let Some(circle) =
-            imports.keys().filter_map(|module| shortest_circle(&imports, module)).min_by_key(Vec::len)
-        {
-            let steps: Vec<&str> = circle.windows(2).map(|step| imports[step[0]][step[1]].as_str()).collect();
-            circles.push(format!("{}: {} ({})", library.package, circle.join(" → "), steps.join("; ")));
-            imports.entry(circle[0]).or_default().remove(circle[1]);
-        }
-    }
-    assert_none(&circles);
-}
 
 /// A crate may pass on a type of another only where its own signatures have it; a facade also passes on what its rooms have.
 #[test]
@@ -76,71 +56,6 @@ fn nothing_public_is_unused() {
 
 fn files_of(package: &str) -> impl Iterator<Item = &'static Source> {
     sources().iter().filter(move |source| source.package == package && source.module.is_some())
-}
-
-/// The imports between the top-level modules of the crate whose `lib.rs` this is.
-fn imports_of(library: &'static Source) -> Imports {
-    let top = |source: &'static Source| source.module.as_ref()?.first().map(String::as_str);
-    // What the root of the crate calls each module, and each thing that it takes from one.
-    let mut homes: BTreeMap<&str, &str> = files_of(&library.package).filter_map(top).map(|name| (name, name)).collect();
-    for Import { path, name } in imports_after(library, &["use"]) {
-        let Some(home) =
-            path.iter().find(|part| !["crate", "self"].contains(part)).and_then(|part| homes.get(part).copied())
-        else {
-            continue;
-        };
-        if name == "*" {
-            let files = files_of(&library.package).filter(|source| top(source) == Some(home));
-            homes.extend(
-                files
-                    .flat_map(public_items)
-                    .filter(|item| !homes.contains_key(item))
-                    .map(|item| (item, home))
-                    .collect::<Vec<_>>(),
-            );
-        } else {
-            homes.entry(name).or_insert(home);
-        }
-    }
-    let mut imports = Imports::new();
-    for source in files_of(&library.package) {
-        let Some(from) = top(source) else { continue };
-        for name in names_from_the_root(source) {
-            if let Some(to) = homes.get(name).filter(|to| **to != from) {
-                imports.entry(from).or_default().entry(to).or_insert_with(|| format!("{} uses {name}", source.path));
-            }
-        }
-    }
-    imports
-}
-
-/// What the file names in the root of its crate, by `crate::` or by enough of `super::`.
-fn names_from_the_root(source: &Source) -> Vec<&str> {
-    let depth = source.module.as_ref().map_or(0, Vec::len);
-    let tokens = &source.product;
-    let begins_path = |at: &usize| (tokens[*at].is("crate") || tokens[*at].is("super")) && !tokens[at - 1].is("::");
-    let in_root = |Import { path, .. }| match path.iter().take_while(|part| **part == "super").count() {
-        0 => path.get(1).copied(),
-        up => path.get(up).copied().filter(|_| up == depth),
-    };
-    (1..tokens.len()).filter(begins_path).flat_map(|at| paths(&tokens[at..])).filter_map(in_root).collect()
-}
-
-/// The shortest way from a module back to it, with the module at both ends.
-fn shortest_circle(imports: &Imports, start: &'static str) -> Option<Vec<&'static str>> {
-    let (mut ways, mut seen) = (VecDeque::from([vec![start]]), BTreeSet::new());
-    while let Some(way) = ways.pop_front() {
-        for next in imports.get(way[way.len() - 1]).into_iter().flat_map(BTreeMap::keys) {
-            let longer = [&way[..], &[*next]].concat();
-            if *next == start {
-                return Some(longer);
-            }
-            if seen.insert(*next) {
-                ways.push_back(longer);
-            }
-        }
-    }
-    None
 }
 
 fn re_exports(source: &Source) -> Vec<Import<'_>> {

@@ -54,7 +54,11 @@ impl Source {
 }
 
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("tidy lives two folders below the root").to_path_buf()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("tidy lives two folders below the root")
+        .to_path_buf()
 }
 
 #[allow(clippy::disallowed_methods, reason = "a test of the source reads the source")]
