@@ -1,0 +1,12 @@
+//! Tests of the real `meridian` binary.
+//!
+//! They share one test binary. It does not use the `pgwire-server` library, so it links without the database.
+#![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
+
+mod cli;
+mod corpus;
+mod long_keys;
+mod manual;
+mod reference;
+mod stores;
+mod support;
