@@ -8,12 +8,16 @@ use crate::{LockMode, TableUse};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lease {
     /// Which life of the node it is: when that began, in nanoseconds since the Unix epoch.
+    #[serde(rename = "incarnation")]
     pub incarnation: u64,
     /// It uses this version, and newer ones.
+    #[serde(rename = "version")]
     pub version: u64,
     /// Until when, in nanoseconds since the Unix epoch by the cluster's clocks.
+    #[serde(rename = "expiration_ns")]
     pub expiration_ns: u64,
     /// What running transactions use that began with an older version.
+    #[serde(rename = "pins")]
     pub pins: Vec<OlderPin>,
 }
 

@@ -14,20 +14,28 @@ use crate::TableLock;
 pub enum LockMode {
     /// Of every statement that uses the table.
     #[default]
+    #[serde(rename = "AccessShare")]
     AccessShare,
     /// Of one that locks rows.
+    #[serde(rename = "RowShare")]
     RowShare,
     /// Of one that changes rows.
+    #[serde(rename = "RowExclusive")]
     RowExclusive,
     /// Keeps out only itself and what is stronger.
+    #[serde(rename = "ShareUpdateExclusive")]
     ShareUpdateExclusive,
     /// Keeps writers out.
+    #[serde(rename = "Share")]
     Share,
     /// The same, for one holder at a time.
+    #[serde(rename = "ShareRowExclusive")]
     ShareRowExclusive,
     /// Lets only readers in.
+    #[serde(rename = "Exclusive")]
     Exclusive,
     /// Lets nobody in.
+    #[serde(rename = "AccessExclusive")]
     AccessExclusive,
 }
 
@@ -61,10 +69,13 @@ pub type TableUse = (u32, LockMode);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExplicitLock {
     /// The table's ID.
+    #[serde(rename = "table")]
     pub table: u32,
     /// Its mode.
+    #[serde(rename = "mode")]
     pub mode: LockMode,
     /// Whose it is.
+    #[serde(rename = "holder")]
     pub holder: TableLock,
 }
 

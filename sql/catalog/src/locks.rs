@@ -15,19 +15,25 @@ use crate::{AdvisoryKey, LockMode, TableUse};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockReport {
     /// On what. For a whole table, what its keys begin with.
+    #[serde(rename = "key")]
     pub key: Vec<u8>,
     /// The table and the mode, if it is on a whole table.
-    #[serde(default)]
+    #[serde(rename = "table", default)]
     pub table: Option<TableUse>,
     /// By which transaction, as [`TxnId::to_bytes`] gives it.
+    #[serde(rename = "transaction")]
     pub transaction: [u8; 16],
     /// A [`LockStrength`], if it is on a key.
+    #[serde(rename = "strength")]
     pub strength: i32,
     /// It is held, not waited for.
+    #[serde(rename = "is_granted")]
     pub is_granted: bool,
     /// For how long its node has known of it.
+    #[serde(rename = "age_micros")]
     pub age_micros: i64,
     /// The session of the transaction, once that is looked for, and if it is found.
+    #[serde(rename = "backend_pid")]
     pub backend_pid: Option<u32>,
 }
 
@@ -35,11 +41,13 @@ pub struct LockReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLocks {
     /// Those of one key together: its holders, then those who wait, in the order of their turns.
+    #[serde(rename = "locks")]
     pub locks: Vec<LockReport>,
     /// There may be more, for which nobody waits.
+    #[serde(rename = "is_cut")]
     pub is_cut: bool,
     /// Those on whole tables, in no order.
-    #[serde(default)]
+    #[serde(rename = "tables", default)]
     pub tables: Vec<LockReport>,
 }
 

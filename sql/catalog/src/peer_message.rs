@@ -16,26 +16,36 @@ use crate::locks::NodeLocks;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {
     /// Which sessions have you?
+    #[serde(rename = "Sessions")]
     Sessions,
     /// Has one of this database begun a transaction that may go on with another statement?
+    #[serde(rename = "HasOpenBlock")]
     HasOpenBlock(u32),
     /// Which of them runs this transaction?
+    #[serde(rename = "WhoRuns")]
     WhoRuns([u8; 16]),
     /// Give the session of this process ID a signal.
+    #[serde(rename = "Signal")]
     Signal(u32, Signal),
     /// There are new notifications in the queue.
+    #[serde(rename = "Nudge")]
     Nudge,
     /// There is a newer catalog.
+    #[serde(rename = "Refresh")]
     Refresh {
         /// Somebody waits for its lease to say that it knows.
+        #[serde(rename = "is_awaited")]
         is_awaited: bool,
     },
     /// Which locks are there at your leaseholders, and which do your sessions have on tables?
+    #[serde(rename = "Locks")]
     Locks {
         /// Of the former, only those at keys where somebody waits.
+        #[serde(rename = "only_contended")]
         only_contended: bool,
     },
     /// Which of these transactions belong to sessions of yours?
+    #[serde(rename = "Processes")]
     Processes(BTreeSet<[u8; 16]>),
 }
 
@@ -43,12 +53,16 @@ pub enum Question {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Signal {
     /// Nothing: it is only looked for.
+    #[serde(rename = "Probe")]
     Probe,
     /// The statement that it runs is to stop.
+    #[serde(rename = "Cancel")]
     Cancel,
     /// The same, if this is the secret that its client was told.
+    #[serde(rename = "CancelWith")]
     CancelWith(i32),
     /// It is to end.
+    #[serde(rename = "Terminate")]
     Terminate,
 }
 
@@ -56,12 +70,16 @@ pub enum Signal {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// The sessions that were asked for, the oldest first.
+    #[serde(rename = "Sessions")]
     Sessions(Vec<SessionReport>),
     /// Yes or no; of news, whether it has arrived where it was meant to.
+    #[serde(rename = "Told")]
     Told(bool),
     /// Its locks.
+    #[serde(rename = "Locks")]
     Locks(NodeLocks),
     /// Transactions, each with the process ID of its session.
+    #[serde(rename = "Processes")]
     Processes(Vec<([u8; 16], u32)>),
 }
 
@@ -69,29 +87,40 @@ pub enum Answer {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionReport {
     /// Its node.
+    #[serde(rename = "node_id")]
     pub node_id: u64,
     /// `pg_backend_pid()`.
+    #[serde(rename = "backend_pid")]
     pub backend_pid: u32,
     /// The name of who has logged in.
+    #[serde(rename = "user")]
     pub user: String,
     /// Its OID.
-    #[serde(default)]
+    #[serde(rename = "user_id", default)]
     pub user_id: u32,
     /// The database's OID.
+    #[serde(rename = "database_id")]
     pub database_id: u32,
     /// `application_name`.
+    #[serde(rename = "application_name")]
     pub application_name: String,
     /// `pg_stat_activity.state`.
+    #[serde(rename = "state")]
     pub state: String,
     /// Whether it is in a transaction block, or a statement of it has begun a transaction.
+    #[serde(rename = "is_in_transaction")]
     pub is_in_transaction: bool,
     /// See [`SessionReport::transaction`].
+    #[serde(rename = "transaction")]
     transaction: Option<[u8; 16]>,
     /// When the open transaction began, in microseconds since the Unix epoch.
+    #[serde(rename = "transaction_micros")]
     pub transaction_micros: Option<i64>,
     /// When its last statement began to be executed, likewise.
+    #[serde(rename = "statement_micros")]
     pub statement_micros: Option<i64>,
     /// The beginning of its last statement.
+    #[serde(rename = "statement")]
     pub statement: String,
 }
 
@@ -133,3 +162,6 @@ pub fn encode(message: &impl Serialize) -> Bytes {
 pub fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
     serde_json::from_slice(message).map_err(|error| format!("a message of another version: {error}"))
 }
+
+#[cfg(test)]
+mod formats;

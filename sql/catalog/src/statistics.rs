@@ -7,6 +7,8 @@
 //! Statistics are no part of the catalog's versions: no answer depends on them, so nobody waits for a node to have the newest.
 
 mod extended;
+#[cfg(test)]
+mod formats;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -30,35 +32,44 @@ const VALUE_BYTES_MAX: usize = 128;
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct TableStatistics {
     /// As of when, in nanoseconds since 1970.
+    #[serde(rename = "taken_ns")]
     pub taken_ns: u64,
     /// How many rows it had.
+    #[serde(rename = "rows")]
     pub rows: u64,
     /// Where they were. A table that was truncated or rewritten since has them elsewhere.
+    #[serde(rename = "index_id")]
     index_id: u32,
     /// By column ID.
+    #[serde(rename = "columns")]
     columns: BTreeMap<u32, ColumnStatistics>,
     /// By the OID of their statistics object.
-    #[serde(default)]
+    #[serde(rename = "extended", default)]
     extended: BTreeMap<u32, ExtendedStatistics>,
 }
 
 /// What was found in a column. Fractions are of all rows, from 0 to 1.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ColumnStatistics {
+    #[serde(rename = "ty")]
     ty: PgType,
     /// The fraction that is NULL.
+    #[serde(rename = "null_fraction")]
     pub null_fraction: f64,
     /// The average bytes of the other values, as they are stored.
+    #[serde(rename = "width")]
     pub width: usize,
     /// How many of those differ; `None` for a type whose values are not compared here.
+    #[serde(rename = "distinct")]
     pub distinct: Option<f64>,
     /// The most common values, the most common one first.
-    #[serde(with = "packed")]
+    #[serde(rename = "common_values", with = "packed")]
     pub common_values: Vec<Datum>,
     /// The fraction of each.
+    #[serde(rename = "common_fractions")]
     pub common_fractions: Vec<f64>,
     /// Ascending values that divide all others into parts of equally many rows; none, or at least two.
-    #[serde(with = "packed")]
+    #[serde(rename = "histogram", with = "packed")]
     pub histogram: Vec<Datum>,
 }
 

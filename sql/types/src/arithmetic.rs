@@ -10,16 +10,22 @@ use super::{Datum, Interval, Numeric, PgType, format_type};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum BinaryOperator {
     /// `+`
+    #[serde(rename = "Add")]
     Add,
     /// `-`
+    #[serde(rename = "Subtract")]
     Subtract,
     /// `*`
+    #[serde(rename = "Multiply")]
     Multiply,
     /// `/`
+    #[serde(rename = "Divide")]
     Divide,
     /// `%`
+    #[serde(rename = "Modulo")]
     Modulo,
     /// `^`
+    #[serde(rename = "Power")]
     Power,
 }
 

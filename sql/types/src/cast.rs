@@ -38,10 +38,13 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum CastContext {
     /// In any expression.
+    #[serde(rename = "Implicit")]
     Implicit,
     /// When storing into a column.
+    #[serde(rename = "Assignment")]
     Assignment,
     /// Only by `CAST` or `::`.
+    #[serde(rename = "Explicit")]
     Explicit,
 }
 

@@ -11,14 +11,16 @@ use super::{PgType, UserKind};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Type {
     /// The type itself.
+    #[serde(rename = "base")]
     pub base: PgType,
     /// PostgreSQL's type modifier; -1 for none.
+    #[serde(rename = "typmod")]
     pub typmod: i32,
     /// `None` too for rows whose fields may differ from one to the next. Those of a composite type are in [`super::UserTypes`].
     #[serde(skip)]
     pub fields: Option<Arc<[Field]>>,
     /// The domain that it, or each of its elements, was declared as.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "domain", default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<Domain>,
 }
 
@@ -26,8 +28,10 @@ pub struct Type {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Domain {
     /// Its OID.
+    #[serde(rename = "oid")]
     pub oid: u32,
     /// The type of its values, which tells an array of the domain from a domain over an array, and both from their elements.
+    #[serde(rename = "base")]
     pub base: PgType,
 }
 
@@ -35,8 +39,10 @@ pub struct Domain {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Field {
     /// Its name.
+    #[serde(rename = "name")]
     pub name: String,
     /// Its type.
+    #[serde(rename = "ty")]
     pub ty: Type,
 }
 

@@ -5,15 +5,15 @@
 
 mod user;
 
-/// What a type is that a user has made.
+/// The kind of a user-defined type. The numbers are stored, as part of [`PgType::code`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum UserKind {
     /// Labels in a declared order.
-    Enum,
+    Enum = 0,
     /// A row of named fields.
-    Composite,
+    Composite = 1,
     /// Another type with constraints. Only declarations and the wire name one so: a value has the base type, see [`crate::Domain`].
-    Domain,
+    Domain = 2,
 }
 
 macro_rules! pg_types {

@@ -100,16 +100,22 @@ impl Sub for Privileges {
 
 /// What privileges are granted on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each is named as it is written")]
 pub enum ObjectKind {
     /// Views too.
+    #[serde(rename = "table")]
     Table,
+    #[serde(rename = "column")]
     Column,
+    #[serde(rename = "sequence")]
     Sequence,
+    #[serde(rename = "database")]
     Database,
+    #[serde(rename = "schema")]
     Schema,
+    #[serde(rename = "routine")]
     Routine,
+    #[serde(rename = "type")]
     Type,
 }
 
@@ -144,12 +150,16 @@ impl ObjectKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AclItem {
     /// To whom; [`PUBLIC`] for everybody.
+    #[serde(rename = "grantee")]
     pub grantee: u32,
     /// Who.
+    #[serde(rename = "grantor")]
     pub grantor: u32,
     /// What.
+    #[serde(rename = "privileges")]
     pub privileges: Privileges,
     /// Those of them that the grantee may grant in turn.
+    #[serde(rename = "grantable")]
     pub grantable: Privileges,
 }
 
@@ -235,14 +245,19 @@ pub fn revoke(items: &mut Vec<AclItem>, taken: AclItem, owner: u32, cascade: boo
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DefaultPrivileges {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Who makes them.
+    #[serde(rename = "role")]
     pub role: u32,
     /// In which schema; 0 for any. Those of a schema are granted besides the others.
+    #[serde(rename = "schema_id")]
     pub schema_id: u32,
     /// Which objects.
+    #[serde(rename = "kind")]
     pub kind: ObjectKind,
     /// What is granted on them.
+    #[serde(rename = "items")]
     pub items: Vec<AclItem>,
 }
 

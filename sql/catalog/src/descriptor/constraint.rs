@@ -6,13 +6,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique in the table.
+    #[serde(rename = "name")]
     pub name: String,
     /// The condition's SQL text.
+    #[serde(rename = "expression")]
     pub expression: String,
     /// Rows that were there before it may break it.
-    #[serde(default)]
+    #[serde(rename = "not_valid", default)]
     pub not_valid: bool,
 }
 
@@ -20,58 +23,75 @@ pub struct CheckDescriptor {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ForeignKeyDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique in the table.
+    #[serde(rename = "name")]
     pub name: String,
     /// The referencing columns, by ID.
+    #[serde(rename = "columns")]
     pub columns: Vec<u32>,
     /// The table that they refer to.
+    #[serde(rename = "referenced_table")]
     pub referenced_table: u32,
     /// Its columns, one for each of `columns`. Equal values of such a pair have equal keys.
+    #[serde(rename = "referenced_columns")]
     pub referenced_columns: Vec<u32>,
     /// The OID of its unique index on just these, in whatever order.
+    #[serde(rename = "referenced_index")]
     pub referenced_index: u32,
     /// What becomes of the rows that refer to one which is deleted.
+    #[serde(rename = "on_delete")]
     pub on_delete: ReferentialAction,
     /// The columns that this sets, by ID, where it names some.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "set_on_delete", default, skip_serializing_if = "Vec::is_empty")]
     pub set_on_delete: Vec<u32>,
     /// What becomes of them when its key changes.
+    #[serde(rename = "on_update")]
     pub on_update: ReferentialAction,
     /// MATCH FULL: either all columns are NULL, or none.
+    #[serde(rename = "is_match_full")]
     pub is_match_full: bool,
     /// When it is checked. Its actions are never deferred.
+    #[serde(rename = "deferrability")]
     pub deferrability: Deferrability,
     /// Rows that were there before it may break it.
+    #[serde(rename = "not_valid")]
     pub not_valid: bool,
 }
 
 /// What becomes of the rows that refer to a key which goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum ReferentialAction {
     /// There must be none when the constraint is checked, unless the key is there again by then.
+    #[serde(rename = "no_action")]
     NoAction,
     /// There must be none at the end of the statement.
+    #[serde(rename = "restrict")]
     Restrict,
     /// They are deleted, or get the new key.
+    #[serde(rename = "cascade")]
     Cascade,
     /// They get NULLs.
+    #[serde(rename = "set_null")]
     SetNull,
     /// They get their defaults.
+    #[serde(rename = "set_default")]
     SetDefault,
 }
 
 /// When a constraint is checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Deferrability {
     /// By the end of each statement.
     #[default]
+    #[serde(rename = "not_deferrable")]
     NotDeferrable,
     /// At the end of each statement, unless SET CONSTRAINTS defers it.
+    #[serde(rename = "initially_immediate")]
     InitiallyImmediate,
     /// At the commit, unless SET CONSTRAINTS says otherwise.
+    #[serde(rename = "initially_deferred")]
     InitiallyDeferred,
 }
 
@@ -79,8 +99,10 @@ pub enum Deferrability {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Exclusion {
     /// The kind of index that it was declared with. It is kept as any other.
+    #[serde(rename = "method")]
     pub method: String,
     /// One for each column of its index.
+    #[serde(rename = "operators")]
     pub operators: Vec<String>,
 }
 

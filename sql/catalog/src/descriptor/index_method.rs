@@ -4,16 +4,19 @@ use serde::{Deserialize, Serialize};
 
 /// The access method that an index was declared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum IndexMethod {
     /// An entry for each row, sorted by the index's columns.
     #[default]
+    #[serde(rename = "btree")]
     Btree,
     /// Kept as [`IndexMethod::Btree`] is.
+    #[serde(rename = "hash")]
     Hash,
     /// Inverted: an entry for each element of an array, each scalar of a jsonb, each lexeme of a tsvector, or each trigram of a text. It gives no order.
+    #[serde(rename = "gin")]
     Gin,
     /// Of trigrams and lexemes only, and kept as [`IndexMethod::Gin`] is.
+    #[serde(rename = "gist")]
     Gist,
 }
 

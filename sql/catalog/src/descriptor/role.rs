@@ -23,34 +23,49 @@ const MONITOR_OID: u32 = 3373;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RoleDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique.
+    #[serde(rename = "name")]
     pub name: String,
     /// SUPERUSER: no privilege is checked.
+    #[serde(rename = "is_superuser")]
     pub is_superuser: bool,
     /// INHERIT: it has the privileges of the roles that it is a member of, without SET ROLE.
+    #[serde(rename = "inherits")]
     pub inherits: bool,
     /// CREATEROLE.
+    #[serde(rename = "creates_roles")]
     pub creates_roles: bool,
     /// CREATEDB.
+    #[serde(rename = "creates_databases")]
     pub creates_databases: bool,
     /// LOGIN.
+    #[serde(rename = "can_log_in")]
     pub can_log_in: bool,
     /// REPLICATION: kept and shown; there is no replication protocol.
+    #[serde(rename = "replicates")]
     pub replicates: bool,
     /// BYPASSRLS.
+    #[serde(rename = "bypasses_row_security")]
     pub bypasses_row_security: bool,
     /// How many sessions it may have on each node; `None` for any number.
+    #[serde(rename = "connection_limit")]
     pub connection_limit: Option<u32>,
     /// Its SCRAM verifier, as `pg_authid` shows it.
+    #[serde(rename = "password")]
     pub password: Option<String>,
     /// Until when that is valid, in microseconds since the Unix epoch.
+    #[serde(rename = "valid_until")]
     pub valid_until: Option<i64>,
     /// The roles that it is a member of, directly.
+    #[serde(rename = "memberships")]
     pub memberships: Vec<Membership>,
     /// What its sessions begin with: the OID of a database or 0 for all, a setting, and its value.
+    #[serde(rename = "settings")]
     pub settings: Vec<(u32, String, String)>,
     /// What COMMENT ON has said of it.
+    #[serde(rename = "comment")]
     pub comment: Option<String>,
 }
 
@@ -58,10 +73,13 @@ pub struct RoleDescriptor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// The other one.
+    #[serde(rename = "role")]
     pub role: u32,
     /// Who has granted it.
+    #[serde(rename = "grantor")]
     pub grantor: u32,
     /// WITH ADMIN OPTION: the member may grant it to others.
+    #[serde(rename = "is_admin")]
     pub is_admin: bool,
 }
 

@@ -9,61 +9,82 @@ use super::acl::Acl;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RoutineDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Its schema.
+    #[serde(rename = "schema_id")]
     pub schema_id: u32,
     /// Name; unique in the schema together with the types of its inputs.
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
+    #[serde(rename = "owner")]
     pub owner: u32,
     /// Who may execute it.
+    #[serde(rename = "acl")]
     pub acl: Acl,
     /// It is run by CALL.
+    #[serde(rename = "is_procedure")]
     pub is_procedure: bool,
     /// What its body is written in.
+    #[serde(rename = "language")]
     pub language: Language,
     /// Inputs and outputs, as they were declared.
+    #[serde(rename = "parameters")]
     pub parameters: Vec<Parameter>,
     /// The type of its value, or of each of them: `record` for several outputs.
+    #[serde(rename = "result")]
     pub result: RoutineType,
     /// It gives any number of values.
+    #[serde(rename = "returns_set")]
     pub returns_set: bool,
     /// What it may depend on and do.
+    #[serde(rename = "volatility")]
     pub volatility: RoutineVolatility,
     /// It is not run for a NULL argument.
+    #[serde(rename = "is_strict")]
     pub is_strict: bool,
     /// It runs with the privileges of its owner.
+    #[serde(rename = "is_security_definer")]
     pub is_security_definer: bool,
     /// What is set while it runs.
+    #[serde(rename = "settings")]
     pub settings: Vec<(String, String)>,
     /// COST, ROWS, PARALLEL and LEAKPROOF: kept and shown, without effect.
+    #[serde(rename = "hints")]
     pub hints: PlannerHints,
     /// Its text.
+    #[serde(rename = "body")]
     pub body: String,
     /// The OIDs of the types that users have made and that its defaults name.
+    #[serde(rename = "named_types")]
     pub named_types: Vec<u32>,
     /// What COMMENT ON has said of it.
+    #[serde(rename = "comment")]
     pub comment: Option<String>,
 }
 
 /// What a routine is written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each is named as it is written")]
 pub enum Language {
+    #[serde(rename = "sql")]
     Sql,
+    #[serde(rename = "plpgsql")]
     Plpgsql,
 }
 
 /// What a routine promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum RoutineVolatility {
     /// Its value follows from its arguments.
+    #[serde(rename = "immutable")]
     Immutable,
     /// It reads as the statement that calls it does, and writes nothing.
+    #[serde(rename = "stable")]
     Stable,
     /// Nothing.
+    #[serde(rename = "volatile")]
     Volatile,
 }
 
@@ -71,12 +92,16 @@ pub enum RoutineVolatility {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PlannerHints {
     /// COST.
+    #[serde(rename = "cost")]
     pub cost: Option<f32>,
     /// ROWS.
+    #[serde(rename = "rows")]
     pub rows: Option<f32>,
     /// PARALLEL: `SAFE` or `RESTRICTED`.
+    #[serde(rename = "parallel")]
     pub parallel: Option<String>,
     /// LEAKPROOF.
+    #[serde(rename = "is_leakproof")]
     pub is_leakproof: bool,
 }
 
@@ -84,35 +109,44 @@ pub struct PlannerHints {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Parameter {
     /// Empty if it has none.
+    #[serde(rename = "name")]
     pub name: String,
     /// Which way its value goes.
+    #[serde(rename = "mode")]
     pub mode: ParameterMode,
     /// Its type.
+    #[serde(rename = "ty")]
     pub ty: RoutineType,
     /// The default's SQL text.
+    #[serde(rename = "default")]
     pub default: Option<String>,
 }
 
 /// Which way the value of a parameter goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each is named as it is written")]
 pub enum ParameterMode {
+    #[serde(rename = "in")]
     In,
+    #[serde(rename = "out")]
     Out,
+    #[serde(rename = "in_out")]
     InOut,
+    #[serde(rename = "variadic")]
     Variadic,
     /// A column of RETURNS TABLE.
+    #[serde(rename = "table")]
     Table,
 }
 
 /// The type of a parameter or of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum RoutineType {
     /// As it was declared.
+    #[serde(rename = "plain")]
     Plain(PgType),
     /// A row of the table or the view of this OID, with the columns that it has at the time.
+    #[serde(rename = "row")]
     Row(u32),
 }
 
@@ -186,14 +220,19 @@ impl RoutineDescriptor {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ExtensionDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// The schema that its functions are found in.
+    #[serde(rename = "schema_id")]
     pub schema_id: u32,
     /// That of one of the [`EXTENSIONS`].
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
+    #[serde(rename = "owner")]
     pub owner: u32,
     /// What COMMENT ON has said of it.
+    #[serde(rename = "comment")]
     pub comment: Option<String>,
 }
 

@@ -9,40 +9,49 @@ use super::acl::Acl;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SequenceDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Its schema.
+    #[serde(rename = "schema_id")]
     pub schema_id: u32,
     /// Name, unique in the schema.
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
-    #[serde(deserialize_with = "super::role::owner")]
+    #[serde(rename = "owner", deserialize_with = "super::role::owner")]
     pub owner: u32,
     /// What was granted on it.
-    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
     /// smallint, integer or bigint, as an OID.
+    #[serde(rename = "ty")]
     pub ty: PgType,
     /// The first value.
+    #[serde(rename = "start")]
     pub start: i64,
     /// The step; not 0.
+    #[serde(rename = "increment")]
     pub increment: i64,
     /// The smallest value.
+    #[serde(rename = "min")]
     pub min: i64,
     /// The largest value.
+    #[serde(rename = "max")]
     pub max: i64,
     /// Whether it starts again at the end.
+    #[serde(rename = "cycle")]
     pub cycle: bool,
     /// Values a node takes at a time; 0 for the node's own choice.
-    #[serde(default)]
+    #[serde(rename = "cache", default)]
     pub cache: i64,
     /// The table and column it is dropped with.
-    #[serde(default)]
+    #[serde(rename = "owned_by", default)]
     pub owned_by: Option<(u32, u32)>,
     /// See [`SequenceDescriptor::counter`]; `None` until it is altered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "altered_counter", default, skip_serializing_if = "Option::is_none")]
     pub altered_counter: Option<Counter>,
     /// What COMMENT ON has said of it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
 }
 
@@ -53,10 +62,13 @@ pub struct SequenceDescriptor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counter {
     /// Its place in the keyspace.
+    #[serde(rename = "id")]
     pub id: u32,
     /// The value at position 0.
+    #[serde(rename = "origin")]
     pub origin: i64,
     /// What each position adds. The sequence's increment is a positive multiple of it.
+    #[serde(rename = "step")]
     pub step: i64,
 }
 

@@ -6,12 +6,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatisticsDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique among the statistics objects of the schema.
+    #[serde(rename = "name")]
     pub name: String,
     /// The IDs of two to [`Self::COLUMNS_MAX`] columns, ascending.
+    #[serde(rename = "columns")]
     pub columns: Vec<u32>,
     /// At least one, in the order of [`StatisticsKind::ALL`].
+    #[serde(rename = "kinds")]
     pub kinds: Vec<StatisticsKind>,
 }
 
@@ -22,13 +26,15 @@ impl StatisticsDescriptor {
 
 /// What is found out about them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum StatisticsKind {
     /// How many combinations of values there are.
+    #[serde(rename = "ndistinct")]
     Ndistinct,
     /// How far some of the columns determine another.
+    #[serde(rename = "dependencies")]
     Dependencies,
     /// The most common combinations.
+    #[serde(rename = "mcv")]
     Mcv,
 }
 

@@ -6,13 +6,17 @@ use super::view::ViewDefinition;
 
 /// What a statement does to a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each is named as it is written")]
 pub enum Command {
+    #[serde(rename = "select")]
     Select,
+    #[serde(rename = "insert")]
     Insert,
+    #[serde(rename = "delete")]
     Delete,
+    #[serde(rename = "update")]
     Update,
+    #[serde(rename = "truncate")]
     Truncate,
 }
 
@@ -20,41 +24,54 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TriggerDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique in the table. Triggers fire in the order of their names.
+    #[serde(rename = "name")]
     pub name: String,
     /// BEFORE or INSTEAD OF, not AFTER.
+    #[serde(rename = "is_before")]
     pub is_before: bool,
     /// INSTEAD OF: it fires as one BEFORE a row does, of a view, to which nothing is written afterwards.
-    #[serde(default)]
+    #[serde(rename = "is_instead", default)]
     pub is_instead: bool,
     /// FOR EACH ROW, not STATEMENT.
+    #[serde(rename = "is_for_each_row")]
     pub is_for_each_row: bool,
     /// What it fires at, in order.
+    #[serde(rename = "events")]
     pub events: Vec<Command>,
     /// UPDATE OF: the IDs of the columns of which one must be assigned to; none for any.
+    #[serde(rename = "columns")]
     pub columns: Vec<u32>,
     /// WHEN: an expression over `old` and `new`.
+    #[serde(rename = "condition")]
     pub condition: Option<ViewDefinition>,
     /// The OID of its function.
+    #[serde(rename = "function")]
     pub function: u32,
     /// What that finds in `TG_ARGV`.
+    #[serde(rename = "arguments")]
     pub arguments: Vec<String>,
     /// In which sessions it fires.
+    #[serde(rename = "firing")]
     pub firing: Firing,
 }
 
 /// In which sessions a trigger fires, by their `session_replication_role`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Firing {
     /// In all but replicas.
+    #[serde(rename = "origin")]
     Origin,
     /// In replicas.
+    #[serde(rename = "replica")]
     Replica,
     /// In all.
+    #[serde(rename = "always")]
     Always,
     /// In none.
+    #[serde(rename = "disabled")]
     Disabled,
 }
 
@@ -62,10 +79,13 @@ pub enum Firing {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RowSecurity {
     /// Only the rows are there that a policy permits.
+    #[serde(rename = "is_enabled")]
     pub is_enabled: bool,
     /// For its owner too.
+    #[serde(rename = "is_forced")]
     pub is_forced: bool,
     /// In the order of their names.
+    #[serde(rename = "policies")]
     pub policies: Vec<PolicyDescriptor>,
 }
 
@@ -73,18 +93,25 @@ pub struct RowSecurity {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PolicyDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique in the table.
+    #[serde(rename = "name")]
     pub name: String,
     /// What it is for; `None` for all.
+    #[serde(rename = "command")]
     pub command: Option<Command>,
     /// One such must hold for a row, and all of the others.
+    #[serde(rename = "is_permissive")]
     pub is_permissive: bool,
     /// Whom it is for; [`super::PUBLIC`] for everybody.
+    #[serde(rename = "roles")]
     pub roles: Vec<u32>,
     /// The expression that says which of the rows that are there are seen.
+    #[serde(rename = "using")]
     pub using: Option<ViewDefinition>,
     /// The one that says which may be written; the former where there is none.
+    #[serde(rename = "check")]
     pub check: Option<ViewDefinition>,
 }
 

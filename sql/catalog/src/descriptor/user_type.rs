@@ -12,36 +12,42 @@ use super::acl::Acl;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TypeDescriptor {
     /// OID: the first of [`TypeDescriptor::OIDS`].
+    #[serde(rename = "id")]
     pub id: u32,
     /// Its schema.
+    #[serde(rename = "schema_id")]
     pub schema_id: u32,
     /// Name, unique in the schema among types and tables; that of a composite type among all relations.
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
-    #[serde(deserialize_with = "super::role::owner")]
+    #[serde(rename = "owner", deserialize_with = "super::role::owner")]
     pub owner: u32,
     /// What was granted on it.
-    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
     /// What it consists of.
+    #[serde(rename = "definition")]
     pub definition: TypeDefinition,
     /// The OIDs of the types that its expressions name.
-    #[serde(default)]
+    #[serde(rename = "named_types", default)]
     pub named_types: Vec<u32>,
     /// What COMMENT ON has said of it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
 }
 
 /// What a type consists of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum TypeDefinition {
     /// The labels, in the order of their keys.
+    #[serde(rename = "enum")]
     Enum(Vec<EnumLabel>),
     /// The attributes, in the order in which their values are stored.
+    #[serde(rename = "composite")]
     Composite(Vec<Field>),
     /// Another type with constraints.
+    #[serde(rename = "domain")]
     Domain(DomainDefinition),
 }
 
@@ -49,10 +55,13 @@ pub enum TypeDefinition {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EnumLabel {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Unique in the enum.
+    #[serde(rename = "label")]
     pub label: String,
     /// What rows and indexes hold: the digits of a fraction in base 256. None ends in 0, so that there is another between any two.
+    #[serde(rename = "key")]
     pub key: Vec<u8>,
 }
 
@@ -60,12 +69,16 @@ pub struct EnumLabel {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DomainDefinition {
     /// The type that it was declared over, which may be a domain too.
+    #[serde(rename = "over")]
     pub over: Type,
     /// Whether it refuses NULL itself.
+    #[serde(rename = "not_null")]
     pub not_null: bool,
     /// The default's SQL text.
+    #[serde(rename = "default")]
     pub default: Option<String>,
     /// Its own constraints, in which the value is called `VALUE`.
+    #[serde(rename = "checks")]
     pub checks: Vec<CheckDescriptor>,
 }
 

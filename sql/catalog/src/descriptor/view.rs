@@ -15,43 +15,52 @@ use sql_types::{TimeZone, TypeSettings};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ViewDefinition {
     /// The query's SQL text.
+    #[serde(rename = "query")]
     pub query: String,
     /// The search path that it was written under.
+    #[serde(rename = "search_path")]
     pub search_path: Vec<String>,
     /// The time zone that it was written in, by which its literals are read.
+    #[serde(rename = "time_zone")]
     pub time_zone: String,
     /// The tables and views that it names.
+    #[serde(rename = "reads")]
     pub reads: Vec<Dependency>,
     /// The OIDs of the types that it names, of those that users have made.
+    #[serde(rename = "types")]
     pub types: Vec<u32>,
     /// The OIDs of the routines that it calls, and of the extensions whose functions it does.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "routines", default, skip_serializing_if = "Vec::is_empty")]
     pub routines: Vec<u32>,
     /// Its rows are kept as those of a table are.
+    #[serde(rename = "is_materialized")]
     pub is_materialized: bool,
     /// It can be read: it is not materialized WITH NO DATA.
+    #[serde(rename = "is_populated")]
     pub is_populated: bool,
     /// What the text leaves to the search path and to the moment, by the bytes before it, in order.
-    #[serde(default)]
+    #[serde(rename = "abbreviations", default)]
     pub abbreviations: Vec<(usize, Abbreviation)>,
     /// What the query calls its columns, which the view may call otherwise.
-    #[serde(default)]
+    #[serde(rename = "output_names", default)]
     pub output_names: Vec<String>,
     /// Whether rows can be written to it without a trigger.
-    #[serde(default)]
+    #[serde(rename = "updatability", default)]
     pub updatability: Updatability,
 }
 
 /// Whether a view is automatically updatable.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Updatability {
     /// It is a condition, or was made by a build that did not ask.
     #[default]
+    #[serde(rename = "unknown")]
     Unknown,
     /// Its rows go there.
+    #[serde(rename = "through")]
     Through(BaseRelation),
     /// It is not, like all views of this description, such as "containing DISTINCT".
+    #[serde(rename = "refused")]
     Refused(String),
 }
 
@@ -59,22 +68,27 @@ pub enum Updatability {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BaseRelation {
     /// Its OID.
+    #[serde(rename = "table")]
     pub table: u32,
     /// For each column of the view, the ID of the column of the base that it is; none if it is computed.
+    #[serde(rename = "column_ids")]
     pub column_ids: Vec<Option<u32>>,
 }
 
 /// Something in the text of a view that has to be written out for it to mean the same elsewhere.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Abbreviation {
     /// The name, without its schema, of the relation of this OID.
+    #[serde(rename = "relation")]
     Relation(u32),
     /// The same of a type.
+    #[serde(rename = "type")]
     Type(u32),
     /// The same of a routine, or of a function of the extension of this OID.
+    #[serde(rename = "routine")]
     Routine(u32),
     /// A `*`, and the columns that it stood for.
+    #[serde(rename = "star")]
     Star(String),
 }
 
@@ -82,10 +96,13 @@ pub enum Abbreviation {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Dependency {
     /// Its OID.
+    #[serde(rename = "table")]
     pub table: u32,
     /// The IDs of the columns that the view uses.
+    #[serde(rename = "columns")]
     pub columns: Vec<u32>,
     /// The view does not see the columns from this ID on.
+    #[serde(rename = "next_column_id")]
     pub next_column_id: u32,
 }
 

@@ -30,10 +30,13 @@ impl ColumnSet {
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ExtendedStatistics {
     /// How many combinations of values each set of two or more columns has; the smaller sets first.
+    #[serde(rename = "distinct")]
     pub distinct: Vec<(ColumnSet, f64)>,
     /// Likewise ordered; none has the degree 0.
+    #[serde(rename = "dependencies")]
     pub dependencies: Vec<FunctionalDependency>,
     /// The most common one first.
+    #[serde(rename = "common")]
     pub common: Vec<Combination>,
 }
 
@@ -41,10 +44,13 @@ pub struct ExtendedStatistics {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct FunctionalDependency {
     /// The former.
+    #[serde(rename = "from")]
     pub from: ColumnSet,
     /// The place of the latter.
+    #[serde(rename = "to")]
     pub to: usize,
     /// The fraction of the rows of which that is true.
+    #[serde(rename = "degree")]
     pub degree: f64,
 }
 
@@ -52,11 +58,13 @@ pub struct FunctionalDependency {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Combination {
     /// One for each column.
-    #[serde(with = "packed")]
+    #[serde(rename = "values", with = "packed")]
     pub values: Vec<Datum>,
     /// The fraction of the rows that has them.
+    #[serde(rename = "fraction")]
     pub fraction: f64,
     /// What that would be if the columns were independent.
+    #[serde(rename = "base_fraction")]
     pub base_fraction: f64,
 }
 

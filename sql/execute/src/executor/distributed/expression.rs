@@ -27,23 +27,41 @@ pub(in crate::executor) struct WireExpr(WireOp, Vec<WireExpr>, Type);
 #[derive(Clone, Serialize, Deserialize)]
 enum WireOp {
     /// Packed.
+    #[serde(rename = "Const")]
     Const(Vec<u8>),
+    #[serde(rename = "Column")]
     Column(ColumnId),
+    #[serde(rename = "Let")]
     Let,
+    #[serde(rename = "Operand")]
     Operand(usize),
+    #[serde(rename = "Arithmetic")]
     Arithmetic(BinaryOperator),
+    #[serde(rename = "Negate")]
     Negate,
+    #[serde(rename = "Compare")]
     Compare(String),
+    #[serde(rename = "Distinct")]
     Distinct,
+    #[serde(rename = "And")]
     And,
+    #[serde(rename = "Or")]
     Or,
+    #[serde(rename = "Not")]
     Not,
+    #[serde(rename = "IsNull")]
     IsNull,
+    #[serde(rename = "Is")]
     Is(bool),
+    #[serde(rename = "Case")]
     Case,
+    #[serde(rename = "Coalesce")]
     Coalesce,
+    #[serde(rename = "Cast")]
     Cast(CastContext),
+    #[serde(rename = "Call")]
     Call(String),
+    #[serde(rename = "In")]
     In(bool),
 }
 
@@ -136,3 +154,6 @@ fn travels(function: &Resolved, args: &[Expr]) -> bool {
         && function.argument_types().iter().all(fits)
         && resolve(function.name, &types_of(args)).is_ok_and(|found| found == *function)
 }
+
+#[cfg(test)]
+mod formats;

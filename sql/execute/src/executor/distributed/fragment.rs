@@ -21,25 +21,35 @@ const TOP_ROWS_MAX: usize = 4_096;
 
 #[derive(Serialize, Deserialize)]
 pub(in crate::executor) struct Fragment {
+    #[serde(rename = "table_id")]
     table_id: u32,
     /// The table's columns are numbered from this one.
+    #[serde(rename = "first")]
     first: ColumnId,
     /// Those that are read. A node whose catalog would have them decoded otherwise refuses.
+    #[serde(rename = "stored")]
     stored: BTreeMap<ColumnId, ColumnKey>,
     /// Of these and of all that it computes.
+    #[serde(rename = "types")]
     types: BTreeMap<ColumnId, PgType>,
     /// From the scan upwards, each with the columns that it gives.
+    #[serde(rename = "stages")]
     stages: Vec<(Stage, Vec<ColumnId>)>,
 }
 
 #[derive(Serialize, Deserialize)]
 enum Stage {
+    #[serde(rename = "Scan")]
     Scan,
+    #[serde(rename = "Filter")]
     Filter(Vec<WireExpr>),
+    #[serde(rename = "Map")]
     Map(Vec<(ColumnId, WireExpr)>),
     /// Its keys and its calls. It gives the latter first, in the order of the final aggregate's; for `avg`, a sum and then a count.
+    #[serde(rename = "Aggregate")]
     Aggregate(Columns, Vec<(ColumnId, String, Vec<WireExpr>)>),
     /// So many rows, by columns each of which may be descending, and have NULL first.
+    #[serde(rename = "Top")]
     Top(i64, Vec<(ColumnId, bool, bool)>),
 }
 
@@ -176,3 +186,6 @@ fn stored(
     let columns = table.codec.columns().map(|(column, position)| (first + position, column));
     columns.filter(|(id, _)| is_read(id)).map(|(id, column)| Some((id, ColumnKey::of(column)?))).collect()
 }
+
+#[cfg(test)]
+mod formats;

@@ -19,26 +19,36 @@ use crate::executor::function::{Function, column_name};
 #[derive(Serialize, Deserialize)]
 pub(in crate::executor) struct FlowSpec {
     /// In the order of a stage's tasks. The gateway is the first.
+    #[serde(rename = "nodes")]
     pub(super) nodes: Vec<u64>,
     /// How many each task has, and how many threads each flow.
+    #[serde(rename = "partitions")]
     pub partitions: usize,
+    #[serde(rename = "scans")]
     pub(super) scans: Vec<ScanSpec>,
+    #[serde(rename = "functions")]
     functions: Vec<FunctionSpec>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct ScanSpec {
+    #[serde(rename = "fragment")]
     pub fragment: Fragment,
     /// Its spans, each with the node that is to read it.
+    #[serde(rename = "parts")]
     parts: Vec<(u64, Vec<u8>, Vec<u8>)>,
 }
 
 /// See [`Function`].
 #[derive(Serialize, Deserialize)]
 struct FunctionSpec {
+    #[serde(rename = "name")]
     name: String,
+    #[serde(rename = "expr")]
     expr: WireExpr,
+    #[serde(rename = "columns")]
     columns: Vec<(ColumnId, PgType)>,
+    #[serde(rename = "gives_keys")]
     gives_keys: bool,
 }
 
@@ -107,3 +117,6 @@ impl FunctionSpec {
         ))
     }
 }
+
+#[cfg(test)]
+mod formats;
