@@ -112,3 +112,26 @@ fn the_ceiling_rises_on_a_full_disk() {
         assert_eq!(ceiling.read().expect("it can be read"), Timestamp::new(wall_ns, 0));
     }
 }
+
+#[test]
+fn cell_formats() {
+    let mut golden = golden::open!("cells");
+    let dir = Arc::new(SimDir::new(Random::from_seed(0)));
+    let read = |name: &str, offset: u64, length: usize| {
+        let mut bytes = vec![0; length];
+        dir.open(name).unwrap().read_at(offset, &mut bytes).unwrap();
+        bytes
+    };
+
+    let cell = DurableCell::new(dir.clone(), "cell");
+    cell.write(b"value").unwrap();
+    golden.bytes("durable cell", read("cell", 0, 9));
+    assert_eq!(cell.read().unwrap().unwrap(), "value");
+
+    let ceiling = CeilingCell::new(DurableCell::new(dir.clone(), "ceiling"));
+    for (offset, timestamp) in [(0, Timestamp::new(1, 2)), (512, Timestamp::new(3, 4))] {
+        ceiling.persist(timestamp).unwrap();
+        golden.bytes(&format!("clock ceiling at offset {offset}"), read("ceiling", offset, 16));
+        assert_eq!(ceiling.read().unwrap(), timestamp);
+    }
+}

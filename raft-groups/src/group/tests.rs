@@ -3,6 +3,7 @@
 mod cluster;
 mod ends;
 mod faults;
+mod formats;
 mod heartbeats;
 mod lifecycle;
 pub(super) mod machine;

@@ -1,6 +1,7 @@
 //! The log against a dumb model, with crashes at every write and sync of the simulated disk, and the named
 //! behaviours in `tests/scripts/wal`.
 
+mod formats;
 mod model;
 mod properties;
 mod real_disk;

@@ -8,6 +8,8 @@
 //!
 //! Numbers are big-endian. The newest entry is never deleted, so that a reader which has missed some sees the gap.
 
+use std::iter::Peekable;
+use std::slice::Iter;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
@@ -64,14 +66,7 @@ pub(crate) async fn append(
     let mut next = read_position(transaction, HEAD, LockStrength::Exclusive).await?;
     let mut messages = messages.iter().peekable();
     while messages.peek().is_some() {
-        let mut entry = [database_id.to_be_bytes(), backend_pid.to_be_bytes()].concat();
-        while let Some(message) = messages.next_if(|_| entry.len() < ENTRY_BYTES) {
-            for text in [&message.channel, &message.payload] {
-                entry.put_u16(text.len() as u16);
-                entry.put_slice(text.as_bytes());
-            }
-        }
-        transaction.put(entry_key(next), entry.into()).await?;
+        transaction.put(entry_key(next), encode(database_id, backend_pid, &mut messages)).await?;
         next += 1;
     }
     write_position(transaction, HEAD, next).await?;
@@ -128,6 +123,18 @@ pub(super) async fn trim(database: &Database, below: u64) -> Result<(), SqlError
     }
 }
 
+/// Encodes one entry, taking messages until it is full.
+fn encode(database_id: u32, backend_pid: u32, messages: &mut Peekable<Iter<'_, &Message>>) -> Bytes {
+    let mut entry = [database_id.to_be_bytes(), backend_pid.to_be_bytes()].concat();
+    while let Some(message) = messages.next_if(|_| entry.len() < ENTRY_BYTES) {
+        for text in [&message.channel, &message.payload] {
+            entry.put_u16(text.len() as u16);
+            entry.put_slice(text.as_bytes());
+        }
+    }
+    entry.into()
+}
+
 fn entry_key(position: u64) -> Bytes {
     notifications_key(&[ENTRIES, &position.to_be_bytes()].concat())
 }
@@ -151,3 +158,6 @@ fn decode_position(bytes: &[u8]) -> Result<u64, SqlError> {
     let unreadable = |_| SqlError::internal("a position in the queue of notifications is unreadable");
     bytes.try_into().map(u64::from_be_bytes).map_err(unreadable)
 }
+
+#[cfg(test)]
+mod formats;

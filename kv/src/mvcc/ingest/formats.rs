@@ -1,0 +1,46 @@
+//! Golden bytes of ingested rows, in a command and in the engine.
+
+use golden::samples::*;
+
+use super::*;
+
+#[test]
+fn ingested() {
+    let mut golden = golden::open!("ingested");
+
+    golden::fields! { golden:
+        Ingested {
+            timestamp: TIMESTAMP, runs: vec![Ingest::default()], form: Some(Form::Intents(Box::<TxnMeta>::default())),
+        }
+    }
+
+    let variants = golden::variants! { Form:
+        Intents(Box::<TxnMeta>::default()), Committed(Done {}),
+    };
+    golden.oneof(|form| Ingested { form, ..Default::default() }, variants);
+}
+
+/// Each replica encodes these entries itself, so replicas of different releases diverge unless the bytes agree.
+#[test]
+fn ingested_entries() {
+    let mut golden = golden::open!("ingested_entries");
+    let run = Ingest::of([(&b"a\0"[..], &b"one"[..]), (b"b", b"")].into_iter()).unwrap();
+    let txn = TxnMeta { anchor: blob(), write_timestamp: TIMESTAMP, sequence: U32, ..TxnMeta::default() };
+    let forms = golden::variants!(Form: Intents(Box::new(txn)), Committed(Done {}));
+
+    for (label, form) in forms.into_iter().map(|(label, form)| (label, Some(form))).chain([("first versions", None)]) {
+        let ingested = Ingested { timestamp: TIMESTAMP, runs: vec![run.clone()], form };
+        golden.message(&format!("{label}, in a command"), &ingested);
+
+        let mut number = 0;
+        let mut pin = |key: &[u8], value: Option<&[u8]>| {
+            number += 1;
+            golden.bytes(&format!("{label}, key {number}"), key);
+            if let Some(value) = value {
+                golden.bytes(&format!("{label}, value {number}"), value);
+            }
+            Ok(())
+        };
+        ingested.try_for_each(&mut pin).unwrap();
+    }
+}

@@ -1,0 +1,154 @@
+//! Requests to a range, and their responses.
+
+use clock::Timestamp;
+use golden::samples::*;
+use kv::api::*;
+use kv::descriptor::RangeDescriptor;
+
+#[test]
+fn requests() {
+    let mut golden = golden::open!("requests");
+
+    golden::fields! { golden:
+        BatchRequest {
+            header: BatchHeader { read_timestamp: TIMESTAMP, ..Default::default() }, requests: vec![Request::default()],
+        }
+        BatchHeader {
+            txn: Some(TxnMeta::default()), read_timestamp: TIMESTAMP, timeout_ms: U64, range_id: U64, max_rows: U64,
+            max_bytes: U64, no_wait: true, historical: true, lock_timeout_ms: U64,
+            companion: Some(Box::<TxnMeta>::default()), follower_read: true, min_timestamp: Some(TIMESTAMP),
+            non_blocking: true,
+        }
+        Request { kind: Some(RequestKind::Get(Get::default())) }
+        Get { key: blob(), lock: LockStrength::KeyShare.into() }
+        Scan {
+            start: blob(), end: blob(), reverse: true, lock: LockStrength::KeyShare.into(), wants_validator: true,
+            cached: Some(Box::<Validator>::default()),
+        }
+        Put {
+            key: blob(), value: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP),
+            expects_absent: true,
+        }
+        Delete { key: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP) }
+        EndTxn {
+            commit: true, intents: vec![Span::default()], can_forward_timestamp: true, one_phase: true,
+            all_written: true, deadline: Some(TIMESTAMP), locks: vec![Span::default()], stage: true,
+        }
+        Span { start: blob(), end: blob() }
+        Refresh { span: Span { start: blob(), ..Default::default() }, from: TIMESTAMP, only_deletions: true }
+        HeartbeatTxn { now: TIMESTAMP, withdraw: true, committing: true }
+        PushTxn {
+            pushee: TxnMeta { anchor: blob(), ..Default::default() }, pusher: Some(TxnMeta::default()),
+            push_to: TIMESTAMP, force: true, last_active: TIMESTAMP, non_blocking: true,
+        }
+        QueryTxn { id: TxnId { high: U64, ..Default::default() }, anchor: blob(), note: Some(WaitEdge::default()) }
+        WaitEdge { wait: U64, blockers: vec![TxnMeta::default()], key: blob() }
+        ResolveIntents {
+            span: Span { start: blob(), ..Default::default() }, txn: TxnId { high: U64, ..Default::default() },
+            epoch: U32, status: TxnStatus::Staging.into(), timestamp: TIMESTAMP, ignored: vec![SequenceSpan::default()],
+        }
+        QueryIntent { key: blob(), txn: TxnMeta { anchor: blob(), ..Default::default() } }
+        RecoverTxn { txn: TxnMeta { anchor: blob(), ..Default::default() }, committed: true }
+        MarkCommitted { key: blob(), txn: TxnId { high: U64, ..Default::default() }, timestamp: TIMESTAMP }
+        ReleaseLocks {
+            txn: TxnId { high: U64, ..Default::default() }, span: Span { start: blob(), ..Default::default() },
+        }
+        ClearSpan { span: Span { start: blob(), ..Default::default() }, unused_since: TIMESTAMP }
+        CollectGarbage { key: blob(), threshold: TIMESTAMP }
+        SplitRange { key: blob(), is_sticky: true }
+        UnsplitRange { key: blob() }
+        DecideMerge { key: blob(), right: FrozenRange { gc_threshold: TIMESTAMP, ..Default::default() }, commit: true }
+        FrozenRange {
+            descriptor: RangeDescriptor { range_id: U64, ..Default::default() },
+            stats: MvccStats { key_count: I64, ..Default::default() }, gc_threshold: TIMESTAMP,
+        }
+        TransferLease { key: blob(), target_node: U64 }
+        Increment { key: blob(), by: I64 }
+        EnterRange {
+            span: Span { start: blob(), ..Default::default() },
+            descriptor: RangeDescriptor { range_id: U64, ..Default::default() },
+        }
+    }
+}
+
+#[test]
+fn request_kinds() {
+    let mut golden = golden::open!("request_kinds");
+
+    let variants = golden::variants! { RequestKind:
+        Get(Get::default()), Scan(Scan::default()), Put(Put::default()), Delete(Delete::default()),
+        EndTxn(EndTxn::default()), Refresh(Refresh::default()), HeartbeatTxn(HeartbeatTxn::default()),
+        PushTxn(PushTxn::default()), QueryTxn(QueryTxn::default()), ResolveIntents(ResolveIntents::default()),
+        QueryIntent(QueryIntent::default()), RecoverTxn(RecoverTxn::default()), ReleaseLocks(ReleaseLocks::default()),
+        ClearSpan(ClearSpan::default()), CollectGarbage(CollectGarbage::default()), SplitRange(SplitRange::default()),
+        TransferLease(TransferLease::default()), Increment(Increment::default()), EnterRange(EnterRange::default()),
+        DecideMerge(Box::<DecideMerge>::default()), UnsplitRange(UnsplitRange::default()),
+        AcquireLock(AcquireLock::default()), MarkCommitted(MarkCommitted::default()), Ingest(Ingest::default()),
+        PutRun(Box::<PutRun>::default()),
+    };
+    golden.oneof(|kind| Request { kind }, variants);
+}
+
+#[test]
+fn responses() {
+    let mut golden = golden::open!("responses");
+
+    golden::fields! { golden:
+        BatchResponse {
+            responses: vec![Response::default()], write_timestamp: TIMESTAMP, observed_timestamp: TIMESTAMP,
+            ranges: vec![U64], read_timestamp: TIMESTAMP, cost: Cost { network_rounds: U32, ..Default::default() },
+        }
+        Response { kind: Some(ResponseKind::Done(Done {})) }
+        Value { value: Some(blob()) }
+        Rows {
+            rows: vec![KeyValue::default()], resume: Some(Span::default()),
+            validator: Some(Box::<Validator>::default()), is_unchanged: true,
+        }
+        KeyValue { key: blob(), value: blob() }
+        Ended { status: TxnStatus::Staging.into(), commit_timestamp: TIMESTAMP, one_phase: true, is_resolved: true }
+        TxnRecord {
+            txn: TxnMeta { anchor: blob(), ..Default::default() }, status: TxnStatus::Staging.into(),
+            heartbeat: TIMESTAMP, intents: vec![Span::default()], exists: true, waits: vec![WaitEdge::default()],
+            presumed_at: Some(TIMESTAMP), needs_recovery: true,
+        }
+        IntentFound { found: true }
+        Counter { value: I64 }
+        SplitDone { right_range_id: U64 }
+        Cost { network_rounds: U32, consensus_rounds: U32, log_syncs: U32, lease_waits: U32, follower_reads: U32 }
+        Validator { node_id: U64, opened: TIMESTAMP, index: U64, newest: TIMESTAMP }
+    }
+
+    let variants = golden::variants! { ResponseKind:
+        Done(Done {}), Value(Value::default()), Rows(Rows::default()), Ended(Ended::default()),
+        Record(TxnRecord::default()), IntentFound(IntentFound::default()), Counter(Counter::default()),
+        Split(SplitDone::default()), NotBegun(NotBegun {}), Merged(true),
+    };
+    golden.oneof(|kind| Response { kind }, variants);
+}
+
+#[test]
+fn transactions() {
+    let mut golden = golden::open!("transactions");
+
+    golden::fields! { golden:
+        Timestamp { wall_ns: U64, logical: U32 }
+        TxnId { high: U64, low: U64 }
+        TxnMeta {
+            id: TxnId { high: U64, ..Default::default() }, anchor: blob(), epoch: U32, priority: U32,
+            read_timestamp: TIMESTAMP, write_timestamp: TIMESTAMP, uncertainty_limit: TIMESTAMP,
+            begin_timestamp: TIMESTAMP, relaxed: true, sequence: U32, gateway: U64,
+            ignored: vec![SequenceSpan::default()], held_since: Some(TIMESTAMP),
+            isolation: Isolation::RepeatableRead.into(),
+        }
+        SequenceSpan { above: U32, through: U32 }
+        AcquireLock {
+            key: blob(), strength: LockStrength::KeyShare.into(), sequence: U32, skip_if_written_after: Some(TIMESTAMP),
+        }
+    }
+
+    golden.enumeration(golden::variants!(TxnStatus: Pending, Staging, Committed, Aborted));
+
+    golden.enumeration(golden::variants!(Isolation: Serializable, RepeatableRead, ReadCommitted));
+
+    golden.enumeration(golden::variants!(LockStrength: None, KeyShare, Share, NoKeyUpdate, Exclusive));
+}

@@ -1,0 +1,52 @@
+//! Golden JSON of the messages between SQL nodes.
+
+use golden::variants;
+
+use super::*;
+use crate::LockMode;
+use crate::locks::LockReport;
+
+const TXN: [u8; 16] = [7; 16];
+
+#[test]
+fn peer_messages() {
+    let mut golden = golden::open!("peer_messages");
+
+    golden.json_variants(variants!(Signal: Probe, Cancel, CancelWith(-7), Terminate));
+    golden.json_variants(variants! { Question:
+        Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Refresh { is_awaited: true },
+        Locks { only_contended: true }, Processes([TXN].into()),
+    });
+
+    let session = SessionReport {
+        node_id: 1,
+        backend_pid: 77,
+        user: "clerk".into(),
+        user_id: 16_384,
+        database_id: 5,
+        application_name: "psql".into(),
+        state: "active".into(),
+        is_in_transaction: true,
+        transaction: Some(TXN),
+        transaction_micros: Some(100),
+        statement_micros: Some(200),
+        statement: "select 1".into(),
+    };
+    let session = golden.json("SessionReport", session);
+
+    let lock = |table| LockReport {
+        key: vec![4, 1],
+        table,
+        transaction: TXN,
+        strength: 4,
+        is_granted: true,
+        age_micros: 300,
+        backend_pid: Some(77),
+    };
+    let tables = vec![golden.json("LockReport", lock(Some((16_385, LockMode::Share))))];
+    let locks = golden.json("NodeLocks", NodeLocks { locks: vec![lock(None)], is_cut: true, tables });
+
+    golden.json_variants(variants! { Answer:
+        Sessions(vec![session]), Told(true), Locks(locks), Processes(vec![(TXN, 77)]),
+    });
+}

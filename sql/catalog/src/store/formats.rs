@@ -1,0 +1,54 @@
+//! Golden bytes of the catalog's keys, leases and table locks. Descriptors are pinned in `tests/formats`.
+
+use super::*;
+use crate::lease::{Lease, OlderPin};
+use crate::{AdvisoryKey, LockMode, NamedZone};
+
+const ID: u32 = 0x0102_0304;
+
+#[test]
+fn catalog_keys() {
+    let mut golden = golden::open!("catalog_keys");
+
+    golden.bytes("version", keys::version_key());
+    golden.bytes("explicit locks", keys::explicit_locks_key());
+    golden.bytes("changes of version 255", keys::changes_key(255));
+    golden.bytes("ID counter", keys::id_counter_key());
+    golden.bytes("descriptor", keys::descriptor_key(ID));
+    golden.bytes("lease", keys::lease_key(3));
+    golden.bytes("sequence", keys::sequence_key(ID));
+    golden.bytes("sequence offset", keys::sequence_offset_key(ID));
+    golden.bytes("loader lock", keys::loader_key(ID, 2));
+    golden.bytes("time of ANALYZE", keys::analyzed_key(ID));
+    golden.bytes("statistics", keys::statistics_key(ID));
+
+    for (label, part) in golden::variants!(CatalogPart: Databases, Database(ID)) {
+        golden.bytes(label, keys::guard_key(part));
+    }
+    for (label, zone) in golden::variants!(NamedZone: Default, System) {
+        golden.bytes(label, kv_types::keys::zones(zone as u64));
+    }
+    for (label, key) in [("dropped index", keys::dropped_key(ID, 2)), ("staged index", keys::staged_key(ID, 2))] {
+        assert_eq!(keys::decode_index(&golden.bytes(label, key)), Some((ID, 2)));
+    }
+
+    let advisory = AdvisoryKey { database: 5, class: 6, object: 7, parts: 2 };
+    assert_eq!(AdvisoryKey::decode(&golden.bytes("advisory lock", advisory.encode())), Some(advisory));
+}
+
+#[test]
+fn leases_and_locks() {
+    let mut golden = golden::open!("leases_and_locks");
+
+    golden.json_variants(golden::variants! { LockMode:
+        AccessShare, RowShare, RowExclusive, ShareUpdateExclusive, Share, ShareRowExclusive, Exclusive, AccessExclusive,
+    });
+    let holder = golden.json("TableLock", TableLock { node: 1, incarnation: 2, number: 3 });
+    golden.json("ExplicitLock", ExplicitLock { table: 16_384, mode: LockMode::Share, holder });
+
+    let pin = golden.json("OlderPin", OlderPin(16_384, 4, LockMode::RowExclusive));
+    golden.json("Lease", Lease { incarnation: 2, version: 5, expiration_ns: 6, pins: vec![pin] });
+
+    // Earlier releases wrote pins without a mode.
+    assert_eq!(decode::<OlderPin>(b"[16384,4]").unwrap(), OlderPin(16_384, 4, LockMode::AccessShare));
+}

@@ -1,0 +1,161 @@
+//! Every kind of descriptor with all options set, and privileges.
+
+use golden::{Golden, variants};
+use sql_catalog::*;
+use sql_types::{Domain, Field, PgType, Type};
+
+use crate::{acl, acl_item, tables, zone};
+
+#[test]
+fn descriptors() {
+    let golden = &mut golden::open!("descriptors");
+    let schema =
+        SchemaDescriptor { id: 1, database_id: 2, name: "shop".into(), owner: 10, acl: acl(), comment: comment() };
+    let extension = ExtensionDescriptor { id: 1, schema_id: 2, name: "pg_trgm".into(), owner: 10, comment: comment() };
+    let user_type = user_type(golden);
+
+    let descriptors = variants! { Descriptor:
+        Database(database(golden)),
+        Schema(golden.json("SchemaDescriptor", schema)),
+        Table(Box::new(tables::table(golden, user_type.clone()))),
+        Sequence(sequence(golden)),
+        Type(user_type),
+        Role(role(golden)),
+        Routine(routine(golden)),
+        Extension(golden.json("ExtensionDescriptor", extension)),
+    };
+    golden.json_variants(descriptors);
+}
+
+#[test]
+fn privileges() {
+    let mut golden = golden::open!("privileges");
+
+    golden.json("AclItem", acl_item());
+    golden.json("Acl", acl());
+    golden.json("Acl, default", Acl(None));
+
+    let all: Privileges = serde_json::from_str(&u16::MAX.to_string()).unwrap();
+    for (privilege, _, name) in all.each() {
+        golden.json(&format!("Privileges, {name}"), privilege);
+    }
+}
+
+fn comment() -> Option<String> {
+    Some("a \"comment\"".into())
+}
+
+fn database(golden: &mut Golden) -> DatabaseDescriptor {
+    golden.json_variants(variants!(ObjectKind: Table, Column, Sequence, Database, Schema, Routine, Type));
+
+    let defaults =
+        DefaultPrivileges { id: 2, role: 10, schema_id: 3, kind: ObjectKind::Table, items: vec![acl_item()] };
+    let database = DatabaseDescriptor {
+        id: 1,
+        name: "sales".into(),
+        owner: 10,
+        acl: acl(),
+        zone: zone(),
+        settings: vec![("timezone".into(), "UTC".into())],
+        default_privileges: vec![golden.json("DefaultPrivileges", defaults)],
+        comment: comment(),
+    };
+    golden.json("DatabaseDescriptor", database)
+}
+
+fn sequence(golden: &mut Golden) -> SequenceDescriptor {
+    let sequence = SequenceDescriptor {
+        id: 1,
+        schema_id: 2,
+        name: "item_id_seq".into(),
+        owner: 10,
+        acl: acl(),
+        ty: PgType::Int8,
+        start: 3,
+        increment: -4,
+        min: i64::MIN,
+        max: i64::MAX,
+        cycle: true,
+        cache: 5,
+        owned_by: Some((6, 7)),
+        altered_counter: Some(golden.json("Counter", Counter { id: 8, origin: 9, step: -4 })),
+        comment: comment(),
+    };
+    golden.json("SequenceDescriptor", sequence)
+}
+
+fn user_type(golden: &mut Golden) -> TypeDescriptor {
+    let domain = golden.json("Domain", Domain { oid: 3, base: PgType::Varchar });
+    let ty = golden.json("Type", Type { base: PgType::Varchar, typmod: 44, fields: None, domain: Some(domain) });
+    let field = golden.json("Field", Field { name: "city".into(), ty: PgType::Text.into() });
+    let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128] });
+    let domain =
+        DomainDefinition { over: ty, not_null: true, default: Some("'x'".into()), checks: vec![tables::check()] };
+    let domain = golden.json("DomainDefinition", domain);
+    golden.json_variants(variants!(TypeDefinition: Enum(vec![label.clone()]), Composite(vec![field]), Domain(domain)));
+
+    let descriptor = TypeDescriptor {
+        id: 1,
+        schema_id: 2,
+        name: "state".into(),
+        owner: 10,
+        acl: acl(),
+        definition: TypeDefinition::Enum(vec![label]),
+        named_types: vec![5],
+        comment: comment(),
+    };
+    golden.json("TypeDescriptor", descriptor)
+}
+
+fn role(golden: &mut Golden) -> RoleDescriptor {
+    let role = RoleDescriptor {
+        id: 1,
+        name: "clerk".into(),
+        is_superuser: false,
+        inherits: true,
+        creates_roles: false,
+        creates_databases: true,
+        can_log_in: true,
+        replicates: false,
+        bypasses_row_security: true,
+        connection_limit: Some(2),
+        password: Some("verifier".into()),
+        valid_until: Some(3),
+        memberships: vec![golden.json("Membership", Membership { role: 4, grantor: 10, is_admin: true })],
+        settings: vec![(5, "timezone".into(), "UTC".into())],
+        comment: comment(),
+    };
+    golden.json("RoleDescriptor", role)
+}
+
+fn routine(golden: &mut Golden) -> RoutineDescriptor {
+    golden.json_variants(variants!(Language: Sql, Plpgsql));
+    golden.json_variants(variants!(RoutineVolatility: Immutable, Stable, Volatile));
+    golden.json_variants(variants!(ParameterMode: In, Out, InOut, Variadic, Table));
+    golden.json_variants(variants!(RoutineType: Plain(PgType::Int4), Row(3)));
+
+    let ty = RoutineType::Plain(PgType::Int4);
+    let parameter = Parameter { name: "n".into(), mode: ParameterMode::In, ty, default: Some("1".into()) };
+    let hints = PlannerHints { cost: Some(1.5), rows: Some(20.0), parallel: Some("safe".into()), is_leakproof: true };
+    let routine = RoutineDescriptor {
+        id: 1,
+        schema_id: 2,
+        name: "items".into(),
+        owner: 10,
+        acl: acl(),
+        is_procedure: false,
+        language: Language::Sql,
+        parameters: vec![golden.json("Parameter", parameter)],
+        result: RoutineType::Row(3),
+        returns_set: true,
+        volatility: RoutineVolatility::Stable,
+        is_strict: false,
+        is_security_definer: true,
+        settings: vec![("search_path".into(), "shop".into())],
+        hints: golden.json("PlannerHints", hints),
+        body: "table item".into(),
+        named_types: vec![4],
+        comment: comment(),
+    };
+    golden.json("RoutineDescriptor", routine)
+}

@@ -1,0 +1,179 @@
+//! A table descriptor and its parts. Every option is set, even where SQL would not allow the combination.
+
+use golden::{Golden, variants};
+use sql_catalog::*;
+use sql_types::{Domain, PgType};
+
+use crate::{acl, zone};
+
+pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor {
+    golden.json_variants(variants!(OnCommit: DeleteRows, Drop));
+    golden.json_variants(variants!(StatisticsKind: Ndistinct, Dependencies, Mcv));
+    golden.json_variants(variants! { TablePart:
+        Whole, Column(1), Index(2), Constraint(3), Trigger(4), Policy(5), Statistics(6),
+    });
+
+    let index = index(golden);
+    let view = view(golden);
+    let statistics = StatisticsDescriptor {
+        id: 1,
+        name: "item_stats".into(),
+        columns: vec![2, 3],
+        kinds: vec![StatisticsKind::Mcv],
+    };
+    let table = TableDescriptor {
+        id: 1,
+        version: 2,
+        schema_id: 3,
+        name: "item".into(),
+        owner: 10,
+        acl: acl(),
+        columns: vec![column(golden)],
+        next_column_id: 4,
+        primary: index.clone(),
+        has_primary_key: true,
+        indexes: vec![index],
+        checks: vec![golden.json("CheckDescriptor", check())],
+        foreign_keys: vec![foreign_key(golden)],
+        triggers: vec![trigger(golden, view.clone())],
+        statistics: vec![golden.json("StatisticsDescriptor", statistics)],
+        skips_foreign_keys: true,
+        row_security: row_security(golden, view.clone()),
+        names_routines: true,
+        view: Some(view),
+        on_commit: Some(OnCommit::Drop),
+        options: vec![("fillfactor".into(), "70".into())],
+        zone: zone(),
+        types: vec![user_type],
+        comments: vec![(TablePart::Column(1), "net".into())],
+        lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
+    };
+    golden.json("TableDescriptor", table)
+}
+
+pub fn check() -> CheckDescriptor {
+    CheckDescriptor { id: 1, name: "positive".into(), expression: "price > 0".into(), not_valid: true }
+}
+
+fn column(golden: &mut Golden) -> ColumnDescriptor {
+    golden.json_variants(variants!(Identity: Always, ByDefault));
+
+    let column = ColumnDescriptor {
+        id: 1,
+        name: "price".into(),
+        ty: PgType::Int4,
+        domain: Some(Domain { oid: 2, base: PgType::Int4 }),
+        typmod: -1,
+        nullable: false,
+        default: Some("3".into()),
+        missing: Some("4".into()),
+        identity: Some(Identity::Always),
+        sequence_id: Some(5),
+        generated: Some("n * 2".into()),
+        hidden: true,
+        acl: acl(),
+    };
+    golden.json("ColumnDescriptor", column)
+}
+
+fn index(golden: &mut Golden) -> IndexDescriptor {
+    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist));
+    golden.json_variants(variants!(Deferrability: NotDeferrable, InitiallyImmediate, InitiallyDeferred));
+
+    let spans = vec![(vec![1], vec![2])];
+    let partition = PartitionDescriptor { name: "eu".into(), values: "IN ('eu')".into(), spans, zone: zone() };
+    let index = IndexDescriptor {
+        id: 1,
+        index_id: 2,
+        name: "item_idx".into(),
+        columns: vec![golden.json("IndexColumn", IndexColumn { column_id: 3, descending: true, nulls_first: false })],
+        included: vec![4],
+        method: IndexMethod::Gin,
+        operator_classes: vec![(3, "gin_trgm_ops".into())],
+        unique: true,
+        nulls_not_distinct: true,
+        constraint: false,
+        deferrability: Deferrability::InitiallyDeferred,
+        exclusion: Some(golden.json("Exclusion", Exclusion { method: "gist".into(), operators: vec!["&&".into()] })),
+        predicate: Some(5),
+        bucket_count: Some(8),
+        partitions: vec![golden.json("PartitionDescriptor", partition)],
+        zone: zone(),
+    };
+    golden.json("IndexDescriptor", index)
+}
+
+fn foreign_key(golden: &mut Golden) -> ForeignKeyDescriptor {
+    golden.json_variants(variants!(ReferentialAction: NoAction, Restrict, Cascade, SetNull, SetDefault));
+
+    let key = ForeignKeyDescriptor {
+        id: 1,
+        name: "item_fkey".into(),
+        columns: vec![2, 3],
+        referenced_table: 4,
+        referenced_columns: vec![5, 6],
+        referenced_index: 7,
+        on_delete: ReferentialAction::SetNull,
+        set_on_delete: vec![3],
+        on_update: ReferentialAction::Cascade,
+        is_match_full: true,
+        deferrability: Deferrability::InitiallyImmediate,
+        not_valid: false,
+    };
+    golden.json("ForeignKeyDescriptor", key)
+}
+
+fn view(golden: &mut Golden) -> ViewDefinition {
+    let base = golden.json("BaseRelation", BaseRelation { table: 1, column_ids: vec![Some(2), None] });
+    golden.json_variants(variants!(Updatability: Unknown, Through(base.clone()), Refused("it has a join".into())));
+    golden.json_variants(variants!(Abbreviation: Relation(1), Type(2), Routine(3), Star("a, b".into())));
+
+    let view = ViewDefinition {
+        query: "SELECT n FROM item".into(),
+        search_path: vec!["shop".into()],
+        time_zone: "UTC".into(),
+        reads: vec![golden.json("Dependency", Dependency { table: 1, columns: vec![2], next_column_id: 3 })],
+        types: vec![4],
+        routines: vec![5],
+        is_materialized: true,
+        is_populated: false,
+        abbreviations: vec![(14, Abbreviation::Relation(1))],
+        output_names: vec!["n".into()],
+        updatability: Updatability::Through(base),
+    };
+    golden.json("ViewDefinition", view)
+}
+
+fn trigger(golden: &mut Golden, condition: ViewDefinition) -> TriggerDescriptor {
+    golden.json_variants(variants!(Command: Select, Insert, Delete, Update, Truncate));
+    golden.json_variants(variants!(Firing: Origin, Replica, Always, Disabled));
+
+    let trigger = TriggerDescriptor {
+        id: 1,
+        name: "stamp".into(),
+        is_before: false,
+        is_instead: true,
+        is_for_each_row: true,
+        events: vec![Command::Update],
+        columns: vec![2],
+        condition: Some(condition),
+        function: 3,
+        arguments: vec!["x".into()],
+        firing: Firing::Always,
+    };
+    golden.json("TriggerDescriptor", trigger)
+}
+
+fn row_security(golden: &mut Golden, condition: ViewDefinition) -> RowSecurity {
+    let policy = PolicyDescriptor {
+        id: 1,
+        name: "own".into(),
+        command: Some(Command::Select),
+        is_permissive: true,
+        roles: vec![2],
+        using: Some(condition),
+        check: None,
+    };
+    let policies = vec![golden.json("PolicyDescriptor", policy)];
+    golden.json("RowSecurity", RowSecurity { is_enabled: true, is_forced: false, policies })
+}

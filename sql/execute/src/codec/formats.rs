@@ -1,0 +1,61 @@
+//! Golden bytes of whole index entries. `sql-storage` pins the encoding of each type.
+
+use serde_json::{Value, json};
+
+use super::*;
+
+/// An index on the given column IDs, with `options` replacing fields of the stored descriptor.
+fn index(index_id: u32, column_ids: &[u32], options: Value) -> Value {
+    let column = |id| json!({"column_id": id, "descending": false, "nulls_first": false});
+    let columns: Vec<Value> = column_ids.iter().map(column).collect();
+    let mut index =
+        json!({"id": 1, "index_id": index_id, "name": "i", "columns": columns, "unique": false, "constraint": false});
+
+    for (name, value) in options.as_object().expect("an object") {
+        index[name] = value.clone();
+    }
+    index
+}
+
+fn table(primary: Value) -> Table {
+    let column = |(id, ty): (u32, PgType)| json!({"id": id, "name": "c", "ty": ty, "typmod": -1, "nullable": true});
+    let columns = [(1, PgType::Int4), (2, PgType::Text), (3, PgType::Int4), (4, PgType::Jsonb)].map(column);
+    let descriptor = json!({
+        "id": 16_384, "version": 1, "schema_id": 2200, "name": "t", "owner": 10, "columns": columns,
+        "next_column_id": 5, "primary": primary, "has_primary_key": true, "indexes": [], "checks": [],
+    });
+    Table::new(serde_json::from_value(descriptor).expect("a valid descriptor"))
+}
+
+#[test]
+fn index_entries_of_every_kind() {
+    let mut golden = golden::open!("index_entries");
+    let row = [Datum::Int4(7), Datum::Text("a".to_owned()), Datum::Null, Datum::Jsonb(r#"{"k": 1}"#.to_owned())];
+    let secondary = [
+        ("non-unique", index(2, &[2, 3], json!({}))),
+        ("covering", index(2, &[2], json!({"included": [4]}))),
+        ("unique", index(2, &[2], json!({"unique": true}))),
+        ("unique with a NULL", index(2, &[2, 3], json!({"unique": true}))),
+        ("NULLS NOT DISTINCT", index(2, &[2, 3], json!({"unique": true, "nulls_not_distinct": true}))),
+        ("deferrable", index(2, &[2], json!({"unique": true, "deferrability": "initially_deferred"}))),
+        ("hash-sharded", index(2, &[2], json!({"bucket_count": 2048}))),
+        ("inverted", index(2, &[4, 2], json!({"method": "gin"}))),
+    ];
+
+    for (layout, buckets) in [("plain table", None), ("hash-sharded table", Some(2048))] {
+        let table = table(index(1, &[1], json!({"unique": true, "bucket_count": buckets})));
+        let primary = row_entry(&table, &row).unwrap();
+        golden.bytes(&format!("{layout}, row key"), &primary.key);
+        golden.bytes(&format!("{layout}, row value"), &primary.value);
+        assert_eq!(decode_row(&table, &primary.value).unwrap(), row);
+
+        for (kind, index) in &secondary {
+            let index = serde_json::from_value(index.clone()).unwrap();
+            for (number, entry) in index_entries(&table, &index, &row).unwrap().enumerate() {
+                golden.bytes(&format!("{layout}, {kind}, key {number}"), &entry.key);
+                golden.bytes(&format!("{layout}, {kind}, value {number}"), &entry.value);
+                assert_eq!(row_key_of_entry(&table, &entry.value), primary.key);
+            }
+        }
+    }
+}

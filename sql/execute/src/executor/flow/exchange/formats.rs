@@ -1,0 +1,14 @@
+//! Golden bytes of the streams between flows.
+
+use golden::samples::*;
+
+use super::*;
+
+#[test]
+fn flow_streams() {
+    let mut golden = golden::open!("flow_streams");
+
+    golden::fields! { golden:
+        Piece { bytes: blob(), is_last: true }
+    }
+}

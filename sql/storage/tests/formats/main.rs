@@ -1,0 +1,96 @@
+//! Golden bytes of every SQL type in rows, index keys and packed values.
+
+mod samples;
+
+use samples::Sample;
+use sql_storage::{
+    KeyColumn, RowCodec, StoredColumn, decode_key, encode_key, is_key_type, key_keeps_value, pack, terms_of, unpack,
+};
+use sql_types::{Datum, PgType, Type, UserKind, compare};
+
+/// Unlike `==`, this treats NaN as equal to itself and tells the two zeros apart.
+fn assert_identical(decoded: &Datum, value: &Datum, label: &str) {
+    assert_eq!(format!("{decoded:?}"), format!("{value:?}"), "{label}");
+}
+
+#[test]
+fn rows() {
+    let mut golden = golden::open!("rows");
+    let column = |id, ty| StoredColumn { id, ty, missing: Datum::Null };
+
+    for Sample { label, ty, value } in samples::all() {
+        let codec = RowCodec::new([column(1, ty)]).with_types(samples::user_types());
+        let bytes = golden.bytes(&label, codec.encode(std::slice::from_ref(&value)));
+        assert_identical(&codec.decode(&bytes).unwrap()[0], &value, &label);
+    }
+
+    let codec = RowCodec::new([column(40, PgType::Int4), column(1, PgType::Bool), column(3, PgType::Text)]);
+    let row = [Datum::Int4(7), Datum::Bool(true), Datum::Null];
+    assert_eq!(codec.decode(&golden.bytes("columns 40, 1 and 3", codec.encode(&row))).unwrap(), row);
+}
+
+/// Statistics, shipped expressions and the batches of distributed queries contain packed values.
+#[test]
+fn packed_values() {
+    let mut golden = golden::open!("packed_values");
+
+    for Sample { label, value, .. } in samples::all() {
+        let mut bytes = Vec::new();
+        pack(&mut bytes, &value);
+        golden.bytes(&label, &bytes);
+        assert_identical(&unpack(&mut &bytes[..]).unwrap(), &value, &label);
+    }
+}
+
+#[test]
+fn index_keys() {
+    let mut golden = golden::open!("index_keys");
+
+    for Sample { label, ty, value } in samples::all().into_iter().filter(|it| Type::from(it.ty).is_comparable()) {
+        for (direction, column) in [("asc", KeyColumn::ascending(ty)), ("desc", KeyColumn::descending(ty))] {
+            let mut key = Vec::new();
+            encode_key(&mut key, &value, &column);
+            golden.bytes(&format!("{label} {direction}"), &key);
+
+            // Values of jsonb and of user-defined types are read from the row, never from a key.
+            if is_key_type(ty) && ty.user_oid().is_none() {
+                let mut rest = &key[..];
+                let decoded = decode_key(&mut rest, &column).unwrap();
+                assert!(rest.is_empty() && compare(&decoded, &value).is_eq(), "{label} decodes to {decoded:?}");
+                assert!(!key_keeps_value(ty) || decoded == value, "{label} decodes to {decoded:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn inverted_index_terms() {
+    let mut golden = golden::open!("inverted_index_terms");
+    let long = samples::parse(PgType::TextArray, &format!("{{{}}}", "x".repeat(300)));
+
+    for Sample { label, value, .. } in [
+        samples::parse(PgType::Int4Array, "{1,300,NULL}"),
+        samples::parse(PgType::TextArray, r#"{a,"b "}"#),
+        samples::parse(PgType::Jsonb, r#"{"a":{"b":[1.50,"x",null,true]},"c":{}}"#),
+        samples::parse(PgType::TsVector, "cat:1A dog"),
+        samples::parse(PgType::Text, "Öl a"),
+        Sample { label: "an element of 300 bytes".to_owned(), ..long },
+    ] {
+        for (number, term) in terms_of(&value).iter().enumerate() {
+            golden.bytes(&format!("{label} term {number}"), term);
+        }
+    }
+}
+
+#[test]
+fn type_codes() {
+    let mut golden = golden::open!("type_codes");
+
+    for &ty in PgType::ALL {
+        golden.json(ty.typname(), ty);
+    }
+    for (label, kind) in golden::variants!(UserKind: Enum, Composite, Domain) {
+        golden.json(label, PgType::User(kind, 16_384));
+        golden.json(&format!("{label}, array"), PgType::UserArray(kind, 16_384));
+    }
+}
