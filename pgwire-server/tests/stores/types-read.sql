@@ -1,0 +1,10 @@
+set timezone = 'UTC';
+select * from scalars order by id;
+select * from arrays order by id;
+select id from scalars where c_bool and c_int2 = 300;
+select id from scalars where c_tsvector @@ 'cat'::tsquery;
+select id from scalars where c_jsonb @> '{"c": {"d": "é"}}';
+select id from arrays where a_int4 @> array[300];
+select null_frac from pg_stats where tablename = 'scalars' and attname = 'c_numeric';
+update scalars set id = 3 where id = 1 returning *;
+update arrays set id = 3 where id = 1 returning *;
