@@ -70,11 +70,20 @@ async fn run_file(
     Ok(count)
 }
 
+/// Shows the server's message, where the driver's error shows only "db error".
+#[derive(Debug, thiserror::Error)]
+#[error("{}", describe(.0))]
+struct QueryError(#[from] tokio_postgres::Error);
+
+fn describe(error: &tokio_postgres::Error) -> String {
+    error.as_db_error().map_or_else(|| error.to_string(), |error| format!("{} {error}", error.code().code()))
+}
+
 struct Connection(Client);
 
 #[async_trait]
 impl AsyncDB for Connection {
-    type Error = tokio_postgres::Error;
+    type Error = QueryError;
     type ColumnType = DefaultColumnType;
 
     async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Self::Error> {
@@ -95,7 +104,7 @@ impl AsyncDB for Connection {
     async fn shutdown(&mut self) {}
 
     fn error_sql_state(error: &Self::Error) -> Option<String> {
-        error.code().map(|state| state.code().to_owned())
+        error.0.code().map(|state| state.code().to_owned())
     }
 }
 
