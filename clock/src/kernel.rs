@@ -41,11 +41,19 @@ pub trait KernelClock: Send + Sync + 'static {
 }
 
 /// `adjtimex(2)`, read only.
+///
+/// The call exists only on Linux. Elsewhere every read fails with [`io::ErrorKind::Unsupported`], so [`KernelTime`]
+/// refuses to start instead of reporting a bound that nothing supports.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Adjtimex;
 
-impl KernelClock for Adjtimex {
-    fn read(&self) -> io::Result<KernelReading> {
+impl Adjtimex {
+    /// The kernel's reading, and the time daemon's estimate of the clock error (`esterror`) at the same moment.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    #[cfg(target_os = "linux")]
+    pub fn read_with_estimate(self) -> io::Result<(KernelReading, Duration)> {
         // SAFETY: all zeroes is a valid timex, and with `modes` 0 the call only writes to it.
         let (state, timex) = unsafe {
             let mut timex: libc::timex = std::mem::zeroed();
@@ -54,13 +62,30 @@ impl KernelClock for Adjtimex {
         if state < 0 {
             return Err(io::Error::last_os_error());
         }
+
         let offset = timex.offset.unsigned_abs();
         let in_nanoseconds = timex.status & libc::STA_NANO != 0;
-        Ok(KernelReading {
+        let reading = KernelReading {
             max_error: Duration::from_micros(u64::try_from(timex.maxerror).unwrap_or(u64::MAX)),
             offset: if in_nanoseconds { Duration::from_nanos(offset) } else { Duration::from_micros(offset) },
             synchronised: state != libc::TIME_ERROR && timex.status & libc::STA_UNSYNC == 0,
-        })
+        };
+        Ok((reading, Duration::from_micros(u64::try_from(timex.esterror).unwrap_or(0))))
+    }
+
+    /// No reading is available on this platform.
+    ///
+    /// # Errors
+    /// Always.
+    #[cfg(not(target_os = "linux"))]
+    pub fn read_with_estimate(self) -> io::Result<(KernelReading, Duration)> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "the kernel's clock error bound is only available on Linux"))
+    }
+}
+
+impl KernelClock for Adjtimex {
+    fn read(&self) -> io::Result<KernelReading> {
+        self.read_with_estimate().map(|(reading, _)| reading)
     }
 }
 

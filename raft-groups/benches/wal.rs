@@ -7,7 +7,6 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +15,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clock::Tasks;
-use io_uring::{IoUring, opcode, squeue, types};
 use raft_groups::disk::{Dir, OsDir};
 use raft_groups::{GroupId, LogEntry, LogPosition, Wal, WalOptions};
 
@@ -69,15 +67,22 @@ fn bare_ways(path: &Path) {
         |file: &File, offset, page: &Page| write(file, offset, page).and_then(|()| file.sync_data());
     bare(path, "pwrite, fdatasync", 0, &mut write_and_sync);
     bare(path, "O_DSYNC", libc::O_DSYNC, &mut write);
+    #[cfg(target_os = "linux")]
     bare(path, "O_DSYNC, O_DIRECT", libc::O_DSYNC | libc::O_DIRECT, &mut write);
-    match IoUring::new(2) {
+    #[cfg(target_os = "linux")]
+    match io_uring::IoUring::new(2) {
         Ok(mut ring) => bare(path, "io_uring", 0, &mut |file, offset, page| by_ring(&mut ring, file, offset, page)),
         Err(error) => println!("{:>22} is not to be had here: {error}", "io_uring"),
     }
 }
 
 /// A write and a sync that is linked to it, in one system call.
-fn by_ring(ring: &mut IoUring, file: &File, offset: u64, Page(bytes): &Page) -> io::Result<()> {
+#[cfg(target_os = "linux")]
+fn by_ring(ring: &mut io_uring::IoUring, file: &File, offset: u64, Page(bytes): &Page) -> io::Result<()> {
+    use std::os::fd::AsRawFd;
+
+    use io_uring::{opcode, squeue, types};
+
     let file = types::Fd(file.as_raw_fd());
     let write = opcode::Write::new(file, bytes.as_ptr(), bytes.len() as u32).offset(offset).build();
     let sync = opcode::Fsync::new(file).flags(types::FsyncFlags::DATASYNC).build();

@@ -91,8 +91,8 @@ fn clock_fencing_lasts_as_long_as_the_fault() {
 }
 
 #[test]
-fn the_real_kernel_answers() {
-    let answer = Adjtimex.read().expect("reading needs no privilege");
-    // Whether this host's clock is kept is not for the test to say.
-    assert!(answer.max_error > Duration::ZERO || answer.synchronised || answer.offset >= Duration::ZERO);
+fn the_real_kernel_answers_on_linux_only() {
+    let expected = if cfg!(target_os = "linux") { Ok(()) } else { Err(io::ErrorKind::Unsupported) };
+
+    assert_eq!(Adjtimex.read().map(drop).map_err(|error| error.kind()), expected);
 }

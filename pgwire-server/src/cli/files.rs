@@ -4,7 +4,7 @@
 
 /// Raises the limit as far as the system lets this process, and warns where that is low.
 pub fn raise_file_limit() {
-    const LOW: u64 = 4_096;
+    const LOW: libc::rlim_t = 4_096;
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the structure is ours and lives until the call returns.
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {

@@ -69,6 +69,11 @@ impl Runtimes {
 
 /// Lowers the priority of the calling thread. Where the system does not let it, queries compete as equals.
 fn give_way() {
+    // Only Linux has a nice value per thread. Elsewhere the call would slow down the whole process, Raft included.
+    if !cfg!(target_os = "linux") {
+        return;
+    }
+
     // SAFETY: the call takes numbers only. On Linux, 0 stands for the calling thread, not for its process.
     let lowered = unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, QUERY_NICENESS) };
     if lowered != 0 {

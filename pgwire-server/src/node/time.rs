@@ -12,7 +12,10 @@
 //!
 //! In the last case the clock is named after its host's boot. While all nodes give that one name, commits wait for nothing: see
 //! [`kv::node::Node::register_clock`]. That trusts the host's clock not to be set back.
+//!
+//! ClockBound, the kernel's bound and the boot ID exist only on Linux. Other platforms use the cluster's maximum.
 
+#[cfg(target_os = "linux")]
 mod clock_bound;
 
 use std::io;
@@ -21,8 +24,6 @@ use std::time::Duration;
 
 use clock::{Adjtimex, ClockFault, Interval, KernelClock, KernelReading, KernelTime, SystemTime, TimeSource};
 use kv::node::Solitude;
-
-use clock_bound::ClockBound;
 
 /// How far a clock that nobody keeps is taken to be off at most.
 pub const UNKEPT_CLOCK_ERROR: Duration = Duration::from_millis(250);
@@ -71,7 +72,8 @@ impl NodeTime {
     /// With the bound of ClockBound, or else of the kernel, whenever that has one, if it has one now.
     pub fn automatic() -> Self {
         let time = NodeTime::first_of([
-            (Arc::new(ClockBound::default()), "ClockBound"),
+            #[cfg(target_os = "linux")]
+            (Arc::new(clock_bound::ClockBound::default()), "ClockBound"),
             (Arc::new(MeasuredByDaemon), "kernel"),
         ]);
         // A bound that changes is not the same for two processes at each moment.
@@ -158,6 +160,10 @@ impl TimeSource for NodeTime {
 /// A name of the host's wall clock; `None` where this process may be shown another.
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 fn boot_identity() -> Option<String> {
+    if !cfg!(target_os = "linux") {
+        return None;
+    }
+
     // As by libfaketime.
     if std::env::var_os("LD_PRELOAD").is_some_and(|preloaded| !preloaded.is_empty()) {
         return None;
@@ -178,14 +184,7 @@ struct MeasuredByDaemon;
 
 impl KernelClock for MeasuredByDaemon {
     fn read(&self) -> io::Result<KernelReading> {
-        // SAFETY: all zeroes is a valid timex, and with `modes` 0 the call only writes to it. If it fails, the estimate stays zero.
-        let estimate_us = unsafe {
-            let mut timex: libc::timex = std::mem::zeroed();
-            libc::adjtimex(&raw mut timex);
-            timex.esterror
-        };
-        let estimate = Duration::from_micros(u64::try_from(estimate_us).unwrap_or(0));
-        Adjtimex.read().map(|reading| if_measured(reading, estimate))
+        Adjtimex.read_with_estimate().map(|(reading, estimate)| if_measured(reading, estimate))
     }
 }
 
