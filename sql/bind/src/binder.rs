@@ -19,6 +19,7 @@ mod names;
 mod operator;
 mod order;
 mod params;
+mod qualifier;
 mod query;
 mod references;
 mod rights;
@@ -37,7 +38,7 @@ mod written;
 pub use call::is_built_in;
 pub use names::{check_collation, find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
-pub use references::{Examined, Reference};
+pub use references::{Examined, Qualifier, Reference};
 pub use routine::ProcedureCall;
 pub use scope::{Clause, ColumnInfo};
 pub use type_name::{find_type, find_type_named};
@@ -45,7 +46,7 @@ pub use variable::{VariableName, Variables};
 pub use with::Steps;
 pub use written::{Written, WrittenRow};
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 use sql_error::SqlError;
@@ -94,6 +95,10 @@ pub struct Binder<'a> {
     views: view::Views<'a>,
     /// What a view's query names, while that is examined.
     references: Option<RefCell<references::References>>,
+    /// See [`Binder::for_stored_text`].
+    is_stored_text: bool,
+    /// See [`Binder::has_same_named_tables`].
+    has_same_named_tables: Cell<bool>,
     rights: rights::Rights,
     variables: variable::Known<'a>,
     /// The queries that enclose what is being bound, the innermost last. Never empty.
@@ -130,6 +135,8 @@ impl<'a> Binder<'a> {
             view_levels: 0,
             views: Default::default(),
             references: None,
+            is_stored_text: false,
+            has_same_named_tables: Cell::new(false),
             scopes: vec![Scope::default()],
             named: Vec::new(),
             subplans: 0,

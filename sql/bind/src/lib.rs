@@ -19,7 +19,7 @@ mod binder;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, Examined, Output, ProcedureCall, Query, Reference, Steps, VariableName, Variables,
-    Written, WrittenRow, check_collation, find_relation, find_table, find_type, find_type_named, is_bare, is_built_in,
-    name_parts, normalize,
+    Binder, Clause, ColumnInfo, Examined, Output, ProcedureCall, Qualifier, Query, Reference, Steps, VariableName,
+    Variables, Written, WrittenRow, check_collation, find_relation, find_table, find_type, find_type_named, is_bare,
+    is_built_in, name_parts, normalize,
 };

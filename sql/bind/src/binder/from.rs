@@ -40,10 +40,10 @@ impl Binder<'_> {
         self.scope().items.split_off(1).into_iter().try_for_each(|item| self.add_item(item, None)).map(|()| rel)
     }
 
-    /// Makes a table known under a name. Its columns get the next IDs, in their order.
-    pub fn add_table(&mut self, table: &Arc<Table>, name: &str) -> Result<Rel> {
+    /// Makes a table known under its own name. Its columns get the next IDs, in their order.
+    pub fn add_table(&mut self, table: &Arc<Table>) -> Result<Rel> {
         let (rel, item) = self.scan(table)?;
-        self.add_item(Item { name: Some(name.to_owned()), ..item }, None).map(|()| rel)
+        self.add_item(self.name_item(item, table, None), None).map(|()| rel)
     }
 
     pub(super) fn scan(&mut self, table: &Arc<Table>) -> Result<(Rel, Item)> {
@@ -238,7 +238,8 @@ impl Binder<'_> {
     /// How the SELECT at hand locks what has this name in its FROM, or this alias.
     fn lock_mode(&mut self, name: Option<&str>, alias: Option<&ast::TableAlias>) -> Option<LockMode> {
         let alias = alias.map(|alias| normalize(&alias.name));
-        self.scope().locks.mode_of(alias.as_deref().or(name))
+        let scope = self.scope();
+        scope.locks.mode_of_next(alias.as_deref().or(name), &scope.items)
     }
 
     /// A call in FROM, with the name of its function. `unnest` of several arrays is a call for each.
@@ -303,7 +304,9 @@ impl Binder<'_> {
         let path = &self.path_for(parts[0]);
         let system = match parts[..] {
             [only] if !path.iter().any(|schema| schema == "pg_catalog") => pg_catalog::table("pg_catalog", only),
-            [.., schema, last] => pg_catalog::table(schema, last),
+            [schema, last] => pg_catalog::table(schema, last),
+            [database, schema, last] if self.is_current_database(database) => pg_catalog::table(schema, last),
+            [.., schema, last] if self.is_stored_text => pg_catalog::table(schema, last),
             _ => None,
         };
         if let Some(table) = system {
@@ -320,7 +323,7 @@ impl Binder<'_> {
                 let table = catalog.table(id).ok_or_else(|| SqlError::internal("a name leads to no table"))?;
                 let lock = self.lock_mode(name.as_deref(), alias);
                 let (rel, item) = self.read(table, lock)?;
-                Ok((rel, Item { name, ..item }))
+                Ok((rel, Item { name, schema: self.schema_name(table.schema_id), ..item }))
             }
             Some(RelationRef::Index { .. }) => {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("cannot open relation \"{}\"", parts.join(".")))
@@ -353,7 +356,8 @@ impl Binder<'_> {
         ];
         let ids: Vec<ColumnId> = values.iter().map(|value| self.new_column(value.ty.clone())).collect();
         let columns = self.named_columns(["last_value", "log_cnt", "is_called"].map(str::to_owned).into(), &ids);
-        (Rel::default().map(ids.into_iter().zip(values).collect()), Item { name, columns, ..Item::default() })
+        let schema = self.context.catalog.sequence(id).and_then(|sequence| self.schema_name(sequence.schema_id));
+        (Rel::default().map(ids.into_iter().zip(values).collect()), Item { name, schema, columns, ..Item::default() })
     }
 
     fn system_scan(&mut self, table: &'static SystemTable) -> Result<(Rel, Item)> {
@@ -367,6 +371,7 @@ impl Binder<'_> {
         let key = table.columns.first().filter(|column| column.name == "oid").map(|_| first).into_iter().collect();
         let item = Item {
             name: Some(table.name.to_owned()),
+            schema: Some(table.schema.to_owned()),
             columns: self.named_columns(names, &ids),
             key,
             relation: Some(table.oid),

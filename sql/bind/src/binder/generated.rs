@@ -42,7 +42,7 @@ impl Binder<'_> {
         let columns = table.columns.iter().filter(|column| column.is_virtual());
         let context = FunctionContext { session: &self.context.session.in_default_style(), ..self.context };
         let bind = |column: &sql_catalog::ColumnDescriptor| {
-            let mut binder = Binder::new(context, "", &[]);
+            let mut binder = Binder::new(context, "", &[]).for_stored_text();
             binder.columns = std::mem::take(&mut self.columns);
             binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });
             let bound = parse_expression(column.label()).and_then(|expr| binder.bind_resolved(&expr));
@@ -70,8 +70,8 @@ impl Binder<'_> {
                 ..context.session.types.in_default_style()
             };
             let session = Arc::new(SessionView { types, base: context.session.base.clone() });
-            let mut binder = Binder::new(FunctionContext { session: &session, ..context }, "", &[]);
-            binder.add_table(table, &table.name)?;
+            let mut binder = Binder::new(FunctionContext { session: &session, ..context }, "", &[]).for_stored_text();
+            binder.add_table(table)?;
             let bound = binder.in_clause(Clause::Plain(what), |binder| binder.bind_resolved(expr))?;
             if !binder.routines.is_empty() {
                 // It could be replaced by another at any time.

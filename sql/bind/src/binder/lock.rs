@@ -69,8 +69,14 @@ impl Locks {
         written.chain(self.pushed_down.map(|mode| (None, mode)))
     }
 
+    /// The lock mode of the FROM item that follows `earlier`. As in PostgreSQL, `OF name` covers only the first item of
+    /// that name.
+    pub fn mode_of_next(&self, name: Option<&str>, earlier: &[Item]) -> Option<LockMode> {
+        self.mode_of(name.filter(|name| !self.written.is_empty() && first_named(name, earlier).is_none()))
+    }
+
     /// The strongest of what is asked for what has this name in FROM.
-    pub fn mode_of(&self, name: Option<&str>) -> Option<LockMode> {
+    fn mode_of(&self, name: Option<&str>) -> Option<LockMode> {
         let modes = self.clauses().filter(|(of, _)| of.is_none() || *of == name).map(|(_, mode)| mode);
         modes.reduce(|one, other| LockMode {
             strength: one.strength.max(other.strength),
@@ -79,13 +85,15 @@ impl Locks {
     }
 
     /// Adds the tables that are locked among these items. Answers whether they have any, be it one that a subquery locks itself.
-    fn gather(&self, items: &[Item], is_nullable: bool, tables: &mut Vec<LockedTable>) -> Result<bool> {
+    /// `from` is the whole FROM list.
+    fn gather(&self, from: &[Item], items: &[Item], is_nullable: bool, tables: &mut Vec<LockedTable>) -> Result<bool> {
         let mut has_tables = false;
         for item in items {
             let is_nullable = is_nullable || item.is_present.is_some();
-            let strength = match (&item.lockable, self.mode_of(item.name.as_deref())) {
+            let is_first = |name: &&str| first_named(name, from).is_some_and(|first| std::ptr::eq(first, item));
+            let strength = match (&item.lockable, self.mode_of(item.name.as_deref().filter(is_first))) {
                 (Lockable::Join(hidden), _) => {
-                    has_tables |= level(|| self.gather(hidden, is_nullable, tables))?;
+                    has_tables |= level(|| self.gather(from, hidden, is_nullable, tables))?;
                     continue;
                 }
                 (Lockable::Table(table), Some(_)) if table.view.is_some() => {
@@ -189,7 +197,8 @@ impl Binder<'_> {
             of.iter().try_for_each(|name| check_named(name, &scope.items, words(mode.strength)))?;
         }
         let mut tables = Vec::new();
-        scope.locks.result.has_tables = scope.locks.gather(&scope.items, false, &mut tables)?;
+        scope.locks.result.has_tables = scope.locks.gather(&scope.items, &scope.items, false, &mut tables)?;
+        self.refer_to_locked(&tables);
         Ok(tables)
     }
 
@@ -232,19 +241,26 @@ fn words(strength: RowLock) -> &'static str {
 
 /// Checks a name behind OF.
 fn check_named(name: &str, items: &[Item], clause: &str) -> Result<()> {
+    match first_named(name, items).map(|item| &item.lockable) {
+        Some(Lockable::Table(_) | Lockable::Subquery(_)) => Ok(()),
+        Some(Lockable::Join(_)) => fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to a join")),
+        Some(Lockable::Nothing) => {
+            fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""))
+        }
+        None => fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in {clause} clause not found in FROM clause")),
+    }
+}
+
+/// The first item of this name, including those that a join's alias hides.
+fn first_named<'i>(name: &str, items: &'i [Item]) -> Option<&'i Item> {
     let mut open: Vec<&Item> = items.iter().rev().collect();
     while let Some(item) = open.pop() {
-        match (&item.lockable, item.name.as_deref() == Some(name)) {
-            (Lockable::Table(_) | Lockable::Subquery(_), true) => return Ok(()),
-            (Lockable::Join(_), true) => {
-                return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to a join"));
-            }
-            (Lockable::Nothing, true) => {
-                return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""));
-            }
-            (Lockable::Join(hidden), false) => open.extend(hidden.iter().rev()),
-            (_, false) => {}
+        if item.name.as_deref() == Some(name) {
+            return Some(item);
+        }
+        if let Lockable::Join(hidden) = &item.lockable {
+            open.extend(hidden.iter().rev());
         }
     }
-    fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in {clause} clause not found in FROM clause"))
+    None
 }

@@ -53,6 +53,8 @@ pub(super) struct Scope {
 #[derive(Clone, Default)]
 pub(super) struct Item {
     pub name: Option<String>,
+    /// The schema that may qualify `name`. Only a relation without an alias has one.
+    pub schema: Option<String>,
     pub columns: Vec<Output>,
     /// Its columns are found by their qualified names only: a join has merged them.
     pub is_merged: bool,
@@ -176,11 +178,12 @@ impl Binder<'_> {
         let names: Vec<String> = parts.iter().map(normalize).collect();
         let column = match &names[..] {
             [name] => self.unqualified(name),
-            [.., table, name] if parts.len() <= 4 => self.qualified(table, name),
-            _ => fail(code::SYNTAX_ERROR, "improper qualified name (too many dotted names)"),
+            [qualifier @ .., name] => self.qualified(qualifier, name),
+            [] => return fail(code::SYNTAX_ERROR, "empty column reference"),
         };
         let found = self.or_variable(&names, column).map_err(|error| self.placed(error, parts[0].span.start))?;
         self.refer_to_column(parts, &found);
+        self.refer_to_qualifier(parts[..parts.len() - 1].iter());
         self.use_columns(&found).map(|()| found)
     }
 
@@ -194,16 +197,21 @@ impl Binder<'_> {
                 return Ok(found.expr.clone());
             }
         }
-        match self.item(name) {
+        match self.item_named(name) {
             Ok(item) => Ok(self.whole_row(item)),
+            Err(error) if error.code == code::AMBIGUOUS_ALIAS => Err(error),
             Err(_) => fail(code::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")),
         }
     }
 
-    fn qualified(&self, table: &str, name: &str) -> Result<Expr> {
-        let item = self.item(table)?;
+    fn qualified(&self, qualifier: &[String], name: &str) -> Result<Expr> {
+        let item = self.item(qualifier)?;
+        let table = item.name.as_deref().unwrap_or_default();
+
         match only_column(item.columns.iter(), name)?.cloned().or_else(|| self.system_column(item, name)) {
             Some(found) => Ok(found.expr),
+            // An earlier release may have found the column in a nearer table of the same name.
+            None if self.is_stored_text && qualifier.len() > 1 => self.qualified(&[table.to_owned()], name),
             None => fail(code::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist")),
         }
     }
@@ -231,15 +239,6 @@ impl Binder<'_> {
         (!is_view && is_allowed).then(|| Output { name: name.to_owned(), expr: self.if_present(item, value) })
     }
 
-    /// What has this name in the FROM of the nearest query that has one.
-    pub(super) fn item(&self, name: &str) -> Result<&Item> {
-        let mut items = self.scopes.iter().rev().flat_map(|scope| &scope.items);
-        match items.find(|item| item.name.as_deref() == Some(name)) {
-            Some(item) => Ok(item),
-            None => fail(code::UNDEFINED_TABLE, format!("missing FROM-clause entry for table \"{name}\"")),
-        }
-    }
-
     pub(super) fn whole_row(&self, item: &Item) -> Expr {
         if item.is_scalar {
             return item.columns[0].expr.clone();
@@ -260,11 +259,15 @@ impl Binder<'_> {
             item.columns.iter().take(alias.columns.len()).for_each(|column| self.note_use(&column.expr));
             rename(item.columns.iter_mut().map(|column| &mut column.name), alias, "table")?;
             item.name = Some(normalize(&alias.name));
+            item.schema = None;
         }
         if let Some(name) = &item.name
-            && self.scope().items.iter().any(|known| known.name == item.name)
+            && self.scope().items.iter().any(|known| known.conflicts_with(&item))
         {
             return fail(code::DUPLICATE_ALIAS, format!("table name \"{name}\" specified more than once"));
+        }
+        if item.schema.is_some() && self.scope().items.iter().any(|known| known.name == item.name) {
+            self.has_same_named_tables.set(true);
         }
         self.scope().items.push(item);
         Ok(())

@@ -103,7 +103,8 @@ impl Binder<'_> {
 
     /// What `t.*` stands for.
     pub(super) fn columns_of(&mut self, name: &ast::ObjectName) -> Result<Vec<Output>> {
-        match self.item(&name_parts(name)?.pop().unwrap_or_default()) {
+        self.refer_to_qualifier(name.0.iter().filter_map(|part| part.as_ident()));
+        match self.item(&name_parts(name)?) {
             Ok(item) => Ok(item.columns.clone()),
             Err(_) => self.row_named(name).and_then(|variable| fields_of(self, &variable)),
         }

@@ -25,7 +25,7 @@ use super::{Binder, Clause, Output, Query, Result, fail, name_parts};
 use crate::tree::{ColumnId, Columns, Expr, Node, Rel};
 
 /// What makes a statement of a condition.
-const SELECT: &str = "SELECT ";
+pub(super) const SELECT: &str = "SELECT ";
 
 /// What a binder has to do with views.
 #[derive(Default)]
@@ -69,13 +69,24 @@ impl Binder<'_> {
         clause: Clause,
     ) -> Result<ViewDefinition> {
         let statement = parse_view(&format!("{SELECT}{text}"))?;
-        let mut binder = Binder::of_statement(context, &statement, &[]);
-        binder.begin_definition(Vec::new());
-        let rows: Vec<Vec<ColumnId>> = names.iter().map(|_| binder.row_of(table)).collect();
+        Binder::of_statement(context, &statement, &[]).define_parsed_condition(table, &statement, text, names, clause)
+    }
+
+    /// The same, where `statement` is [`SELECT`] followed by `text`.
+    pub(super) fn define_parsed_condition(
+        &mut self,
+        table: &Arc<Table>,
+        statement: &Statement,
+        text: &str,
+        names: &[&str],
+        clause: Clause,
+    ) -> Result<ViewDefinition> {
+        self.begin_definition(Vec::new());
+        let rows: Vec<Vec<ColumnId>> = names.iter().map(|_| self.row_of(table)).collect();
         let rows: Vec<(&str, &[ColumnId])> = names.iter().copied().zip(rows.iter().map(Vec::as_slice)).collect();
-        with_room(statement.levels(), || binder.condition_over(table, &statement, &rows, clause).map(drop))
+        with_room(statement.levels(), || self.condition_over(table, statement, &rows, clause).map(drop))
             .map_err(SqlError::without_position)?;
-        binder.end_definition(text, SELECT.len(), statement.levels())
+        self.end_definition(text, SELECT.len(), statement.levels())
     }
 
     fn begin_definition(&mut self, open: Vec<u32>) {
@@ -155,7 +166,9 @@ impl Binder<'_> {
         clause: Clause,
     ) -> Result<Expr> {
         for (name, columns) in rows {
-            let mut item = Item { name: Some((*name).to_owned()), ..self.item_of(table, columns) };
+            // A policy sees the table itself; a trigger's OLD and NEW are aliases.
+            let alias = Some(*name).filter(|name| *name != table.name);
+            let mut item = self.name_item(self.item_of(table, columns), table, alias);
             self.note_read(table, &mut item);
             self.add_item(item, None)?;
         }
@@ -182,6 +195,7 @@ impl Binder<'_> {
             unreached: self.unreached,
             view_levels: levels,
             views: Views { definition: Some(definition), open, levels, uses: None },
+            is_stored_text: true,
             rights,
             ..Binder::of_statement(FunctionContext { session: &session, ..self.context }, statement, &[])
         };
@@ -296,13 +310,13 @@ impl Binder<'_> {
     pub(super) fn note_star(&self, star: &ast::WildcardAdditionalOptions, of: Option<&ast::ObjectName>) -> Result<()> {
         let Some(scope) = self.scopes.last().filter(|_| self.is_defining_view()) else { return Ok(()) };
         let items = match of {
-            Some(name) => vec![self.item(&name_parts(name)?.pop().unwrap_or_default())?],
+            Some(name) => vec![self.item(&name_parts(name)?)?],
             None => scope.items.iter().filter(|item| !item.is_merged).collect(),
         };
         let mut names = Vec::new();
         for (item, column) in items.into_iter().flat_map(|item| item.columns.iter().map(move |column| (item, column))) {
-            let (qualifier, found) = match &item.name {
-                Some(name) => (quote_identifier(name) + ".", only_column(item.columns.iter(), &column.name)),
+            let (qualifier, found) = match self.qualifier_of(item) {
+                Some(qualifier) => (qualifier + ".", only_column(item.columns.iter(), &column.name)),
                 None => (String::new(), only_column(visible(&scope.items), &column.name)),
             };
             if found.is_err() {

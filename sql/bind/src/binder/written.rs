@@ -163,8 +163,9 @@ impl Binder<'_> {
         bound
     }
 
-    /// Makes the written relation known under a name. Returns all rows of the table: see [`WrittenRow::shown`].
-    pub fn add_written(&mut self, written: &Written, name: &str) -> Result<(Rel, WrittenRow)> {
+    /// Makes the written relation known under its alias or its own name. Returns all rows of the table: see
+    /// [`WrittenRow::shown`]. As in PostgreSQL, a name that is already taken is an error only where it is used.
+    pub fn add_written(&mut self, written: &Written, alias: Option<&str>) -> Result<(Rel, WrittenRow)> {
         let table = written.table();
         let (rel, item, columns) = match &table.view {
             Some(definition) => {
@@ -179,7 +180,8 @@ impl Binder<'_> {
             }
         };
         let (views, item) = self.through(written.path.relations(), item)?;
-        self.add_item(Item { name: Some(name.to_owned()), ..item }, None)?;
+        let item = self.name_item(item, written.named(), alias);
+        self.scope().items.push(item);
         Ok((rel, WrittenRow { columns, views }))
     }
 
@@ -205,7 +207,7 @@ impl Binder<'_> {
             self.within_kept(view.id, definition, &statement, self.rights_within(view.id), |inner| {
                 let (views, mut item) = inner.through(&relations[1..], row)?;
                 inner.note_read(base, &mut item);
-                inner.add_item(Item { name: Some(base.name.clone()), ..item }, alias)?;
+                inner.add_item(inner.name_item(item, base, None), alias)?;
                 let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(&select.projection))?;
                 let conditions = inner.conditions(select.selection.as_ref(), Clause::Row("WHERE"))?;
                 Ok((views, conditions, inner.resolve_outputs(outputs)?))

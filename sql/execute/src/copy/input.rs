@@ -182,7 +182,7 @@ impl CopyIn {
     pub fn only_where(self, condition: Option<&str>) -> Result<Self, SqlError> {
         let Some(text) = condition else { return Ok(self) };
         let (expr, mut binder) = (parse_expression(text)?, Binder::new(self.running.functions(), "", &[]));
-        binder.add_table(&self.table, &self.table.name)?;
+        binder.add_table(&self.table)?;
         let conditions =
             with_room(KEPT_LEVELS_MAX, || binder.conditions(Some(&expr), Clause::Plain("COPY FROM WHERE conditions")))?;
         let columns = &self.table.columns;

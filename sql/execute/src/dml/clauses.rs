@@ -25,7 +25,7 @@ pub(super) struct Target {
 
 impl Target {
     pub fn named(written: &Written, alias: Option<&str>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
-        let (rel, row) = binder.add_written(written, alias.unwrap_or(&written.named().name))?;
+        let (rel, row) = binder.add_written(written, alias)?;
         Ok(Target { written: written.clone(), rel, row })
     }
 

@@ -60,7 +60,7 @@ impl NewRows {
             return Ok(NewRows { projection: None, rules });
         }
         let mut binder = Binder::new(context, "", &[]);
-        binder.add_table(table, &table.name)?;
+        binder.add_table(table)?;
         let value = |(position, column)| {
             if given.contains(&position) {
                 Ok(binder.column(position))

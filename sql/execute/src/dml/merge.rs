@@ -55,6 +55,7 @@ impl MergePlan {
         let (name, alias) = target_name(&merge.table)?;
         let written = written_table(name, true, binder, |_| SqlError::unsupported("MERGE into a view"))?;
         let (table, source) = (written.table().clone(), binder.source(&merge.source)?);
+        refuse_same_name(alias.as_deref().unwrap_or(&table.name), &merge.source)?;
         if binder.is_subject_to_policies(&table)? {
             return Err(SqlError::unsupported("MERGE into a table with row-level security"));
         }
@@ -194,4 +195,24 @@ fn refuse_unreachable(clauses: &[ast::MergeClause]) -> Result<(), SqlError> {
         true => Ok(()),
         false => Err(SqlError::syntax("unreachable WHEN clause specified after unconditional WHEN clause")),
     }
+}
+
+/// Unlike a FROM list, MERGE needs different names for its target and its source even if their schemas differ.
+fn refuse_same_name(target: &str, source: &ast::TableFactor) -> Result<(), SqlError> {
+    use ast::TableFactor::{Derived, Function, NestedJoin, Table};
+
+    let name = match source {
+        Table { alias: Some(alias), .. }
+        | Function { alias: Some(alias), .. }
+        | Derived { alias: Some(alias), .. }
+        | NestedJoin { alias: Some(alias), .. } => Some(&alias.name),
+        Table { name, .. } | Function { name, .. } => name.0.last().and_then(|part| part.as_ident()),
+        _ => None,
+    };
+
+    if name.is_some_and(|name| sql_bind::normalize(name) == target) {
+        return Err(SqlError::new(code::DUPLICATE_ALIAS, format!("name \"{target}\" specified more than once"))
+            .detail("The name is used both as MERGE target table and data source."));
+    }
+    Ok(())
 }

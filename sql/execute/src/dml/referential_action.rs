@@ -80,7 +80,7 @@ fn new_values(
     set: &[usize],
 ) -> Result<Projection, SqlError> {
     let mut binder = Binder::new(running.functions(), "", &[]);
-    binder.add_table(key.referenced, "")?;
+    binder.add_table(key.referenced)?;
     let value = |(position, referenced): (&usize, &usize)| {
         let column = &key.table.columns[*position];
         match action {

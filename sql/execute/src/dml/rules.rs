@@ -91,8 +91,8 @@ impl Rules {
             return Ok(rules);
         }
         let session = &*context.session.in_default_style();
-        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]);
-        let Node::Scan(scan) = binder.add_table(table, &table.name)?.node else { unreachable!("a table is scanned") };
+        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text();
+        let Node::Scan(scan) = binder.add_table(table)?.node else { unreachable!("a table is scanned") };
         let mut virtual_columns = Vec::new();
         for (position, column) in table.columns.iter().enumerate() {
             match (scan.virtual_column(column.id), &column.generated) {

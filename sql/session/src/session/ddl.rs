@@ -28,6 +28,7 @@ mod lock_table;
 mod ownership;
 mod partition;
 mod policy;
+mod qualifiers;
 mod rename_schema;
 mod role;
 mod routine;
@@ -42,6 +43,7 @@ mod truncate;
 mod user_type;
 mod verify;
 mod view;
+mod visit;
 mod zone;
 
 use std::sync::Arc;

@@ -90,7 +90,7 @@ fn new_rows(
     mut values: BTreeMap<u32, Expr>,
 ) -> Result<Projection, SqlError> {
     let mut binder = Binder::new(running.functions(), "", &[]);
-    binder.add_table(old, &old.name)?;
+    binder.add_table(old)?;
     let value = |column: &ColumnDescriptor| match (values.remove(&column.id), old.position_of_id(column.id)) {
         (Some(value), _) => Ok(value),
         (None, Some(position)) => Ok(binder.column(position)),

@@ -21,9 +21,11 @@ use sqlparser::ast::{self, ColumnOption, DataType, Expr, TableConstraint};
 
 use super::free_name;
 use super::index_definition::{Element, IndexDefinition, refuse_unenforced};
-use super::kept::{as_condition, bare_draft, draft, for_each_part, functions, kept, without_parentheses};
+use super::kept::{as_condition, bare_draft, draft, functions, kept, without_parentheses};
+use super::qualifiers::unqualified;
 use super::sequence::{identity_of, sequence_of_column};
 use super::user_type::{check_indexable, is_pseudo_type};
+use super::visit::for_each_part;
 use crate::session::Session;
 
 /// The name of the hidden row ID.
@@ -161,6 +163,7 @@ impl TableBuilder<'_> {
                 self.foreign_keys.push(ast::ForeignKeyConstraint { name: option.name.clone(), ..key.clone() });
             }
             ColumnOption::Generated { generation_expr: Some(expr), .. } => {
+                let expr = &unqualified(expr, &self.table, &self.context)?;
                 self.column_mut(column)?.generated = Some(kept(without_parentheses(expr))?)
             }
             ColumnOption::Generated { generated_as, sequence_options, .. } => {
@@ -306,6 +309,7 @@ impl TableBuilder<'_> {
         Ok(if let Expr::Identifier(name) = expr {
             self.named_column(&normalize(name), is_of_constraint)?
         } else {
+            let expr = &unqualified(expr, &self.table, &self.context)?;
             let table = bare_draft(&self.table);
             let bound = Binder::immutable(functions(&self.context), &table, expr, "index expression")?;
             match bound.as_column() {
@@ -321,7 +325,7 @@ impl TableBuilder<'_> {
     }
 
     fn predicate_column(&mut self, predicate: &Expr) -> Result<u32, SqlError> {
-        let predicate = &as_condition(predicate);
+        let predicate = &as_condition(&unqualified(predicate, &self.table, &self.context)?);
         let ty =
             Binder::immutable(functions(&self.context), &bare_draft(&self.table), predicate, "index predicate")?.ty;
         if ty.base != PgType::Bool {
@@ -332,6 +336,8 @@ impl TableBuilder<'_> {
     }
 
     async fn add_check(&mut self, name: Option<String>, expr: &Expr) -> Result<(), SqlError> {
+        let expr = &unqualified(expr, &self.table, &self.context)?;
+
         // A check on one column is named after it.
         let named: BTreeSet<String> =
             columns_named(expr).into_iter().filter(|name| self.table.column(name).is_some()).collect();

@@ -5,8 +5,10 @@ use std::ops::RangeInclusive;
 use sql_bind::normalize;
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
-use sql_parser::{Annotations, ExclusionConstraint, parse_expression};
+use sql_parser::{Annotations, ExclusionConstraint};
 use sqlparser::ast::{self, Expr, IndexOption, IndexType};
+
+use super::qualifiers::parse_unqualified;
 
 /// How many buckets a hash-sharded index may have, and has unless it says. Each is a range at least, and a request of every scan.
 const BUCKET_COUNTS: RangeInclusive<u32> = 2..=256;
@@ -107,7 +109,7 @@ impl IndexDefinition {
     pub fn like(table: &Table, index: &IndexDescriptor) -> Result<Self, SqlError> {
         let expr = |id: u32| match table.column_by_id(id) {
             Some(column) if !column.is_virtual() => Ok(Expr::Identifier(ast::Ident::with_quote('"', &column.name))),
-            column => parse_expression(column.map_or("", |column| column.label())),
+            column => parse_unqualified(column.map_or("", |column| column.label())),
         };
         let elements = index.columns.iter().map(|part| {
             Ok(Element {

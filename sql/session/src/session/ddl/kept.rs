@@ -1,8 +1,6 @@
 //! The expressions over a row that a table keeps as text: checks, generated columns, and those of indexes.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use sql_bind::tree;
@@ -16,6 +14,8 @@ use sql_parser::{Statement, StatementKind, TableStatement, check_kept, parse_exp
 use sql_types::{PgType, parse_text};
 use sqlparser::ast::{self, Expr, Ident};
 
+use super::qualifiers::parse_unqualified;
+use super::visit::for_each_part;
 use crate::session::Session;
 
 /// The text that is kept of an expression.
@@ -96,7 +96,7 @@ pub(super) fn renamed(
     };
     let generated = respelled.columns.iter_mut().filter_map(|column| column.generated.as_mut());
     for text in generated.chain(respelled.checks.iter_mut().map(|check| &mut check.expression)) {
-        let (mut expr, meant) = (parse_expression(text)?, bind(old, text, context)?);
+        let (mut expr, meant) = (parse_unqualified(text)?, bind(old, text, context)?);
         for_each_part(&mut expr, |part| {
             if let Expr::CompoundIdentifier(parts) = part
                 && let Some(name) = parts.pop()
@@ -144,17 +144,10 @@ pub(super) fn verify_conditions(table: &Arc<Table>, context: &Context) -> Result
 /// An expression of a table, and the OIDs of the routines that it calls.
 fn bind(table: &TableDescriptor, text: &str, context: &Context) -> Result<(tree::Expr, BTreeSet<u32>), SqlError> {
     let session = &*context.session.in_default_style();
-    let mut binder = Binder::new(FunctionContext { session, ..functions(context) }, "", &[]).unchecked();
-    binder.add_table(&bare_draft(table), &table.name)?;
+    let mut binder =
+        Binder::new(FunctionContext { session, ..functions(context) }, "", &[]).unchecked().for_stored_text();
+    binder.add_table(&bare_draft(table))?;
     Ok((binder.bind(&parse_expression(text)?)?, binder.routines))
-}
-
-/// Visits an expression and all that it is made of.
-pub(super) fn for_each_part(expr: &mut Expr, mut visit: impl FnMut(&mut Expr)) {
-    let ControlFlow::Continue(()) = ast::visit_expressions_mut(expr, |part| {
-        visit(part);
-        ControlFlow::<Infallible>::Continue(())
-    });
 }
 
 /// An expression without those around all of it. Whoever shows it adds some, so that each dump and restore would add a pair.

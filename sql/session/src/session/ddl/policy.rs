@@ -1,5 +1,6 @@
 //! CREATE POLICY and ALTER POLICY.
 
+use kv_types::version::Feature;
 use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
 use sql_catalog::{Command, PUBLIC, PolicyDescriptor};
 use sql_error::{SqlError, code};
@@ -60,6 +61,9 @@ impl Session {
                     &[&table.name],
                     Clause::Row("POLICY"),
                 )?);
+                if Binder::examine_policy(functions(&context), &table, text)?.has_same_named_tables {
+                    self.shared.cluster.require(Feature::STORED_SAME_NAMED_TABLES)?;
+                }
             }
         }
         let is_temporary =

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use sql_bind::normalize;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Descriptor, Privileges, SchemaDescriptor, ViewDefinition};
+use sql_catalog::{Abbreviation, Descriptor, Privileges, SchemaDescriptor, ViewDefinition};
 use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_parser::qualified_names;
@@ -85,6 +85,13 @@ impl Renaming {
                 let behind = definition.abbreviations.iter_mut().filter(|(at, _)| *at >= old_end);
                 behind.for_each(|(at, _)| *at = *at - old_end + new_end);
             }
+            for (_, abbreviation) in &mut definition.abbreviations {
+                let Abbreviation::Star(columns) = abbreviation else { continue };
+                for place in self.schemas_in_star(columns) {
+                    columns.replace_range(place, &written);
+                    is_concerned = true;
+                }
+            }
             for name in definition.search_path.iter_mut().filter(|name| **name == self.old.name) {
                 (*name, is_concerned) = (self.new.clone(), true);
             }
@@ -111,6 +118,16 @@ impl Renaming {
         }
         places.sort_by_key(|bytes| std::cmp::Reverse(bytes.start));
         Ok(places)
+    }
+
+    /// The same for the expansion of a `*`, where only the first of three dotted names is a schema.
+    fn schemas_in_star(&self, columns: &str) -> Vec<Range<usize>> {
+        let names = qualified_names(columns);
+        let schema = |pair: &[(Range<usize>, [Ident; 2])]| {
+            let [(bytes, [qualifier, _]), (next, _)] = pair else { return None };
+            (next.start == bytes.end + 1 && normalize(qualifier) == self.old.name).then(|| bytes.clone())
+        };
+        names.windows(2).rev().filter_map(schema).collect()
     }
 
     /// Whether anything in the schema has this name: a table that is called as the schema is may qualify its columns.

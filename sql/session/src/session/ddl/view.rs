@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{Binder, Output, Query, find_table, name_parts};
 use sql_catalog::{IndexDescriptor, LockMode, RelationRef, Table, TableDescriptor, ViewDefinition};
 use sql_error::stack::KEPT_LEVELS_MAX;
@@ -178,7 +179,12 @@ impl Session {
         query: &KeptQuery,
     ) -> Result<(Vec<Output>, ViewDefinition), SqlError> {
         let context = self.context();
-        let (bound, definition) = Binder::of_statement(functions(&context), statement, &[]).define_view(id, query)?;
+        let mut binder = Binder::of_statement(functions(&context), statement, &[]);
+        let (bound, definition) = binder.define_view(id, query)?;
+
+        if binder.has_same_named_tables() {
+            self.shared.cluster.require(Feature::STORED_SAME_NAMED_TABLES)?;
+        }
         Ok((bound.outputs, definition))
     }
 

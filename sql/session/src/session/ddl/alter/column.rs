@@ -264,7 +264,7 @@ fn new_value(
     context: &Context,
 ) -> Result<Expr, SqlError> {
     let mut binder = Binder::of_statement(functions(context), statement, &[]);
-    binder.add_table(table, &table.name)?;
+    binder.add_table(table)?;
     let ty = context.session.types.type_name(column.full_type().declared(), column.typmod);
     let cannot = |what: &str| {
         let message = format!("{what}column \"{}\" cannot be cast automatically to type {ty}", column.name);

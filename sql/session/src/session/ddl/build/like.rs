@@ -3,12 +3,12 @@
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::{Privileges, SequenceDescriptor, StatisticsDescriptor, Table, TablePart};
 use sql_error::SqlError;
-use sql_parser::parse_expression;
 use sqlparser::ast::ObjectName;
 
 use super::TableBuilder;
 use crate::session::ddl::free_name;
 use crate::session::ddl::index_definition::IndexDefinition;
+use crate::session::ddl::qualifiers::parse_unqualified;
 
 impl TableBuilder<'_> {
     /// Adds the columns of another table, and what else is included of it.
@@ -41,7 +41,7 @@ impl TableBuilder<'_> {
             }
         }
         for check in model.checks.iter().filter(|_| included.contains(&"constraints")) {
-            self.add_check(Some(check.name.clone()), &parse_expression(&check.expression)?).await?;
+            self.add_check(Some(check.name.clone()), &parse_unqualified(&check.expression)?).await?;
             copies.extend(self.table.checks.last().map(|own| [check.id, own.id].map(TablePart::Constraint)));
         }
         if included.contains(&"indexes") {

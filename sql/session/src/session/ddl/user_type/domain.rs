@@ -15,7 +15,8 @@ use super::alter::Alteration;
 use super::expressions::verify_domain;
 use super::is_pseudo_type;
 use crate::session::Session;
-use crate::session::ddl::kept::{for_each_part, kept, without_parentheses};
+use crate::session::ddl::kept::{kept, without_parentheses};
+use crate::session::ddl::visit::for_each_part;
 
 /// Bytes of rows that are verified at a time.
 const CHUNK_BYTES: u64 = 1 << 20;

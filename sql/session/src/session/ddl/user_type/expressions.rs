@@ -11,7 +11,8 @@ use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
 use sqlparser::ast::{self, DataType, Expr, Ident};
 
-use crate::session::ddl::kept::{draft, for_each_part, verify_conditions};
+use crate::session::ddl::kept::{draft, verify_conditions};
+use crate::session::ddl::visit::for_each_part;
 
 /// Qualifies the names in an object's expressions, and notes in it what it depends on.
 pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, context: &Context) -> Result<(), SqlError> {
