@@ -18,6 +18,7 @@ mod files;
 mod init;
 mod node;
 mod recover;
+mod reference;
 mod remote;
 mod start;
 
@@ -36,6 +37,7 @@ use crate::access::certificates::{create_authority, create_client, create_node};
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     crate::logging::start(arguments.log_format, arguments.log_directives());
+    crate::mutants::check_selected();
     raise_file_limit();
     sql::install_meter(crate::allocator::held_bytes);
     let result = match arguments.command {
@@ -52,6 +54,7 @@ pub fn main() -> ExitCode {
             create_client(&authority.certs_dir, &authority.ca_key, &user)
         }
         Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
+        Command::Debug(DebugCommand::Reference { page }) => reference::run(page),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -122,47 +122,51 @@ impl Metrics {
     fn registered(&self) -> Registry {
         let mut registry = Registry::with_prefix("meridian");
         registry.register("sql_connections", "Open SQL connections", self.connections.clone());
-        registry.register("sql_connections_opened", "SQL connections ever opened", self.connections_total.clone());
-        registry.register("sql_statements", "Statements that ended well", self.statements.clone());
+        registry.register("sql_connections_opened", "SQL connections opened", self.connections_total.clone());
+        registry.register("sql_statements", "Successful SQL statements", self.statements.clone());
         registry.register(
             "sql_statement_seconds",
-            "How long statements that ended well took, until their last row was on its way",
+            "Latency of successful SQL statements, until the last row is sent",
             self.statement_seconds.clone(),
         );
-        registry.register("sql_errors", "Statements that failed, by SQLSTATE", self.errors.clone());
+        registry.register("sql_errors", "Failed SQL statements, by SQLSTATE", self.errors.clone());
         registry.register("replicas", "Replicas on this node", self.replicas.clone());
-        registry.register("leases", "Leases this node holds", self.leases.clone());
+        registry.register("leases", "Range leases held by this node", self.leases.clone());
         registry.register(
             "requests_per_second",
-            "Requests to ranges that this node serves a second, under its leases",
+            "Key-value requests per second served by this node as leaseholder",
             self.requests.clone(),
         );
         registry.register(
             "range_actions",
-            "What this node has begun to do about its ranges since it started, by kind",
+            "Range maintenance actions started by this node since startup, by kind",
             self.actions.clone(),
         );
         registry.register(
             "ranges_underreplicated",
-            "Ranges led from here with fewer voters that answer than wanted",
+            "Ranges led by this node that have fewer live voters than configured",
             self.underreplicated.clone(),
         );
-        registry.register("replicas_hibernating", "Replicas whose Raft groups are stopped", self.hibernating.clone());
-        registry.register("disk_free_bytes", "Free room on the store's disk", self.disk_free_bytes.clone());
-        registry.register("live_nodes", "Nodes heard of lately", self.live_nodes.clone());
+        registry.register("replicas_hibernating", "Idle replicas with a stopped Raft group", self.hibernating.clone());
+        registry.register("disk_free_bytes", "Free space on the store's disk", self.disk_free_bytes.clone());
+        registry.register("live_nodes", "Nodes that this node considers live", self.live_nodes.clone());
         registry.register(
             "replica_checks",
-            "Ranges whose replicas this node has compared since it started, by result",
+            "Replica consistency checks run by this node since startup: consistent, inconsistent or indeterminate",
             self.checks.clone(),
         );
         registry.register(
             "clock_fenced",
-            "1 while the node serves nothing since its clock must not be relied on",
+            "1 while the node refuses to serve because its clock is unreliable, otherwise 0",
             self.clock_fenced.clone(),
         );
-        registry.register("clock_error_seconds", "Half of what a commit waits, at most", self.clock_error.clone());
-        registry.register("raft_log_syncs", "Syncs of the log that all replicas share", self.log_syncs.clone());
-        registry.register("raft_log_entries", "Entries appended to that log", self.log_entries.clone());
+        registry.register(
+            "clock_error_seconds",
+            "Current clock error bound; commit wait is at most twice this",
+            self.clock_error.clone(),
+        );
+        registry.register("raft_log_syncs", "Disk syncs of the node's shared Raft log", self.log_syncs.clone());
+        registry.register("raft_log_entries", "Entries appended to the Raft log", self.log_entries.clone());
         self.transactions.register(&mut registry);
         registry
     }

@@ -12,16 +12,16 @@ use crate::logging::LogFormat;
 ///
 /// To try it: run `meridian demo`, then `psql -h 127.0.0.1 -p 7432 -U postgres` in another terminal.
 #[derive(Debug, Parser)]
-#[command(name = "meridian", version, max_term_width = 100)]
+#[command(name = "meridian", version = crate::version::long(), max_term_width = 100)]
 pub(super) struct Arguments {
     #[command(subcommand)]
     pub command: Command,
-    /// What to log: a level (error, warn, info, debug, trace), or directives such as `info,kv=debug`.
-    /// A demo logs warnings, a node what it does.
-    #[arg(long, global = true, env = "MERIDIAN_LOG")]
+    /// Log filter: a level (error, warn, info, debug, trace) or directives such as `info,kv=debug`. [default: warn for
+    /// demo and debug, otherwise info]
+    #[arg(long, value_name = "FILTER", global = true, env = "MERIDIAN_LOG")]
     pub log: Option<String>,
-    /// How log lines look.
-    #[arg(long, global = true, default_value = "text", value_enum)]
+    /// Format of the log, which goes to standard error.
+    #[arg(long, value_name = "FORMAT", global = true, default_value = "text", value_enum)]
     pub log_format: LogFormat,
 }
 
@@ -43,23 +43,33 @@ impl Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Start a whole cluster in this process, to try things on. Its data is gone when it ends.
-    Demo(Demo),
-    /// Start one node that is a cluster by itself.
-    StartSingleNode(Start),
-    /// Start one node of a cluster: one process on each machine, all with the same --join.
+    /// Run a temporary, insecure cluster in one process.
     ///
-    /// The first time, run `meridian init` against any one of them once they are up.
+    /// It listens on loopback only. Its data is deleted on exit unless --data is given.
+    Demo(Demo),
+    /// Start a one-node cluster.
+    ///
+    /// It needs no `meridian init` and takes no --join. Other nodes can join it later.
+    ///
+    /// Pass --certs-dir or --insecure. With neither, the node starts without encryption, and only if all its addresses
+    /// are on loopback and its store is known never to have run with certificates.
+    StartSingleNode(Start),
+    /// Start a node of a multi-node cluster.
+    ///
+    /// Give all nodes the same --join. For a new cluster, run `meridian init` against one of them once they are up.
+    ///
+    /// Pass --certs-dir or --insecure. With neither, the node starts without encryption, and only if all its addresses
+    /// (including --join) are on loopback and its store is known never to have run with certificates.
     Start(Start),
-    /// Make the nodes that were started with --join into a cluster. Once in a cluster's life.
+    /// Initialize a new cluster from nodes started with --join. Run it once.
     Init(Host),
-    /// See the nodes of a running cluster, and take one out.
+    /// List, drain and decommission the nodes of a running cluster.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Make the certificates that nodes and clients show each other.
+    /// Create TLS certificates for nodes and clients.
     #[command(subcommand)]
     Cert(CertCommand),
-    /// Repair what a cluster cannot repair by itself.
+    /// Offline repair tools.
     #[command(subcommand)]
     Debug(DebugCommand),
 }
@@ -67,22 +77,22 @@ pub(super) enum Command {
 /// `meridian cert …`
 #[derive(Debug, Subcommand)]
 pub(super) enum CertCommand {
-    /// Make the cluster's authority: ca.crt, valid for ten years, and its key.
+    /// Create the certificate authority (CA): ca.crt, valid for ten years, and its key.
     #[command(name = "create-ca")]
     Authority(Authority),
-    /// Make node.crt and node.key, valid for five years. Several nodes may share them.
+    /// Create node.crt and node.key, valid for five years. Several nodes may share them.
     #[command(name = "create-node")]
     Node {
-        /// The names and addresses by which clients reach the node.
+        /// Host names and IP addresses that clients use to reach the node.
         #[arg(required = true)]
         hosts: Vec<String>,
         #[command(flatten)]
         authority: Authority,
     },
-    /// Make client.USER.crt and client.USER.key, with which a role logs in without a password, valid for five years.
+    /// Create client.USER.crt and client.USER.key, valid for five years, for login without a password.
     #[command(name = "create-client")]
     Client {
-        /// The role.
+        /// Role that the certificate authenticates.
         user: String,
         #[command(flatten)]
         authority: Authority,
@@ -92,51 +102,65 @@ pub(super) enum CertCommand {
 /// Where the cluster's authority is.
 #[derive(Debug, Args)]
 pub(super) struct Authority {
-    /// The directory of the certificates; made when it is not there.
-    #[arg(long, env = "MERIDIAN_CERTS_DIR")]
+    /// Certificate directory, created if missing.
+    #[arg(long, value_name = "DIR", env = "MERIDIAN_CERTS_DIR")]
     pub certs_dir: PathBuf,
-    /// The file of the authority's key. Keep it away from the nodes: whoever has it can come in as anybody.
-    #[arg(long)]
+    /// Path of the CA's private key. Keep it off the nodes: it can issue a certificate for any role or node.
+    #[arg(long, value_name = "FILE")]
     pub ca_key: PathBuf,
 }
 
 /// `meridian debug …`
 #[derive(Debug, Subcommand)]
 pub(super) enum DebugCommand {
-    /// Go on after most replicas of a range were lost for good. Acknowledged writes may be lost.
+    /// Recover ranges that have permanently lost their quorum. Acknowledged writes may be lost.
     ///
-    /// Stop every node that is left, run collect-info on each, make-plan once, apply-plan on each, and start them again.
+    /// Stop all surviving nodes, run collect-info on each, make-plan once and apply-plan on each, then restart them.
     #[command(subcommand)]
     Recover(RecoverCommand),
+    /// Print a reference page of the manual as Markdown.
+    #[command(hide = true)]
+    Reference {
+        /// The page to print.
+        page: ReferencePage,
+    },
+}
+
+/// The generated pages of `docs/reference`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum ReferencePage {
+    Cli,
+    Settings,
+    Metrics,
 }
 
 /// `meridian debug recover …`
 #[derive(Debug, Subcommand)]
 pub(super) enum RecoverCommand {
-    /// Write down which replicas a stopped node has.
+    /// Write the list of a stopped node's replicas to a file.
     CollectInfo {
         /// The node's data directory.
-        #[arg(long)]
+        #[arg(long, value_name = "DIR")]
         data: PathBuf,
         /// The file to write.
-        #[arg(long, short)]
+        #[arg(long, value_name = "FILE", short)]
         output: PathBuf,
     },
-    /// Decide which replicas go on alone, and say what may be lost. Changes no node.
+    /// Choose the replicas to recover from, and report what may be lost. Changes no node.
     MakePlan {
-        /// What collect-info wrote, of every node that is left.
+        /// Output files of collect-info, one from every surviving node.
         #[arg(required = true)]
         surveys: Vec<PathBuf>,
         /// The file to write.
-        #[arg(long, short)]
+        #[arg(long, value_name = "FILE", short)]
         output: PathBuf,
     },
-    /// Carry a plan out on a stopped node. This cannot be undone.
+    /// Apply a recovery plan to a stopped node. This cannot be undone.
     ApplyPlan {
         /// The node's data directory.
-        #[arg(long)]
+        #[arg(long, value_name = "DIR")]
         data: PathBuf,
-        /// What make-plan wrote.
+        /// Output file of make-plan.
         plan: PathBuf,
         /// Do not ask for confirmation.
         #[arg(long)]
@@ -147,13 +171,13 @@ pub(super) enum RecoverCommand {
 /// `meridian node …`
 #[derive(Debug, Subcommand)]
 pub(super) enum NodeCommand {
-    /// Which nodes there are, and how they do.
+    /// List the nodes and their status.
     Status(Host),
-    /// Have the node at --host take no more clients and hand its leases over, before its process is stopped.
+    /// Prepare the node at --host for shutdown: stop accepting clients and transfer its leases.
     Drain(Host),
-    /// Move everything that nodes hold to others, so that they can be removed for good.
+    /// Move all replicas off the given nodes, so that they can be removed permanently.
     Decommission(Decommission),
-    /// Keep nodes that are being decommissioned.
+    /// Cancel the decommissioning of the given nodes.
     Recommission(Nodes),
 }
 
@@ -161,11 +185,14 @@ pub(super) enum NodeCommand {
 #[derive(Debug, Args)]
 pub(super) struct Host {
     /// RPC address of a node.
-    #[arg(long, default_value = "127.0.0.1:7433")]
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7433")]
     pub host: String,
-    /// The directory with ca.crt, node.crt and node.key, unless the nodes run with --insecure.
-    #[arg(long, env = "MERIDIAN_CERTS_DIR")]
+    /// Directory with ca.crt, node.crt and node.key. Required for a secure cluster.
+    #[arg(long, value_name = "DIR", env = "MERIDIAN_CERTS_DIR")]
     pub certs_dir: Option<PathBuf>,
+    /// Connect without TLS, to a node that runs without certificates. This is the default without --certs-dir.
+    #[arg(long, conflicts_with = "certs_dir")]
+    pub insecure: bool,
 }
 
 /// `meridian node recommission`
@@ -183,7 +210,7 @@ pub(super) struct Nodes {
 pub(super) struct Decommission {
     #[command(flatten)]
     pub nodes: Nodes,
-    /// What to wait for: that the nodes hold nothing any more, or nothing. Only one that is waited for is gone for good.
+    /// Whether to wait for completion. A node is permanently removed only by a command that waits.
     #[arg(long, default_value = "all", value_enum)]
     pub wait: Wait,
 }
@@ -191,109 +218,113 @@ pub(super) struct Decommission {
 /// What `meridian node decommission` waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Wait {
-    /// That the nodes hold nothing.
+    /// Wait until the nodes hold no replicas.
     All,
-    /// Nothing.
+    /// Return immediately.
     None,
 }
 
 /// `meridian demo`
 #[derive(Debug, Args)]
 pub(super) struct Demo {
-    /// How many nodes.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    /// Number of nodes, from 1 to 9.
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: u16,
-    /// How many regions to spread them over.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    /// Number of regions to spread the nodes over, from 1 to 9.
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub regions: u16,
-    /// Round trip between two regions, such as `20ms`. Nodes of one region are next to each other.
-    #[arg(long, default_value = "0ms", value_parser = parse_duration)]
+    /// Simulated round-trip time between regions, such as `20ms`. None is added within a region.
+    #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = parse_duration)]
     pub latency: Duration,
     /// SQL port of the first node; the others take the next ones.
-    #[arg(long, default_value_t = 7432)]
+    #[arg(long, value_name = "PORT", default_value_t = 7432)]
     pub sql_port: u16,
     /// HTTP port of the first node; the others take the next ones.
-    #[arg(long, default_value_t = 7480)]
+    #[arg(long, value_name = "PORT", default_value_t = 7480)]
     pub http_port: u16,
     /// Keep the data in this directory instead of a temporary one.
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
 }
 
 /// `meridian start`, `meridian start-single-node`
 #[derive(Debug, Args)]
 pub(super) struct Start {
-    /// Where the node keeps its data; made when it is not there.
-    #[arg(long, default_value = "meridian-data", env = "MERIDIAN_DATA")]
+    /// Data directory, created if missing.
+    #[arg(long, value_name = "DIR", default_value = "meridian-data", env = "MERIDIAN_DATA")]
     pub data: PathBuf,
-    /// Where clients connect.
-    #[arg(long, default_value = "127.0.0.1:7432")]
+    /// Listen address for SQL clients.
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7432")]
     pub sql_addr: SocketAddr,
-    /// Where other nodes connect.
-    #[arg(long, default_value = "127.0.0.1:7433")]
+    /// Listen address for other nodes, `meridian init` and `meridian node`.
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7433")]
     pub rpc_addr: SocketAddr,
-    /// Where other nodes are told to connect, when that differs from --rpc-addr.
-    #[arg(long)]
+    /// Address that other nodes use to reach this one. [default: --rpc-addr]
+    #[arg(long, value_name = "ADDR")]
     pub advertise_addr: Option<String>,
-    /// Where /health and /metrics answer.
-    #[arg(long, default_value = "127.0.0.1:7480")]
+    /// Listen address for /health and /metrics.
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7480")]
     pub http_addr: SocketAddr,
-    /// RPC addresses of some nodes of the cluster, this one among them or not, separated by commas.
-    #[arg(long, value_delimiter = ',')]
+    /// Comma-separated RPC addresses of some nodes of the cluster, which may include this one. Required by `start`,
+    /// refused by `start-single-node`.
+    #[arg(long, value_name = "ADDR", value_delimiter = ',')]
     pub join: Vec<String>,
-    /// Where the node stands, from the largest place to the smallest, such as `region=eu,zone=a`.
+    /// Location of the node, from the widest tier to the narrowest, such as `region=eu,zone=a`.
     #[arg(long, default_value = "")]
     pub locality: String,
-    /// How far the clock may be off, at most. Each commit waits about twice as long as this before it is acknowledged;
-    /// it must be the same on all nodes. With `auto` a single node waits for nothing until another one joins it, the bound is the
-    /// kernel's where a daemon such as chrony measures the clock's error, and 250ms elsewhere; that is also what `auto` counts as
-    /// beside nodes that are given a number. Give 0 only where all nodes share one host, and always will.
-    #[arg(long, default_value = "auto", value_parser = parse_clock_error)]
+    /// Maximum clock error, such as `5ms`. Must be the same on all nodes. A commit waits about twice the error.
+    ///
+    /// `auto` sets the maximum to 250ms and uses a smaller bound where ClockBound or a daemon such as chrony measures
+    /// one. A single node then does not wait until another joins. Use 0 only if all nodes will always share one host.
+    #[arg(long, value_name = "DURATION", default_value = "auto", value_parser = parse_clock_error)]
     pub clock_error: ClockError,
-    /// The clock is maintained by a daemon such as chrony, and the kernel knows its error: use that, up to --clock-error.
+    /// Use the kernel's clock error bound, maintained by a daemon such as chrony, and stop serving if it exceeds
+    /// --clock-error. Linux only.
     #[arg(long)]
     pub maintained_clock: bool,
-    /// The directory with ca.crt, node.crt and node.key, as `meridian cert` makes them. Other nodes need a certificate then, and
-    /// clients need TLS and a password or a certificate.
-    #[arg(long, env = "MERIDIAN_CERTS_DIR")]
+    /// Directory with ca.crt, node.crt and node.key from `meridian cert`. Nodes then use mutual TLS, and clients need
+    /// TLS and a password or a certificate.
+    #[arg(long, value_name = "DIR", env = "MERIDIAN_CERTS_DIR")]
     pub certs_dir: Option<PathBuf>,
     /// Run without certificates: nothing is encrypted, anybody may pose as a node, and clients are trusted unless --hba-file says otherwise.
     #[arg(long, conflicts_with = "certs_dir")]
     pub insecure: bool,
-    /// Rules that say which client has to show what, written as in pg_hba.conf. Read when the node starts.
-    #[arg(long)]
+    /// Client authentication rules in the format of pg_hba.conf, read at startup.
+    #[arg(long, value_name = "FILE")]
     pub hba_file: Option<PathBuf>,
-    /// How many nodes keep a copy of each range in a cluster that this node founds: an odd number. Of three copies one may be lost
-    /// at a time, of five two. The range that all others are found by has five in any case, where there are five nodes. On other
-    /// nodes it means nothing; later, SET CLUSTER SETTING cluster.replication_factor changes it for all.
-    #[arg(long, default_value_t = 3, value_parser = parse_replication_factor)]
+    /// Replicas per range: 1, 3, 5, 7 or 9. Three replicas tolerate one failure, five tolerate two.
+    ///
+    /// Applies only on the node that initializes the cluster; afterwards use the cluster setting
+    /// `cluster.replication_factor`. The first range has at least five replicas if there are five nodes.
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = parse_replication_factor)]
     pub replication_factor: usize,
-    /// Split a range once it holds more than this many mebibytes.
-    #[arg(long, default_value_t = 256)]
+    /// Size in MiB above which a range is split.
+    #[arg(long, value_name = "MIB", default_value_t = 256)]
     pub range_split_mib: u64,
-    /// Refuse writes when less than this many mebibytes are free on the disk.
-    #[arg(long, default_value_t = 256)]
+    /// Free disk space in MiB below which writes are refused.
+    #[arg(long, value_name = "MIB", default_value_t = 256)]
     pub disk_floor_mib: u64,
-    /// How many mebibytes of memory are there for this node and for the operating system's cache of its files. Its caches and buffers
-    /// are sized by that. [default: all of the machine, or of the container]
-    #[arg(long, env = "MERIDIAN_MEMORY_MIB", value_parser = clap::value_parser!(u32).range(256..))]
+    /// Memory in MiB for the node, including the operating system's page cache. Caches and buffers are sized from it.
+    /// [default: the machine's or container's memory on Linux, otherwise 4096]
+    #[arg(long, value_name = "MIB", env = "MERIDIAN_MEMORY_MIB", value_parser = clap::value_parser!(u32).range(256..))]
     pub memory_mib: Option<u32>,
-    /// How many mebibytes the statements and sessions of this node may hold together in memory. Sorts, joins and groups that need
-    /// more use the disk, or are refused with 53200, as other statements are. [default: a 16th of --memory-mib]
-    #[arg(long, value_parser = clap::value_parser!(u32).range(8..))]
+    /// Memory limit in MiB for all statements and sessions. Beyond it, sorts, joins and aggregates spill to disk or
+    /// fail with SQLSTATE 53200, as other statements do. [default: 1/16 of --memory-mib]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(8..))]
     pub max_sql_memory_mib: Option<u32>,
-    /// How many mebibytes of the store's blocks are kept in memory. [default: a 64th of --memory-mib]
-    #[arg(long, value_parser = clap::value_parser!(u32).range(8..))]
+    /// Size of the storage engine's block cache in MiB. [default: 1/64 of --memory-mib]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(8..))]
     pub cache_mib: Option<u32>,
-    /// How many mebibytes of the columns that large scans have read are kept for the next ones. [default: a 16th of --memory-mib]
-    #[arg(long)]
+    /// Size in MiB of the in-memory column cache, which speeds up repeated large scans. [default: 1/16 of --memory-mib]
+    #[arg(long, value_name = "MIB")]
     pub column_cache_mib: Option<u32>,
-    /// How many more mebibytes of them may be kept in the data directory, until the node stops. [default: 16 times
-    /// --column-cache-mib, but at most a tenth of what is free there at the start]
-    #[arg(long)]
+    /// Size in MiB of the column cache's temporary overflow file in the data directory. [default: 16 times
+    /// --column-cache-mib, at most 1/10 of the free disk space at startup]
+    #[arg(long, value_name = "MIB")]
     pub column_file_mib: Option<u32>,
-    /// A node silent for longer is taken for dead, and the copies it held are made anew on others.
-    #[arg(long, default_value = "5m", value_parser = parse_duration)]
+    /// Time without a heartbeat after which a node is considered dead and its replicas are rebuilt elsewhere.
+    /// The cluster setting `server.time_until_store_dead` overrides it.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
     pub node_dead_after: Duration,
     /// Let tests break this node's links, clock and disk through its HTTP port.
     #[arg(long, hide = true, conflicts_with = "certs_dir")]

@@ -31,7 +31,7 @@ impl Remote {
         let tasks = Tasks::on(runtime.handle().clone());
         let time = Arc::new(SystemTime::with_error(Duration::ZERO));
         let hlc = Arc::new(Hlc::new(time, ANY_CLOCK_ERROR, Arc::new(VolatileCeiling), Timestamp::MIN));
-        let tls = host.certs_dir.as_deref().map(certificates::load).transpose()?;
+        let tls = host.certs_dir.as_deref().filter(|_| !host.insecure).map(certificates::load).transpose()?;
         let transport = GrpcTransport::new(NodeId(0), 0, hlc, tasks, GrpcConfig { tls, ..GrpcConfig::default() });
         let remote = Remote { address: host.host.clone(), transport };
         runtime.block_on(command(&remote))

@@ -27,30 +27,30 @@ pub(super) struct TransactionMetrics {
 impl TransactionMetrics {
     pub fn register(&self, registry: &mut Registry) {
         for (name, help, counters) in [
-            ("txn_commits", "Commits of writes at this gateway, by protocol", &self.commits),
-            ("txn_statement_retries", "Statements that were undone to be executed again", &self.statement_retries),
-            ("txn_restarts", "Transactions that the server or the client had to begin anew", &self.restarts),
-            ("txn_refreshes", "Refreshes of reads, by whether all were unchanged", &self.refreshes),
+            (
+                "txn_commits",
+                "Write transactions committed by this gateway: one_phase, parallel or two_phase",
+                &self.commits,
+            ),
+            ("txn_statement_retries", "Statements rolled back and retried by the server", &self.statement_retries),
+            ("txn_restarts", "Transactions that the server or the client had to restart", &self.restarts),
+            ("txn_refreshes", "Read refreshes, by whether the data was changed or unchanged", &self.refreshes),
             (
                 "follower_reads",
-                "Reads of the past that this node was asked for without the lease",
+                "Historical reads received without the lease: served, or redirected to the leaseholder",
                 &self.follower_reads,
             ),
         ] {
             registry.register(name, help, counters.clone());
         }
         for (name, help, counter) in [
-            ("txn_commit_waits", "Transactions whose answer waited for the clock", &self.commit_waits),
-            ("txn_pushes", "Pushes of transactions whose records lie on this node", &self.pushes),
-            ("txn_recoveries", "Recoveries of parallel commits whose coordinators were silent", &self.recoveries),
+            ("txn_commit_waits", "Transactions delayed by commit wait", &self.commit_waits),
+            ("txn_pushes", "Pushes of transactions whose records are on this node", &self.pushes),
+            ("txn_recoveries", "Recoveries of parallel commits with an unresponsive coordinator", &self.recoveries),
         ] {
             registry.register(name, help, counter.clone());
         }
-        registry.register(
-            "txn_commit_wait_seconds",
-            "How long answers waited for the clock",
-            self.commit_wait_seconds.clone(),
-        );
+        registry.register("txn_commit_wait_seconds", "Time spent in commit wait", self.commit_wait_seconds.clone());
     }
 
     /// Takes the counts as they are now.

@@ -1,0 +1,146 @@
+//! The settings reference: cluster settings, zone options and session settings.
+
+use anyhow::{Result, bail, ensure};
+use kv::node::upgrade::{PRESERVE_DOWNGRADE, VERSION};
+use kv::settings::cluster::ClusterValues;
+use kv::zone::Zone;
+use sql::settings::{Definition, Settings, definitions};
+
+use super::markdown::{Page, code, code_list, sentence};
+
+pub(super) fn page() -> Result<Page> {
+    let mut page = Page::new("Settings");
+    page.block(
+        "[Cluster settings](#cluster-settings) apply to all nodes, [zone options](#zone-options) to a part of the data, and\n\
+         [session settings](#session-settings) to one connection. Each node also has [command-line flags](cli.md).",
+    );
+
+    cluster_settings(&mut page);
+    zone_options(&mut page)?;
+    session_settings(&mut page)?;
+    Ok(page)
+}
+
+fn cluster_settings(page: &mut Page) {
+    let mut settings = ClusterValues::of(&kv::Settings::default()).all();
+    settings.sort_by_key(|setting| setting.name);
+
+    page.block("## Cluster settings");
+    page.block(
+        "Change one with `SET CLUSTER SETTING name = 'value'`, and list them with `SHOW CLUSTER SETTINGS`. No restart is\n\
+         needed. Durations are written like `500ms`, `10s` or `1h30m`, and sizes like `8MiB`.",
+    );
+    page.table(
+        ["Setting", "Default", "Description"],
+        settings.iter().map(|setting| [code(setting.name), code(&setting.value), sentence(setting.description)]),
+    );
+
+    page.block("Two more settings control [upgrades](../operations/upgrades.md):");
+    let upgrade_settings = [
+        (VERSION, "The cluster version. Set it to the binary's newest version to finalize an upgrade immediately."),
+        (
+            PRESERVE_DOWNGRADE,
+            "Set it to the cluster version to prevent finalization, so that a rollback stays possible.",
+        ),
+    ];
+    page.table(["Setting", "Description"], upgrade_settings.map(|(name, text)| [code(name), text.to_owned()]));
+}
+
+fn zone_options(page: &mut Page) -> Result<()> {
+    let zone = Zone { num_replicas: Some(kv::Settings::default().replication_target), ..Zone::default() };
+    let row = |(name, value): (&str, String)| Ok([code(name), code(&value), zone_description(name)?.to_owned()]);
+    let rows = zone.variables().into_iter().map(row).collect::<Result<Vec<_>>>()?;
+
+    page.block("## Zone options");
+    page.block(
+        "Set them with `ALTER TABLE name CONFIGURE ZONE USING option = value`, and likewise for a database, an index or a\n\
+         partition. A zone inherits the options that it does not set.",
+    );
+    page.table(["Option", "Default", "Description"], rows);
+    Ok(())
+}
+
+fn zone_description(name: &str) -> Result<&'static str> {
+    Ok(match name {
+        "num_replicas" => "Replicas of each range, from 1 to 32. Unless set, it follows `cluster.replication_factor`.",
+        "num_voters" => "Voting replicas: 1, 3, 5, 7 or 9. Unless set, all replicas vote.",
+        "constraints" => {
+            "Required and forbidden localities, such as `[+region=eu, -zone=a]`, or replicas per locality, such as \
+             `{+region=eu: 2, +region=us: 1}`."
+        }
+        "voter_constraints" => "Additional constraints for voting replicas, in the same notation.",
+        "lease_preferences" => "Preferred leaseholder localities, best first, such as `[[+region=eu], [+region=us]]`.",
+        "gc.ttlseconds" => "Seconds for which overwritten row versions stay readable.",
+        "range_min_bytes" => "A smaller range may be merged. Unless set, it is a quarter of `range_max_bytes`.",
+        "range_max_bytes" => "A larger range is split. At least 1 MiB. Unless set, it follows `--range-split-mib`.",
+        _ => bail!("zone option \"{name}\" has no description"),
+    })
+}
+
+/// Settings that exist only for compatibility share a description. Each entry has that description, a heading and an
+/// introduction.
+const COMPATIBILITY_GROUPS: [[&str; 3]; 2] = [
+    [
+        "Takes only values that mean what its default does.",
+        "### Settings with fixed behavior",
+        "These PostgreSQL settings accept only values equivalent to the default. Other values fail with SQLSTATE 0A000.",
+    ],
+    [
+        "Has no effect here.",
+        "### Settings without effect",
+        "These PostgreSQL settings are validated, stored and shown so that existing tools work. They change nothing.",
+    ],
+];
+
+fn session_settings(page: &mut Page) -> Result<()> {
+    let is_grouped =
+        |setting: &Definition| COMPATIBILITY_GROUPS.iter().any(|[text, ..]| *text == setting.description());
+    let (changeable, read_only): (Vec<_>, Vec<_>) = definitions()
+        .filter(|setting| !is_grouped(setting))
+        .partition(|setting| !matches!(setting.context, "internal" | "postmaster" | "sighup"));
+
+    page.block("## Session settings");
+    page.block("Use `SET`, `SET LOCAL`, `RESET`, `SHOW` and `pg_settings` as in PostgreSQL.");
+    page.table(
+        ["Setting", "Values", "Default", "Description"],
+        changeable
+            .iter()
+            .map(|setting| [code(setting.name), values(setting), code(setting.default), description(setting)]),
+    );
+
+    page.block("### Read-only settings");
+    page.table(
+        ["Setting", "Default", "Description"],
+        read_only.iter().map(|setting| [code(setting.name), code(setting.default), description(setting)]),
+    );
+
+    for [text, heading, introduction] in COMPATIBILITY_GROUPS {
+        let members: Vec<_> = definitions().filter(|setting| setting.description() == text).collect();
+        ensure!(!members.is_empty(), "no session setting has the description \"{text}\"");
+
+        page.block(heading);
+        page.block(introduction);
+        page.table(["Setting", "Default"], members.iter().map(|setting| [code(setting.name), code(setting.default)]));
+    }
+    Ok(())
+}
+
+/// The values that SET accepts.
+fn values(setting: &Definition) -> String {
+    let is_supported = |value: &&str| {
+        !Settings::default().put(setting.name, value).is_err_and(|error| error.code == sql::code::FEATURE_NOT_SUPPORTED)
+    };
+
+    match (setting.values(), setting.bounds()) {
+        (Some(values), _) => code_list(values.filter(is_supported)),
+        (_, Some((min, max))) if setting.unit.is_empty() => format!("{min} to {max}"),
+        (_, Some((min, max))) => format!("{min} to {max} (unit: {})", setting.unit),
+        _ if setting.vartype == "bool" => code_list(["on", "off"]),
+        _ => setting.vartype.to_owned(),
+    }
+}
+
+fn description(setting: &Definition) -> String {
+    let restriction = if setting.context.starts_with("superuser") { " Superusers only." } else { "" };
+    format!("{}{restriction}", setting.description())
+}
