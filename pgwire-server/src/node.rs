@@ -12,6 +12,7 @@
 pub mod cluster_view;
 mod memory;
 mod runtimes;
+mod security_history;
 mod sql_port;
 mod storage;
 mod time;
@@ -44,6 +45,7 @@ use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
 pub use memory::{MemoryBudget, machine_bytes};
 pub use runtimes::Runtimes;
+pub use security_history::SecurityMode;
 pub(crate) use storage::Storage;
 pub use time::{NodeTime, UNKEPT_CLOCK_ERROR};
 
@@ -72,6 +74,8 @@ pub struct NodeOptions {
     pub http_addr: SocketAddr,
     /// What it shows to other nodes and demands of them; without, it speaks to anybody in the clear.
     pub certificates: Option<NodeTls>,
+    /// The security flags, which are checked against the store's history.
+    pub security: SecurityMode,
     /// What it demands of clients.
     pub access: Access,
     /// Where it stands.
@@ -150,7 +154,8 @@ impl StartingNode {
         let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&time)));
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
         let (path, error, memory) = (options.data.clone(), options.time.max_error(), options.memory);
-        let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory)).await?;
+        let security = options.security;
+        let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory, security)).await?;
         let (tls, kv_callers) = (options.certificates.clone(), Some(clients.clone()));
         let config = GrpcConfig { tls, kv_callers, ..GrpcConfig::default() };
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
@@ -228,7 +233,7 @@ impl StartingNode {
             locality: self.options.locality,
             address: self.rpc_address.clone(),
             sql_address: sql_addr.to_string(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: crate::version::BUILD.to_owned(),
             begin,
             waiting,
         };

@@ -15,7 +15,9 @@ use super::args::Demo;
 use super::start::stop_signal;
 use crate::access::Access;
 use crate::faults::LinkFault;
-use crate::node::{Beginning, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, StartingNode, machine_bytes};
+use crate::node::{
+    Beginning, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, SecurityMode, StartingNode, machine_bytes,
+};
 
 /// Names of regions, until there are more of them than names.
 const REGIONS: [&str; 5] = ["amsterdam", "frankfurt", "dublin", "paris", "milan"];
@@ -78,6 +80,7 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         advertise_addr: None,
         http_addr: local(demo.http_port + index),
         certificates: None,
+        security: SecurityMode::Insecure,
         access: Access::new(None, None)?,
         locality,
         // One process has one clock.

@@ -16,7 +16,7 @@ use raft_groups::{Wal, WalOptions};
 use sql::catalog::{Catalog, id_counter_key, readable_end, readable_key};
 
 use super::args::RecoverCommand;
-use crate::node::{MemoryBudget, Storage, machine_bytes};
+use crate::node::{MemoryBudget, SecurityMode, Storage, machine_bytes};
 
 pub(super) fn run(command: RecoverCommand) -> Result<()> {
     match command {
@@ -61,6 +61,7 @@ fn on_store(data: &Path, work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>) -
             Arc::new(SystemTime::with_error(Duration::ZERO)),
             Duration::ZERO,
             MemoryBudget::of(machine_bytes()),
+            SecurityMode::Insecure,
         )?;
         while !storage.hlc.may_serve() {
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -1,5 +1,6 @@
 //! `meridian start` and `meridian start-single-node`.
 
+use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use raft_groups::network::NodeTls;
 use super::args::{ClockError, Start};
 use crate::access::{Access, Rules, certificates};
 use crate::node::{
-    Beginning, MemoryBudget, NodeOptions, NodeTime, Runtimes, StartingNode, UNKEPT_CLOCK_ERROR, machine_bytes,
+    Beginning, MemoryBudget, NodeOptions, NodeTime, Runtimes, SecurityMode, StartingNode, UNKEPT_CLOCK_ERROR,
+    machine_bytes,
 };
 
 pub(super) fn run_single(start: Start) -> Result<()> {
@@ -32,9 +34,16 @@ pub(super) fn run(start: Start) -> Result<()> {
 fn run_node(start: Start, beginning: Beginning) -> Result<()> {
     let options = options(start, beginning)?;
     let time = Arc::clone(&options.time);
+    let security = options.security;
     let runtimes = Runtimes::start()?;
     let result = runtimes.clients.block_on(async {
         let node = StartingNode::open(options, &runtimes).await?;
+        if security == SecurityMode::Unspecified {
+            tracing::warn!(
+                "INSECURE: neither --certs-dir nor --insecure was given; the node listens on loopback only, but any \
+                 user of this machine may read and change everything"
+            );
+        }
         tracing::info!(rpc = node.rpc_address(), "listening for other nodes");
         let mut stop = std::pin::pin!(stop_signal());
         let node = tokio::select! {
@@ -83,13 +92,37 @@ pub(super) async fn stop_signal() -> Result<()> {
     Ok(())
 }
 
-/// The node's certificates, and what it demands of clients. Without any it starts only if the operator says so.
-fn security(start: &Start) -> Result<(Option<NodeTls>, Access)> {
-    if start.certs_dir.is_none() && !start.insecure {
+/// Without a security flag, every address must be on loopback. The store's history is checked when it is opened.
+fn security_mode(start: &Start) -> Result<SecurityMode> {
+    if start.certs_dir.is_some() {
+        return Ok(SecurityMode::Certificates);
+    }
+    if start.insecure {
+        return Ok(SecurityMode::Insecure);
+    }
+
+    let listen = [("--sql-addr", start.sql_addr), ("--rpc-addr", start.rpc_addr), ("--http-addr", start.http_addr)];
+    let listen = listen.into_iter().map(|(flag, address)| (flag, address.to_string()));
+    let advertise = start.advertise_addr.iter().map(|address| ("--advertise-addr", address.clone()));
+    let join = start.join.iter().map(|address| ("--join", address.clone()));
+
+    if let Some((flag, address)) = listen.chain(advertise).chain(join).find(|(_, address)| !is_loopback(address)) {
         bail!(
-            "say how connections are secured: --certs-dir with what `meridian cert` makes, or --insecure for no encryption and no passwords"
+            "{flag} {address} is not a loopback address: pass --certs-dir (see `meridian cert`), or --insecure to run \
+             without encryption and passwords"
         );
     }
+    Ok(SecurityMode::Unspecified)
+}
+
+/// Whether `host:port` resolves, and only to loopback addresses.
+fn is_loopback(address: &str) -> bool {
+    let resolved: Vec<_> = address.to_socket_addrs().into_iter().flatten().collect();
+    !resolved.is_empty() && resolved.iter().all(|address| address.ip().to_canonical().is_loopback())
+}
+
+/// The node's certificates, and its rules for authenticating clients.
+fn credentials(start: &Start) -> Result<(Option<NodeTls>, Access)> {
     let rules = start.hba_file.as_ref().map(|path| {
         let read = || Rules::parse(&std::fs::read_to_string(path)?);
         read().with_context(|| format!("--hba-file {}", path.display()))
@@ -118,7 +151,8 @@ fn announce_clock_error(time: &NodeTime, is_shared: bool) {
 }
 
 fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
-    let (certificates, access) = security(&start)?;
+    let security = security_mode(&start)?;
+    let (certificates, access) = credentials(&start)?;
     let locality = start.locality.parse().with_context(|| format!("--locality {}", start.locality))?;
     let settings = kv::Settings {
         replication_target: start.replication_factor,
@@ -136,6 +170,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         advertise_addr: start.advertise_addr,
         http_addr: start.http_addr,
         certificates,
+        security,
         access,
         locality,
         time: Arc::new(time_source(start.clock_error, maintained, matches!(beginning, Beginning::Bootstrap))?),

@@ -6,6 +6,8 @@
 //!   <data>/log/       the shared write-ahead log
 //!   <data>/engine/    the storage engine
 //! ```
+//!
+//! [`security_history`] adds a marker file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,9 +16,11 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clock::{Hlc, TimeSource};
 use kv::engine::{BufferedEngine, Engine, FjallEngine, FjallOptions};
+use kv::store::StoreIdentity;
 use raft_groups::disk::{CeilingCell, Dir, DirLock, DurableCell, OsDir};
 
 use super::memory::MemoryBudget;
+use super::security_history::{self, SecurityMode};
 
 /// Long enough under load for most intents to be resolved in it, and flushed in some milliseconds.
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
@@ -44,12 +48,13 @@ impl Storage {
     /// Opens a data directory, making it if needed.
     ///
     /// # Errors
-    /// When another process uses the directory, or it cannot be read.
+    /// When another process uses the directory, it cannot be read, or its history forbids this security mode.
     pub fn open(
         path: &Path,
         source: Arc<dyn TimeSource>,
         max_clock_error: Duration,
         memory: MemoryBudget,
+        security: SecurityMode,
     ) -> Result<Storage> {
         let place = || format!("cannot use the data directory {}", path.display());
         let dir = OsDir::open(path).with_context(place)?;
@@ -64,7 +69,11 @@ impl Storage {
         let dir: Arc<dyn Dir> = Arc::new(dir);
         let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
         let former = ceiling.read().with_context(place)?;
-        let hlc = Arc::new(Hlc::new(source, max_clock_error, Arc::new(ceiling), former));
+
+        let format = StoreIdentity::load(&*engine.snapshot()).with_context(place)?.map(|store| store.format_version);
+        let ceiling = security_history::open(&dir, security, format, ceiling).with_context(place)?;
+
+        let hlc = Arc::new(Hlc::new(source, max_clock_error, ceiling, former));
         Ok(Storage { lock, dir, log_dir, hlc, engine: Arc::new(BufferedEngine::new(engine, WRITE_BUFFER_BYTES)) })
     }
 }
