@@ -19,6 +19,7 @@
 
 mod declare;
 mod end_txn;
+mod key_limits;
 mod locks;
 mod prefetch;
 mod reads;
@@ -31,10 +32,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 pub(crate) use declare::{Declared, check_shape, declare, is_span_within, is_within};
 pub(crate) use end_txn::find_outcome;
+pub(crate) use key_limits::check_key_limits;
 pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 
 use crate::api::*;
@@ -46,6 +47,7 @@ use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader};
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{FoundIntent, Ingested, MvccStats, ReadAt, ReplicatedLock, Resolution, WriteHistory};
 use crate::settings::Settings;
 

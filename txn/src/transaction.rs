@@ -43,7 +43,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta};
+use kv_types::api::{
+    BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, Request, Span, TxnId, TxnMeta,
+};
 use parking_lot::Mutex;
 
 pub use commit::CommitOutcome;
@@ -449,7 +451,8 @@ impl KeptAlive for Transaction {
     fn heartbeat_answered(&self, write_timestamp: Timestamp, aborted: bool) {
         let mut state = self.state.lock();
         if aborted && state.phase == Phase::Active {
-            let detail = kv::api::error_detail::Ended { message: "another transaction ended it".into(), other: None };
+            let detail =
+                kv_types::api::error_detail::Ended { message: "another transaction ended it".into(), other: None };
             state.failure.get_or_insert(Error::Retry(Box::new(Conflict::aborted(detail))));
         } else if !aborted {
             state.meta.write_timestamp = state.meta.write_timestamp.max(write_timestamp);
@@ -490,7 +493,7 @@ impl State {
     /// Anchors the record at the key, if it has no anchor yet.
     fn anchor_at(&mut self, key: &Bytes) {
         if self.meta.anchor.is_empty() {
-            self.meta.anchor = key.clone();
+            self.meta.anchor = kv_types::limits::local_prefix(key);
         }
     }
 

@@ -28,7 +28,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 
 use super::records::{StoredRecord, TxnRecordStore, answer};
 use super::{Evaluation, Input, LockUpdate, Refusal};
@@ -36,6 +35,8 @@ use crate::api::*;
 use crate::concurrency::committed::Commit;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::keys;
+use crate::limits;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, MvccStats, Resolution};
 
 /// The one key on which a request would have to wait for an intent.
@@ -119,7 +120,9 @@ impl Evaluation<'_> {
         &mut self,
         MarkCommitted { key, txn, timestamp }: &MarkCommitted,
     ) -> Result<(), Refusal> {
-        if mvcc::find_intent(&self.overlay, key)?.is_some_and(|intent| intent.txn.id == *txn) {
+        // A key that is too long for a receipt stays unmarked, so its next writer waits for the resolution.
+        let fits_receipt = limits::check_local(key).is_ok();
+        if fits_receipt && mvcc::find_intent(&self.overlay, key)?.is_some_and(|intent| intent.txn.id == *txn) {
             let commit = Commit { txn: *txn, timestamp: *timestamp };
             self.out.lock_updates.push(LockUpdate::Committed { key: key.clone(), commit });
         }

@@ -14,6 +14,7 @@ use crate::descriptor::RangeDescriptor;
 use crate::directory::ROOT_END;
 use crate::engine::{EngineError, Reader};
 use crate::keys;
+use crate::limits;
 use crate::mvcc::{self, MvccStats};
 
 /// The counter that range IDs are allocated from. Its value is the newest ID in use.
@@ -30,6 +31,11 @@ impl Replica {
         if *key < ROOT_END {
             return Err(KvError::invalid("the root of the directory is not split"));
         }
+        // An automatic split may move to a shorter key nearby; a manual one is exact or fails.
+        let shortened = limits::local_prefix(key);
+        let key = if *is_sticky || shortened <= self.descriptor().start { key } else { &shortened };
+        limits::check_local(key)?;
+
         let now = self.clock_now()?;
         self.lease_for(now).await?;
         self.check_split_key(key)?;
@@ -132,8 +138,7 @@ impl Replica {
         let replica = self.handle();
         let search = move || {
             let (view, reader) = replica.read_view()?;
-            let whole_key = |key: &Bytes| key.clone();
-            mvcc::find_split_key(&*reader, &view.descriptor.start, &view.descriptor.end, half, &whole_key)
+            mvcc::find_split_key(&*reader, &view.descriptor.start, &view.descriptor.end, half, &limits::local_prefix)
                 .map_err(|error| replica.engine_failed(&error))
         };
         let found = self.tasks.blocking(search).await?;

@@ -20,7 +20,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use prost::Message;
 use raft_groups::ProposeError;
 use tokio::sync::oneshot;
@@ -32,6 +31,7 @@ use crate::api::KvError;
 use crate::command::Command;
 use crate::concurrency::LockUpdate;
 use crate::concurrency::latches::LatchGuard;
+use crate::mutation::{self, Mutant};
 
 /// A command larger than this is refused; the log carries up to 64 MiB a message.
 const COMMAND_LIMIT_BYTES: usize = 48 << 20;
@@ -145,6 +145,7 @@ impl Replica {
         if bytes > COMMAND_LIMIT_BYTES {
             return Err(KvError::too_large(bytes, COMMAND_LIMIT_BYTES));
         }
+        command.check_key_limits()?;
         let (done, mut outcome) = oneshot::channel();
         let (own, waiter) = (command.proposal, Waiter { latches: Some(latches), lock_updates, done: Some(done) });
         let (proposal, encoded) = if bytes <= KEPT_COMMAND_BYTES {

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 use tokio::task::unconstrained;
 
@@ -27,6 +26,7 @@ use crate::concurrency::{LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
 use crate::keys;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{FoundIntent, Resolution};
 
 /// How far a batch has come: what to say when its time is up.
@@ -108,6 +108,7 @@ impl Replica {
     /// Any [`KvError`].
     pub async fn serve(&self, batch: &BatchRequest) -> Result<BatchResponse, KvError> {
         evaluate::check_shape(batch)?;
+        evaluate::check_key_limits(batch)?;
         self.absorb(batch)?;
         let timeout = self.timeout_of(batch);
         let phase = Mutex::new(Phase::Begun);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use kv::api::{Ingest, PutRun, Request, RequestKind};
+use kv_types::api::{Ingest, PutRun, Request, RequestKind};
 
 use super::Transaction;
 use super::refresh::Attempts;
@@ -158,7 +158,7 @@ impl super::State {
             return;
         }
         if let Some(key) = self.buffer.first_key() {
-            self.meta.anchor = key.clone();
+            self.meta.anchor = kv_types::limits::local_prefix(key);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The two trees of a store, read as one keyspace.
 
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use fjall::{Keyspace, Readable, Snapshot, UserKey, UserValue};
 
 use crate::engine::{Cursor, EngineError, Reader};
 use crate::keys;
+use crate::limits::ENGINE_KEY_BYTES_MAX;
 
 /// Values of at least this many bytes are shared with fjall's block or memtable instead of copied.
 const SHARE_FROM_BYTES: usize = 4096;
@@ -50,16 +52,28 @@ pub(super) struct FjallReader {
 impl FjallReader {
     /// REQUIRES: the span lies in one tree.
     fn range(&self, start: &[u8], end: &[u8]) -> Option<fjall::Iter> {
-        let tree = self.trees.of(start);
-        match end.is_empty() {
-            true => Some(self.snapshot.range(tree, start..)),
-            false => (start < end).then(|| self.snapshot.range(tree, start..end)),
-        }
+        // fjall panics on a bound that is longer than any key. These shorter bounds select the same keys.
+        let from = truncated(start).map_or(Bound::Included(start), Bound::Excluded);
+        let to = match end.is_empty() {
+            true => Bound::Unbounded,
+            false => truncated(end).map_or(Bound::Excluded(end), Bound::Included),
+        };
+
+        let is_empty = !end.is_empty() && start >= end || truncated(start).is_some_and(|cut| end.starts_with(cut));
+        (!is_empty).then(|| self.snapshot.range::<&[u8], _>(self.trees.of(start), (from, to)))
     }
+}
+
+/// The longest possible key that `bound` starts with, if `bound` is too long to be a key.
+fn truncated(bound: &[u8]) -> Option<&[u8]> {
+    (bound.len() > ENGINE_KEY_BYTES_MAX).then(|| &bound[..ENGINE_KEY_BYTES_MAX])
 }
 
 impl Reader for FjallReader {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        if key.len() > ENGINE_KEY_BYTES_MAX {
+            return Ok(None);
+        }
         Ok(self.snapshot.get(self.trees.of(key), key).map_err(storage)?.map(|value| to_bytes(&value)))
     }
 

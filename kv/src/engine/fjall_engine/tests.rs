@@ -198,3 +198,26 @@ fn a_flush_that_ends_during_a_write_shows_nothing_of_that() {
         }
     });
 }
+
+#[test]
+fn reads_take_keys_and_bounds_that_are_too_long_to_store() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path());
+    let longest = vec![5; crate::limits::ENGINE_KEY_BYTES_MAX];
+    let stored = [vec![5], longest.clone(), vec![6]];
+    let mut batch = WriteBatch::new();
+    stored.iter().for_each(|key| batch.put(key.clone(), "v"));
+    engine.write(batch).unwrap();
+
+    let too_long = [0, 9].map(|last| [&longest[..], &[last]].concat());
+    let reader = engine.snapshot();
+    assert_eq!(reader.get(&too_long[0]).unwrap(), None);
+    let bounds = [&stored[..], &too_long[..], &[vec![7; 70_000]]].concat();
+    for (start, end) in bounds.iter().flat_map(|start| bounds.iter().map(move |end| (start, end))) {
+        let mut cursor = reader.cursor(start, end, false);
+        for key in stored.iter().filter(|key| (start..end).contains(key)) {
+            assert!(cursor.advance().unwrap() && cursor.key() == &key[..]);
+        }
+        assert!(!cursor.advance().unwrap());
+    }
+}
