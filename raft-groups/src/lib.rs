@@ -14,6 +14,7 @@ pub mod disk;
 pub mod group;
 mod ids;
 mod multi_raft;
+pub mod mutation;
 pub mod network;
 mod position;
 pub mod state_machine;
@@ -26,7 +27,7 @@ pub use ids::{GroupId, NodeId, ReplicaId};
 pub use multi_raft::{AbsentGroupCallback, GroupEndCallback, MultiRaft};
 pub use network::{
     Class, GrpcConfig, GrpcTransport, Handler, LinkFaults, NetworkError, Passage, SimNetwork, SimTransport, Stage,
-    Transport,
+    Transport, WireVersions,
 };
 pub use position::LogPosition;
 pub use state_machine::{

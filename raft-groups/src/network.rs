@@ -17,6 +17,7 @@ mod endpoint;
 mod frame;
 mod grpc;
 mod sim;
+mod wire_versions;
 
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 
 pub use grpc::{GrpcConfig, GrpcTransport, NODE_NAME, NodeTls};
 pub use sim::{LinkFaults, Observer, Passage, SimNetwork, SimTransport, Stage};
+pub use wire_versions::WireVersions;
 
 use crate::NodeId;
 
@@ -39,11 +41,11 @@ pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
     /// Raft's votes, heartbeats and entries.
-    Raft,
+    Raft = 0,
     /// Requests to ranges, and the cluster's own housekeeping.
-    Kv,
+    Kv = 1,
     /// Snapshots.
-    Bulk,
+    Bulk = 2,
 }
 
 impl Class {
@@ -159,6 +161,10 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Says who this node is, once it knows; a zero cluster is "none yet". A peer of another cluster is refused.
     fn set_identity(&self, cluster_id: u128, node: NodeId);
+
+    /// Sets the wire versions that this node speaks with the members of its cluster. From then on no request goes to
+    /// or comes from a member outside the range, on open streams too. Streams to other members are not disturbed.
+    fn set_wire_versions(&self, versions: WireVersions);
 
     /// Who this node is; `NodeId(0)` before it knows.
     fn node_id(&self) -> NodeId;

@@ -109,6 +109,10 @@ impl Transport for FaultyTransport {
         self.inner.set_identity(cluster_id, node);
     }
 
+    fn set_wire_versions(&self, versions: raft_groups::WireVersions) {
+        self.inner.set_wire_versions(versions);
+    }
+
     fn node_id(&self) -> NodeId {
         self.inner.node_id()
     }

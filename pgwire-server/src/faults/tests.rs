@@ -58,6 +58,8 @@ impl Transport for Answered {
 
     fn set_identity(&self, _: u128, _: NodeId) {}
 
+    fn set_wire_versions(&self, _: raft_groups::WireVersions) {}
+
     fn node_id(&self) -> NodeId {
         NodeId(1)
     }

@@ -8,7 +8,7 @@ use clock::{Hlc, HlcError, Timestamp};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::{Class, Handler, NetworkError};
+use super::{Class, Handler, NetworkError, WireVersions};
 use crate::NodeId;
 
 /// One node's identity, clock and handlers.
@@ -17,6 +17,7 @@ pub(super) struct Endpoint {
     /// Whether the clock may speak: true time has reached what a former life may have issued.
     may_speak: AtomicBool,
     identity: watch::Sender<Identity>,
+    wire_versions: RwLock<WireVersions>,
     handlers: RwLock<[Option<Arc<dyn Handler>>; Class::ALL.len()]>,
 }
 
@@ -42,6 +43,7 @@ impl Endpoint {
             hlc,
             may_speak: AtomicBool::new(false),
             identity: watch::Sender::new(identity),
+            wire_versions: RwLock::new(WireVersions::SUPPORTED),
             handlers: RwLock::default(),
         }
     }
@@ -57,6 +59,16 @@ impl Endpoint {
     /// Tells who the node is, and when it becomes somebody else: what was greeted before must be greeted anew.
     pub fn watch_identity(&self) -> watch::Receiver<Identity> {
         self.identity.subscribe()
+    }
+
+    pub fn set_wire_versions(&self, versions: WireVersions) {
+        *self.wire_versions.write() = versions;
+    }
+
+    /// The versions to offer a peer. Command-line clients and nodes that ask to join hold no replicas, so they may use
+    /// any supported version.
+    pub fn wire_versions(&self, peer: Identity) -> WireVersions {
+        if peer.cluster_id == 0 { WireVersions::SUPPORTED } else { *self.wire_versions.read() }
     }
 
     pub fn register(&self, class: Class, handler: Arc<dyn Handler>) {

@@ -3,12 +3,9 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::Class;
-use super::endpoint::Identity;
+use super::endpoint::{Endpoint, Identity};
+use super::{Class, WireVersions};
 use crate::NodeId;
-
-/// The version of everything nodes say to each other; peers must agree on it.
-pub(super) const FORMAT_VERSION: u32 = 6;
 
 /// One message on a stream.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -47,6 +44,7 @@ pub(super) enum Content {
 /// Who speaks, and what the stream is for.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Greeting {
+    /// The oldest wire version that the speaker accepts. Binaries of wire version 6 require exactly 6 here.
     #[prost(uint32, tag = "1")]
     pub format_version: u32,
     #[prost(fixed64, tag = "2")]
@@ -60,12 +58,16 @@ pub(super) struct Greeting {
     /// Whom the speaker believes to speak to; 0 when it does not know.
     #[prost(uint64, tag = "6")]
     pub peer: u64,
+    /// The newest wire version that the speaker understands; 0 if it speaks only one.
+    #[prost(uint32, tag = "7")]
+    pub newest_version: u32,
 }
 
 impl Greeting {
-    pub fn new(identity: Identity, class: Class, peer: NodeId) -> Self {
+    pub fn new(identity: Identity, class: Class, peer: NodeId, versions: WireVersions) -> Self {
         Greeting {
-            format_version: FORMAT_VERSION,
+            format_version: versions.oldest,
+            newest_version: versions.newest,
             cluster_id_high: (identity.cluster_id >> 64) as u64,
             cluster_id_low: identity.cluster_id as u64,
             node: identity.node.0,
@@ -83,11 +85,15 @@ impl Greeting {
         Class::ALL.get(self.class as usize).copied()
     }
 
+    /// The wire version to use with the sender of the greeting. Called for every request, because finalizing an
+    /// upgrade narrows the range.
+    pub fn negotiate(&self, own: &Endpoint) -> Result<u32, String> {
+        let theirs = WireVersions { oldest: self.format_version, newest: self.newest_version.max(self.format_version) };
+        own.wire_versions(self.identity()).negotiate(theirs)
+    }
+
     /// Whether this side may talk to the one that sent the greeting.
     pub fn check(&self, own: Identity) -> Result<(), String> {
-        if self.format_version != FORMAT_VERSION {
-            return Err(format!("the peer speaks format version {}, this node {FORMAT_VERSION}", self.format_version));
-        }
         if !own.may_talk_to(self.identity()) {
             return Err(format!(
                 "the peer belongs to cluster {:032x}, this node to {:032x}",
@@ -102,3 +108,6 @@ impl Greeting {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod formats;

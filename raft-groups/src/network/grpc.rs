@@ -30,7 +30,7 @@ use tokio::sync::watch;
 use self::link::Link;
 pub use self::tls::{NODE_NAME, NodeTls};
 use super::endpoint::{Endpoint, Identity};
-use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport};
+use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport, WireVersions};
 use crate::NodeId;
 
 /// The gRPC method all frames go through.
@@ -199,6 +199,10 @@ impl Transport for GrpcTransport {
             self.inner.strangers.lock().clear();
             self.inner.peers.lock().values_mut().for_each(|peer| peer.links.clear());
         }
+    }
+
+    fn set_wire_versions(&self, versions: WireVersions) {
+        self.inner.endpoint.set_wire_versions(versions);
     }
 
     fn node_id(&self) -> NodeId {

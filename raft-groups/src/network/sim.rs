@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::endpoint::{Endpoint, Identity};
-use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport};
+use super::{Class, Handler, MESSAGE_BYTES_MAX, NetworkError, Transport, WireVersions};
 use crate::NodeId;
 
 /// How one direction of a link behaves.
@@ -325,6 +325,8 @@ impl SimTransport {
         if !own.may_talk_to(to.identity()) {
             return Err(NetworkError::Unreachable { node: peer, reason: "it belongs to another cluster".into() });
         }
+        let negotiated = self.endpoint.wire_versions(to.identity()).negotiate(to.wire_versions(own));
+        negotiated.map_err(|reason| NetworkError::Unreachable { node: peer, reason })?;
         let timestamp = self.endpoint.stamp(peer)?;
         let (reply_to, reply) = oneshot::channel();
         let twice = self.shared.random.chance(self.shared.faults(own.node, peer).duplication);
@@ -442,6 +444,10 @@ impl Transport for SimTransport {
     fn set_identity(&self, cluster_id: u128, node: NodeId) {
         self.endpoint.set_identity(Identity { cluster_id, node });
         self.shared.state.lock().nodes.insert(node, self.endpoint.clone());
+    }
+
+    fn set_wire_versions(&self, versions: WireVersions) {
+        self.endpoint.set_wire_versions(versions);
     }
 
     fn node_id(&self) -> NodeId {

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::{
     Class, GrpcConfig, GrpcTransport, Handler, LinkFaults, MESSAGE_BYTES_MAX, NetworkError, SimNetwork, Transport,
+    WireVersions,
 };
 use crate::NodeId;
 
@@ -344,4 +345,30 @@ async fn a_ceiling_that_cannot_be_persisted_is_no_disagreement_of_clocks() {
     ] {
         assert!(refused.is_err() && !matches!(refused, Err(NetworkError::Clock { .. })), "{refused:?}");
     }
+}
+
+#[tokio::test]
+async fn raising_the_oldest_wire_version_cuts_off_only_old_members() {
+    let (current, server, echo) = grpc_pair().await;
+    let (old_member, old_client) = (grpc(3, 9, hlc()), grpc(0, 0, hlc()));
+    for old in [&old_member, &old_client] {
+        old.set_wire_versions(WireVersions { oldest: 6, newest: 6 });
+        old.set_address(NodeId(2), serve(&server).await);
+    }
+    old_member.register(Class::Kv, echo.clone());
+    server.set_address(NodeId(3), serve(&old_member).await);
+    let call = async |from: &GrpcTransport, to| from.call(NodeId(to), Class::Kv, Bytes::new(), 10 * SECOND).await;
+    for (from, to) in [(&current, 2), (&old_member, 2), (&server, 3)] {
+        call(from, to).await.unwrap();
+    }
+
+    server.set_wire_versions(WireVersions { oldest: 7, newest: 7 });
+    assert!(call(&old_member, 2).await.is_err());
+    assert!(call(&server, 3).await.unwrap_err().to_string().contains("no common wire version"));
+    let new_stream = old_member.call(NodeId(2), Class::Bulk, Bytes::new(), 10 * SECOND).await;
+    assert!(new_stream.unwrap_err().to_string().contains("no common wire version"));
+    assert_eq!(echo.handled.load(Ordering::Relaxed), 3);
+
+    call(&current, 2).await.unwrap();
+    call(&old_client, 2).await.unwrap();
 }

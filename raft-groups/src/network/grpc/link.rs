@@ -74,6 +74,7 @@ struct Connection {
     next_request_id: AtomicU64,
     /// Who this node was when it greeted.
     greeted_as: Identity,
+    peer_greeting: Greeting,
     /// `None` once the stream has broken.
     waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Result<Bytes, NetworkError>>>>>,
 }
@@ -118,6 +119,7 @@ impl Link {
 
     async fn exchange(self: &Arc<Self>, inner: &Arc<Inner>, body: Bytes) -> Result<Bytes, NetworkError> {
         let connection = self.connection(inner).await?;
+        connection.peer_greeting.negotiate(&inner.endpoint).map_err(|reason| self.unreachable(&reason))?;
         let timestamp = inner.endpoint.stamp(self.peer)?;
         let request_id = connection.next_request_id.fetch_add(1, Ordering::Relaxed);
         let (answer_to, answer) = oneshot::channel();
@@ -226,7 +228,7 @@ impl Link {
 
         let (outgoing, frames) = mpsc::channel(OUTGOING_FRAMES);
         let greeted_as = inner.endpoint.identity();
-        let greeting = Greeting::new(greeted_as, self.class, self.peer);
+        let greeting = Greeting::new(greeted_as, self.class, self.peer, inner.endpoint.wire_versions(greeted_as));
         let timestamp = inner.endpoint.stamp(self.peer)?;
         let first = Frame { request_id: 0, timestamp, content: Some(Content::Greeting(greeting)) };
         outgoing.try_send(first).expect("a new channel has room");
@@ -236,16 +238,20 @@ impl Link {
         let response = grpc.streaming(request, path, codec).await.map_err(|status| status.message().to_owned())?;
         let mut incoming = response.into_inner();
         let first = incoming.message().await.map_err(|status| status.message().to_owned())?;
-        self.check_greeting(inner, first)?;
+        let peer_greeting = self.check_greeting(inner, first)?;
         let waiting = Mutex::new(Some(BTreeMap::new()));
-        Ok((Arc::new(Connection { outgoing, next_request_id: AtomicU64::new(1), greeted_as, waiting }), incoming))
+        Ok((
+            Arc::new(Connection { outgoing, next_request_id: AtomicU64::new(1), greeted_as, peer_greeting, waiting }),
+            incoming,
+        ))
     }
 
-    fn check_greeting(&self, inner: &Inner, first: Option<Frame>) -> Result<(), Why> {
+    fn check_greeting(&self, inner: &Inner, first: Option<Frame>) -> Result<Greeting, Why> {
         match first {
             Some(Frame { timestamp, content: Some(Content::Greeting(greeting)), .. }) => {
                 greeting.check(inner.endpoint.identity())?;
-                Ok(inner.endpoint.absorb(self.peer, timestamp)?)
+                inner.endpoint.absorb(self.peer, timestamp)?;
+                Ok(greeting)
             }
             Some(Frame { content: Some(Content::Refusal(reason)), .. }) => Err(reason.into()),
             Some(Frame { content: Some(Content::ClockRefusal(reason)), .. }) => Err(Why { reason, by_clock: true }),

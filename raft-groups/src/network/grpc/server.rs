@@ -122,10 +122,11 @@ async fn serve_stream(inner: Arc<Inner>, mut incoming: Streaming<Frame>, answers
     let Ok(Ok(Some(first))) = tokio::time::timeout(wait, incoming.message()).await else { return };
     let mut identity = inner.endpoint.watch_identity();
     let own = *identity.borrow_and_update();
-    let (from, class) = match greet(&inner, own, first) {
-        Ok((greeting, from, class)) => {
+    let (theirs, from, class) = match greet(&inner, own, first) {
+        Ok((theirs, from, class)) => {
+            let greeting = Greeting::new(own, class, from, inner.endpoint.wire_versions(theirs.identity()));
             answer(&inner, &answers, from, 0, Content::Greeting(greeting)).await;
-            (from, class)
+            (theirs, from, class)
         }
         Err(refusal) => {
             answer(&inner, &answers, NodeId(0), 0, refusal).await;
@@ -142,6 +143,9 @@ async fn serve_stream(inner: Arc<Inner>, mut incoming: Streaming<Frame>, answers
             next = incoming.message() => next,
         };
         let Ok(Some(frame)) = next else { return };
+        if theirs.negotiate(&inner.endpoint).is_err() {
+            return;
+        }
         let Some(Content::Request(body)) = frame.content else { continue };
         let request_id = frame.request_id;
         if let Err(error) = inner.endpoint.absorb(from, frame.timestamp) {
@@ -166,12 +170,16 @@ fn greet(inner: &Inner, own: Identity, first: Frame) -> Result<(Greeting, NodeId
         return Err(Content::Refusal("a stream begins with a greeting".to_owned()));
     };
     theirs.check(own).map_err(Content::Refusal)?;
+    if let Err(reason) = theirs.negotiate(&inner.endpoint) {
+        tracing::warn!(node = theirs.node, reason, "refused a connection from an incompatible binary");
+        return Err(Content::Refusal(reason));
+    }
     let unknown = || Content::Refusal(format!("there is no message class {}", theirs.class));
     let class = theirs.class().ok_or_else(unknown)?;
     let from = theirs.identity().node;
     let absorbed = inner.endpoint.absorb(from, first.timestamp);
     absorbed.map_err(|error| refusal(&error))?;
-    Ok((Greeting::new(own, class, from), from, class))
+    Ok((theirs, from, class))
 }
 
 async fn answer_request(
