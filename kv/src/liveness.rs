@@ -6,7 +6,7 @@
 //!   \x03 m <node> ─▶ NodeMembership {membership}               written when an operator decommissions the node
 //! ```
 //!
-//! Safety never rests on heartbeats: leases live in timestamp space, and Raft counts its own votes. They
+//! Safety never rests on the timing of heartbeats: leases live in timestamp space, and Raft counts its own votes. They
 //! steer placement, and name the missing nodes in errors. Descriptors also tell whether all nodes read one clock.
 
 mod registry;
@@ -44,6 +44,12 @@ pub struct NodeDescriptor {
     /// The [identity](clock::TimeSource::identity) of its clock.
     #[prost(string, tag = "7")]
     pub clock_identity: String,
+    /// The newest cluster version that its binary supports.
+    #[prost(uint32, tag = "8")]
+    pub newest_version: u32,
+    /// The format of its store when it started.
+    #[prost(uint32, tag = "9")]
+    pub store_version: u32,
 }
 
 /// That a node lives, and what room it has.
@@ -82,6 +88,9 @@ pub struct NodeStatus {
     /// None of its readers reads below this, nor will one of the present; `None` for a node that has never had any.
     #[prost(message, optional, tag = "11")]
     pub protected: Option<Timestamp>,
+    /// The format that its store has durably reached.
+    #[prost(uint32, tag = "12")]
+    pub store_version: u32,
 }
 
 /// Whether a node is to stay.

@@ -21,6 +21,7 @@ use crate::liveness::NodeDescriptor;
 use crate::locality::Locality;
 use crate::replica::ClosedTimestamp;
 use crate::settings::SettingRow;
+use crate::version::VersionRecord;
 
 /// A request from node to node.
 #[derive(Clone, PartialEq, Message)]
@@ -193,9 +194,12 @@ pub struct Join {
     /// Where it stands.
     #[prost(message, required, tag = "2")]
     pub locality: Locality,
-    /// The format of its messages and its disk; must be the cluster's.
+    /// The oldest cluster version that it supports. Binaries of version 4 require exactly 4 here.
     #[prost(uint32, tag = "3")]
     pub format_version: u32,
+    /// The newest cluster version that it supports; 0 if it supports only one.
+    #[prost(uint32, tag = "4")]
+    pub newest_version: u32,
 }
 
 /// See [`NodeAnswerKind::Joined`].
@@ -216,6 +220,9 @@ pub struct Joined {
     /// What the new node needs to find the rest.
     #[prost(message, required, tag = "5")]
     pub known: Known,
+    /// The versions that the new store starts at.
+    #[prost(message, optional, tag = "6")]
+    pub versions: Option<VersionRecord>,
 }
 
 /// See [`NodeRequestKind::Discover`].

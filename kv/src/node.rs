@@ -34,6 +34,7 @@ mod range_view;
 mod replicate_queue;
 mod shared_clock;
 mod side_transport;
+pub mod upgrade;
 mod zones;
 
 #[cfg(test)]
@@ -182,7 +183,10 @@ pub struct Node {
 
 /// What the node's parts share.
 pub(crate) struct Shared {
+    /// As it was at the start. The registry's gates have the current versions.
     identity: StoreIdentity,
+    /// Held while the identity is rewritten with newer versions.
+    identity_write: tokio::sync::Mutex<()>,
     descriptor: NodeDescriptor,
     store: Arc<Store>,
     router: Arc<Router>,
@@ -260,10 +264,13 @@ impl Node {
             started: config.hlc.now()?,
             version: config.version,
             clock_identity: config.hlc.identity().to_owned(),
+            newest_version: config.settings.newest_version.0,
+            store_version: identity.format_version,
         };
         registry.learn(&descriptor);
         let shared = Arc::new(Shared {
             identity,
+            identity_write: tokio::sync::Mutex::default(),
             descriptor,
             store,
             router,
@@ -304,6 +311,9 @@ impl Node {
         drop(tasks.spawn("checker", checker::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));
         drop(tasks.spawn("fence", fence::run(shared.clone())));
+        if shared.registry.gates().active() < shared.settings.newest_version {
+            drop(tasks.spawn("upgrade", upgrade::run(shared.clone())));
+        }
     }
 
     /// This node's ID.
@@ -440,6 +450,7 @@ async fn open_store(
         settings: config.settings.clone(),
         disk,
         cluster: registry.cluster().clone(),
+        gates: registry.gates().clone(),
     })
     .await?;
     Ok((wal, store))

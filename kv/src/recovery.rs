@@ -133,7 +133,8 @@ pub async fn apply(
             batch.delete(keys::range_local(range_id, RangeLocal::Hibernated));
         }
     }
-    StoreIdentity::new(plan.new_cluster.cluster_id(), node_id, identity.max_clock_error_ns).save(&mut batch);
+    let StoreIdentity { cluster_id_high, cluster_id_low, .. } = plan.new_cluster;
+    StoreIdentity { cluster_id_high, cluster_id_low, ..identity }.save(&mut batch);
     batch.delete(store::RECOVERING_KEY);
     let mut begun = WriteBatch::new();
     begun.put(store::RECOVERING_KEY, Bytes::new());

@@ -89,6 +89,8 @@ pub struct StoreParts {
     pub disk: Arc<DiskGuard>,
     /// The numbers of the cluster.
     pub cluster: Arc<ClusterSettings>,
+    /// The cluster version.
+    pub gates: Arc<crate::gates::Gates>,
 }
 
 /// The replicas of one node. Share it in an `Arc`.

@@ -12,9 +12,11 @@ use prost::Message;
 
 use super::{Locality, Membership, NodeDescriptor, NodeMembership, NodeStatus};
 use crate::api::{BatchHeader, BatchRequest, KvError, Put, RequestKind, ResponseKind, Scan, Sender, Span};
+use crate::gates::Gates;
 use crate::keys;
 use crate::placement::{ClusterView, NodeHealth, NodeView};
 use crate::settings::{ClusterSettings, SettingRow, Settings};
+use crate::version::{ClusterVersion, VersionRecord};
 
 /// A node and what it last said.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,11 +29,25 @@ pub struct Member {
     pub membership: Membership,
 }
 
+impl Member {
+    /// The newest cluster version that the node's binary supports.
+    pub fn newest_version(&self) -> ClusterVersion {
+        ClusterVersion::from_field(self.descriptor.newest_version)
+    }
+
+    /// The format that the node's store is known to have reached.
+    pub fn store_version(&self) -> ClusterVersion {
+        let reported = self.status.as_ref().map_or(0, |status| status.store_version);
+        ClusterVersion::from_field(reported.max(self.descriptor.store_version))
+    }
+}
+
 /// The nodes of the cluster, as this one knows them. Share it in an `Arc`.
 pub struct Registry {
     hlc: Arc<Hlc>,
     settings: Settings,
     cluster: Arc<ClusterSettings>,
+    gates: Arc<Gates>,
     members: RwLock<BTreeMap<u64, Member>>,
     own: RwLock<Option<u64>>,
     /// Whether the records were read in this life.
@@ -46,6 +62,7 @@ impl Registry {
             hlc,
             settings,
             cluster,
+            gates: Arc::default(),
             members: RwLock::default(),
             own: RwLock::default(),
             was_read: AtomicBool::new(false),
@@ -57,6 +74,11 @@ impl Registry {
         &self.cluster
     }
 
+    /// The cluster version, as this node knows it.
+    pub fn gates(&self) -> &Arc<Gates> {
+        &self.gates
+    }
+
     /// Says which of the nodes this is.
     pub fn set_own(&self, node: u64) {
         *self.own.write() = Some(node);
@@ -64,9 +86,11 @@ impl Registry {
 
     /// Takes note of a node. Returns whether it is new, or started anew.
     pub fn learn(&self, descriptor: &NodeDescriptor) -> bool {
+        let rank = |descriptor: &NodeDescriptor| (descriptor.started, descriptor.encoded_len());
         let mut members = self.members.write();
         match members.get_mut(&descriptor.node_id) {
-            Some(known) if known.descriptor.started >= descriptor.started => false,
+            // An older binary relays descriptors without the fields that it does not know: prefer the complete one.
+            Some(known) if rank(&known.descriptor) >= rank(descriptor) => false,
             Some(known) => {
                 known.descriptor = descriptor.clone();
                 true
@@ -143,7 +167,11 @@ impl Registry {
             NodeView {
                 node_id: member.descriptor.node_id,
                 locality: member.descriptor.locality.clone(),
-                health: self.health_of(member),
+                health: match self.health_of(member) {
+                    // It joined during finalization, and must persist the version before it is given replicas.
+                    NodeHealth::Live if member.store_version() < self.gates.active() => NodeHealth::Suspect,
+                    health => health,
+                },
                 replicas: status.replicas,
                 receiving: status.receiving,
                 bytes: status.bytes,
@@ -179,7 +207,11 @@ impl Registry {
         let status = member.status.as_ref().map_or(0, |status| status.heartbeat.wall_ns);
         let heard_ns = status.max(member.descriptor.started.wall_ns);
         let silent_ms = self.hlc.interval().earliest_ns.saturating_sub(heard_ns) / 1_000_000;
-        if silent_ms > self.settings.node_dead_after_ms {
+        let dead_after_ms = match self.cluster.get().node_dead_after_ms {
+            0 => self.settings.node_dead_after_ms,
+            of_cluster => of_cluster,
+        };
+        if silent_ms > dead_after_ms {
             NodeHealth::Dead
         } else if silent_ms > self.settings.node_suspect_after_ms {
             NodeHealth::Suspect
@@ -200,7 +232,7 @@ impl Registry {
             RequestKind::Scan(Scan { start, end, ..Scan::default() })
         };
         let header = BatchHeader { timeout_ms, ..BatchHeader::default() };
-        let requests = [b'n', b'l', b'm', b's'].map(|kind| scan(kind).into()).to_vec();
+        let requests = [b'n', b'l', b'm', b's', b'v'].map(|kind| scan(kind).into()).to_vec();
         let mut responses = sender.send(BatchRequest { header, requests }).await?.responses.into_iter();
         let mut rows = || match responses.next().and_then(|response| response.kind) {
             Some(ResponseKind::Rows(rows)) => rows.rows,
@@ -216,6 +248,9 @@ impl Registry {
             self.note_membership(&record);
         }
         self.cluster.learn(rows().iter().filter_map(SettingRow::of).collect());
+        if let Some(record) = rows().pop().and_then(|row| VersionRecord::decode(row.value).ok()) {
+            self.gates.set_record(record);
+        }
         self.was_read.store(true, Ordering::Release);
         Ok(fresh)
     }

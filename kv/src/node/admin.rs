@@ -16,6 +16,7 @@ use super::checker::{CheckCounts, CheckInfo};
 use super::clocks::{ClockInfo, error_bound};
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
+use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
 use super::zones::Conformance;
 use crate::api::{KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, UnsplitRange};
 use crate::descriptor::RangeDescriptor;
@@ -25,6 +26,7 @@ use crate::liveness::{Membership, NodeDescriptor, NodeStatus};
 use crate::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::replica::RequestCounts;
 use crate::settings::{ClusterValues, InvalidSetting, SettingInfo, Settings};
+use crate::version::{ClusterVersion, Feature, FeatureGated};
 use crate::zone::Zone;
 
 /// How long to wait for one node's word on how large its replica is.
@@ -65,6 +67,10 @@ pub struct NodeInfo {
     pub live: bool,
     /// Whether it is to stay.
     pub membership: Membership,
+    /// The newest cluster version that its binary supports.
+    pub newest_version: ClusterVersion,
+    /// The format of its store.
+    pub store_version: ClusterVersion,
 }
 
 /// What this node says about itself.
@@ -187,6 +193,15 @@ pub trait Admin: Send + Sync + 'static {
     /// What holds where no zone is configured, the cluster's replication factor included.
     fn base_zone(&self) -> Zone;
 
+    /// The cluster version whose features this node may use.
+    fn cluster_version(&self) -> ClusterVersion;
+
+    /// Checks that a feature may be used.
+    ///
+    /// # Errors
+    /// [`FeatureGated`], which says what finalization is waiting for.
+    fn require(&self, feature: Feature) -> Result<(), FeatureGated>;
+
     /// The cluster's settings, as this node knows them.
     fn settings(&self) -> Vec<SettingInfo>;
 
@@ -214,6 +229,12 @@ pub enum SettingError {
     /// There is none of this name, or the value does not fit it.
     #[error(transparent)]
     Invalid(#[from] InvalidSetting),
+    /// The setting needs a newer cluster version.
+    #[error(transparent)]
+    Gated(#[from] FeatureGated),
+    /// The upgrade could not be held or finalized.
+    #[error(transparent)]
+    Upgrade(#[from] UpgradeError),
     /// It was not written.
     #[error("the setting was not written")]
     Kv(#[from] KvError),
@@ -378,10 +399,32 @@ impl Admin for Shared {
     }
 
     fn settings(&self) -> Vec<SettingInfo> {
-        self.registry.cluster().get().all()
+        let mut settings = self.registry.cluster().get().all();
+        settings.extend(Upgrade(self).settings());
+        settings
+    }
+
+    fn cluster_version(&self) -> ClusterVersion {
+        self.registry.gates().active()
+    }
+
+    fn require(&self, feature: Feature) -> Result<(), FeatureGated> {
+        Upgrade(self).require(feature)
     }
 
     async fn set_setting(&self, name: &str, value: Option<&str>) -> Result<(), SettingError> {
+        let upgrade = Upgrade(self);
+        let feature = crate::settings::cluster::feature_of(name);
+        if feature.is_some() || matches!(name, VERSION | PRESERVE_DOWNGRADE) {
+            // Another node may have finalized the upgrade since the last heartbeat.
+            self.read_records(self.settings.request_timeout_ms).await?;
+        }
+        match name {
+            VERSION => return Ok(upgrade.finalize(upgrade.parse_version(value)?).await?),
+            PRESERVE_DOWNGRADE => return Ok(upgrade.hold(upgrade.parse_hold(value)?).await?),
+            _ => feature.map_or(Ok(()), |feature| upgrade.require(feature))?,
+        }
+
         let mut values = ClusterValues::of(&Settings::default());
         if let Some(value) = value {
             values.set(name, value)?;
@@ -400,6 +443,8 @@ impl Admin for Shared {
         let info = |member: crate::liveness::Member| NodeInfo {
             live: self.registry.is_live(member.descriptor.node_id),
             membership: member.membership,
+            newest_version: member.newest_version(),
+            store_version: member.store_version(),
             descriptor: member.descriptor,
             status: member.status,
         };

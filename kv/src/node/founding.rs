@@ -26,6 +26,7 @@ use crate::replica::admin::RANGE_ID_COUNTER;
 use crate::settings::Settings;
 use crate::settings::cluster::REPLICATION_FACTOR;
 use crate::store::{Store, StoreIdentity};
+use crate::version::VersionRecord;
 
 /// The node that founds a cluster.
 pub(super) const FOUNDER: u64 = 1;
@@ -80,7 +81,7 @@ fn first_ranges() -> [RangeDescriptor; 2] {
     })
 }
 
-/// The directory, the newest IDs in use, and how many copies the cluster keeps.
+/// The directory, the newest IDs in use, the replication factor and the cluster version.
 fn first_rows(ranges: &[RangeDescriptor], settings: &Settings) -> Vec<(Bytes, Bytes)> {
     let newest_range = ranges.iter().map(|range| range.range_id).max().unwrap_or(0);
     let counters = [(NODE_ID_COUNTER, FOUNDER), (RANGE_ID_COUNTER, newest_range)];
@@ -90,5 +91,9 @@ fn first_rows(ranges: &[RangeDescriptor], settings: &Settings) -> Vec<(Bytes, By
         [(keys::meta(&range.end), entry.clone()), (keys::range_entry(range.range_id), entry)]
     });
     let copies = settings.replication_target.to_string().into_bytes().into();
-    entries.chain(counters).chain([(keys::setting(REPLICATION_FACTOR), copies)]).collect()
+    let version = VersionRecord::at(settings.newest_version).encode_to_vec().into();
+    entries
+        .chain(counters)
+        .chain([(keys::setting(REPLICATION_FACTOR), copies), (keys::cluster_version(), version)])
+        .collect()
 }

@@ -9,6 +9,7 @@ use prost::Message;
 use raft_groups::{Class, Handler, NodeId};
 
 use super::Shared;
+use super::upgrade::Upgrade;
 use crate::api::{
     BatchHeader, BatchRequest, BatchResponse, Increment, KvError, RequestKind, ResponseKind, Sender, WireError,
 };
@@ -19,7 +20,6 @@ use crate::message::{
     NodeRequestKind, Pong,
 };
 use crate::router::span_of;
-use crate::store::FORMAT_VERSION;
 
 /// See [`is_short`].
 const SHORT_KEYS: usize = 32;
@@ -123,11 +123,7 @@ impl Shared {
 
     /// Gives a new node its identity.
     async fn let_in(&self, join: Join) -> Result<Joined, KvError> {
-        if join.format_version != FORMAT_VERSION {
-            let found = join.format_version;
-            let words = format!("the cluster has format {FORMAT_VERSION}, the node that wants to join has {found}");
-            return Err(KvError::invalid(words));
-        }
+        let versions = Upgrade(self).admit(&join).await?;
         self.solitude.end();
         let node_id = self.count(NODE_ID_COUNTER, 1).await?;
         if node_id == self.identity.node_id || self.registry.nodes().contains(&node_id) {
@@ -144,6 +140,7 @@ impl Shared {
             node_id,
             max_clock_error_ns: self.identity.max_clock_error_ns,
             known: self.known(),
+            versions: Some(versions),
         })
     }
 

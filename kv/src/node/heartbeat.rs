@@ -10,6 +10,7 @@ use prost::Message;
 use raft_groups::{Class, NodeId};
 
 use super::Shared;
+use super::upgrade::Upgrade;
 use crate::api::KvError;
 use crate::engine::WriteBatch;
 use crate::liveness::{self, NodeDescriptor, NodeStatus};
@@ -73,7 +74,7 @@ impl Shared {
             self.transport.set_address(NodeId(node.node_id), node.address);
             self.store.changed.notify_one();
         }
-        Ok(())
+        Upgrade(self).persist_versions().await
     }
 
     fn status_now(&self) -> Result<NodeStatus, KvError> {
@@ -84,6 +85,7 @@ impl Shared {
             disk_full: self.store.disk().is_full().is_some(),
             draining: self.draining.load(Ordering::SeqCst),
             protected: *self.protected.lock(),
+            store_version: self.registry.gates().store_version().0,
             ..NodeStatus::default()
         };
         let mut requests = 0.0;
@@ -146,6 +148,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
         };
         if let Err(error) = read {
             tracing::debug!(%error, "the other nodes' heartbeats were not read");
+        } else if let Err(error) = Upgrade(&shared).repair_record().await {
+            tracing::debug!(%error, "failed to repair the cluster version record");
         }
         shared.end_if_decommissioned();
         if shared.draining.load(Ordering::SeqCst) {

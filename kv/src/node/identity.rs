@@ -13,7 +13,8 @@ use crate::engine::WriteBatch;
 use crate::liveness::Registry;
 use crate::message::{Join, Joined, Known, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::router::Router;
-use crate::store::{FORMAT_VERSION, Hints, StoreIdentity};
+use crate::store::{Hints, StoreIdentity};
+use crate::version::{ClusterVersion, VersionRecord};
 
 /// How long one attempt to join may take.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,6 +38,7 @@ pub(super) async fn establish(
         return Err(NodeError::ClockError { cluster_ms: cluster_ns / 1_000_000, own_ms: own_ns / 1_000_000 });
     }
     let identity = upgrade(config, identity)?;
+    super::upgrade::enforce(&identity, &config.settings, &*config.transport, registry.gates());
     let hints = Hints::load(&*config.engine.snapshot())?;
     for node in &hints.nodes {
         registry.learn(node);
@@ -57,9 +59,10 @@ pub(super) async fn establish(
     Ok(identity)
 }
 
-/// Keeps earlier programs out of a store of theirs, before its log gets what they cannot read.
+/// Raises a store to the oldest format that this binary writes. Any later format waits for finalization, so that the
+/// previous release can still open the store.
 fn upgrade(config: &NodeConfig, former: StoreIdentity) -> Result<StoreIdentity, NodeError> {
-    let identity = StoreIdentity { format_version: FORMAT_VERSION, ..former };
+    let identity = StoreIdentity { format_version: former.format_version.max(ClusterVersion::OLDEST.0), ..former };
     if identity == former { Ok(former) } else { persist(config, identity, WriteBatch::new()) }
 }
 
@@ -96,15 +99,20 @@ async fn begin(config: &mut NodeConfig) -> Result<StoreIdentity, NodeError> {
 fn bootstrap(config: &NodeConfig) -> Result<StoreIdentity, NodeError> {
     let max_clock_error_ns = u64::try_from(config.hlc.max_clock_error().as_nanos()).unwrap_or(u64::MAX);
     let cluster_id = config.random.fork("cluster").next_u128().max(1);
-    let identity = StoreIdentity::new(cluster_id, FOUNDER, max_clock_error_ns);
+    let identity = StoreIdentity::new(cluster_id, FOUNDER, max_clock_error_ns)
+        .with_versions(VersionRecord::at(config.settings.newest_version));
     founding::found(&*config.engine, &identity, &config.settings)?;
     Ok(identity)
 }
 
 /// Asks the addresses in turn until one of them lets this node in.
 async fn join(config: &NodeConfig, addresses: &[String]) -> Joined {
-    let ask =
-        Join { address: config.address.clone(), locality: config.locality.clone(), format_version: FORMAT_VERSION };
+    let ask = Join {
+        address: config.address.clone(),
+        locality: config.locality.clone(),
+        format_version: ClusterVersion::OLDEST.0,
+        newest_version: config.settings.newest_version.0,
+    };
     let body = NodeRequest::encode_kind(NodeRequestKind::Join(ask));
     let mut rounds = 0_u32;
     loop {
@@ -133,7 +141,8 @@ fn read_joined(answer: Bytes) -> Result<Joined, String> {
 
 /// Becomes who the cluster says.
 fn adopt(config: &NodeConfig, joined: Joined) -> Result<StoreIdentity, NodeError> {
-    let identity = StoreIdentity::new(joined.cluster_id(), joined.node_id, joined.max_clock_error_ns);
+    let identity = StoreIdentity::new(joined.cluster_id(), joined.node_id, joined.max_clock_error_ns)
+        .with_versions(joined.versions.unwrap_or_default());
     let Known { first_range, nodes, settings } = joined.known;
     let hints = Hints { first_range, nodes, settings };
     let mut batch = WriteBatch::new();

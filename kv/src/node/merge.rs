@@ -8,12 +8,11 @@
 
 use std::time::Duration;
 
-use clock::mutation::{self, Mutant};
-
 use super::Shared;
 use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
 use crate::message::NodeRequestKind;
+use crate::mutation::{self, Mutant};
 use crate::placement::{self, Neighbour};
 use crate::replica::{RangeState, Replica};
 use crate::store::CATCH_UP_TIMEOUT;

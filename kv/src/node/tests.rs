@@ -9,6 +9,7 @@ mod follower_reads;
 mod founding;
 mod garbage;
 mod hibernation;
+mod key_limits;
 mod leader_leases;
 mod leases;
 mod merges;
@@ -19,6 +20,7 @@ mod settings;
 mod shared_clock;
 mod solitude;
 mod spread;
+mod upgrade;
 mod upkeep;
 mod zones;
 

@@ -21,7 +21,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use raft_groups::{
     AppliedState, CommittedEntry, EntryKind, GroupStatus, NodeId, ReplicaId, SnapshotSink, SnapshotSource,
     StateMachine, StateMachineError, initial_state,
@@ -36,7 +35,9 @@ use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::keys;
 use crate::lease::LeaseChange;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{Ingested, MvccStats};
+use crate::version::ClusterVersion;
 
 /// How long a replica without room waits before it looks again.
 const ROOM_PAUSE: Duration = Duration::from_millis(100);
@@ -91,37 +92,7 @@ impl StateMachine for Replica {
     }
 
     async fn apply(&self, entries: Vec<CommittedEntry>) -> Result<(), StateMachineError> {
-        self.until_room().await?;
-        let mut staged = self.begin_staging();
-        for entry in entries {
-            let position = entry.position;
-            assert!(
-                staged.state.applied.last_applied.is_none_or(|last| last.index < position.index),
-                "log_order: entry {position:?} was to be applied after {:?}",
-                staged.state.applied.last_applied
-            );
-            let before = staged.state.applied.last_applied.replace(position);
-            match entry.kind {
-                EntryKind::Blank => {}
-                EntryKind::Membership(_) if mutation::is(Mutant::MembershipForgotten) => {}
-                EntryKind::Membership(membership) => staged.state.applied.membership = membership,
-                EntryKind::Command(bytes) => {
-                    let command = self.command_of(bytes).map_err(StateMachineError::new)?;
-                    if matches!(command.trigger, Some(Trigger::Clear(_))) || has_runs(&command) {
-                        staged.state.applied.last_applied = before;
-                        self.flush(staged).await?;
-                        staged = self.begin_staging();
-                        staged.state.applied.last_applied = Some(position);
-                    }
-                    let ends_batch = self.stage(&mut staged, command).await?;
-                    if ends_batch {
-                        self.flush(staged).await?;
-                        staged = self.begin_staging();
-                    }
-                }
-            }
-        }
-        self.flush(staged).await
+        crate::gates::while_applying(self.apply_entries(entries)).await
     }
 
     async fn make_durable(&self) -> Result<(), StateMachineError> {
@@ -157,6 +128,40 @@ impl StateMachine for Replica {
 }
 
 impl Replica {
+    async fn apply_entries(&self, entries: Vec<CommittedEntry>) -> Result<(), StateMachineError> {
+        self.until_room().await?;
+        let mut staged = self.begin_staging();
+        for entry in entries {
+            let position = entry.position;
+            assert!(
+                staged.state.applied.last_applied.is_none_or(|last| last.index < position.index),
+                "log_order: entry {position:?} was to be applied after {:?}",
+                staged.state.applied.last_applied
+            );
+            let before = staged.state.applied.last_applied.replace(position);
+            match entry.kind {
+                EntryKind::Blank => {}
+                EntryKind::Membership(_) if mutation::is(Mutant::MembershipForgotten) => {}
+                EntryKind::Membership(membership) => staged.state.applied.membership = membership,
+                EntryKind::Command(bytes) => {
+                    let command = self.command_of(bytes).map_err(StateMachineError::new)?;
+                    if matches!(command.trigger, Some(Trigger::Clear(_))) || has_runs(&command) {
+                        staged.state.applied.last_applied = before;
+                        self.flush(staged).await?;
+                        staged = self.begin_staging();
+                        staged.state.applied.last_applied = Some(position);
+                    }
+                    let ends_batch = self.stage(&mut staged, command).await?;
+                    if ends_batch {
+                        self.flush(staged).await?;
+                        staged = self.begin_staging();
+                    }
+                }
+            }
+        }
+        self.flush(staged).await
+    }
+
     /// Waits while a write could fail for want of space: an engine does not survive that.
     async fn until_room(&self) -> Result<(), StateMachineError> {
         while !self.events.has_room() {
@@ -252,6 +257,9 @@ impl Replica {
 
     /// Takes what a command writes out of it.
     fn stage_effects(&self, staged: &mut Staged, command: &mut Command) {
+        if mutation::is(Mutant::ApplyReadsGate) && self.events.cluster_version() < ClusterVersion::NEWEST {
+            command.stats_delta = None;
+        }
         if has_runs(command) {
             let loaded = command.ingested.take();
             loaded.iter().for_each(|loaded| self.history.note_run(&**loaded, staged.state.applied_index()));

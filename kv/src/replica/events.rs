@@ -11,6 +11,7 @@ use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::lease::Lease;
+use crate::version::ClusterVersion;
 
 /// What the replicas of a store have done since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -126,6 +127,11 @@ pub trait ReplicaEvents: Send + Sync + 'static {
 
     /// The engine could not be read: nothing the holder keeps in it can be relied on.
     fn engine_failed(&self, _error: &EngineError) {}
+
+    /// The cluster version whose formats new commands may use. Never read while applying a command.
+    fn cluster_version(&self) -> ClusterVersion {
+        ClusterVersion::NEWEST
+    }
 
     /// Whether too little disk space is left to take writes; the sentence says where.
     fn disk_full(&self) -> Option<String> {

@@ -4,7 +4,6 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use raft_groups::{AppliedState, GroupStatus, SnapshotSink, SnapshotSource, StateMachineError};
 
 use super::Store;
@@ -18,7 +17,9 @@ use crate::command::Split;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
 use crate::lease::Lease;
+use crate::mutation::{self, Mutant};
 use crate::replica::{Proposer, Replica, ReplicaEvents, RequestCounts};
+use crate::version::ClusterVersion;
 
 #[async_trait]
 impl ReplicaEvents for Store {
@@ -161,6 +162,10 @@ impl ReplicaEvents for Store {
         if matches!(error, EngineError::Storage(_)) {
             self.failure.tell_error("the storage engine cannot be read", error);
         }
+    }
+
+    fn cluster_version(&self) -> ClusterVersion {
+        self.parts.gates.active()
     }
 
     fn disk_full(&self) -> Option<String> {

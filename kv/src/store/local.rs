@@ -16,11 +16,13 @@ use prost::Message;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
+use crate::version::{ClusterVersion, VersionRecord};
 
-/// The format of what is on disk and on the wire; a node refuses a newer store. Since 2, a new store keeps rows in a tree of their own, where
+/// The newest store format; a node refuses a newer store. Since 2, a new store keeps rows in a tree of their own, where
 /// an earlier program would not find them. Since 3, the log has the rows of bulk loads in a form that an earlier program would pass over;
-/// since 4, intents too, which it would take for committed rows.
-pub const FORMAT_VERSION: u32 = 4;
+/// since 4, intents too, which it would take for committed rows. From 5 on, a store gets a format when its cluster finalizes the
+/// [`ClusterVersion`] of that number.
+pub const FORMAT_VERSION: u32 = ClusterVersion::NEWEST.0;
 
 /// Where a store keeps its identity. It sorts outside all ranges, and outside everything kept by range.
 const IDENTITY_KEY: &[u8] = b"\x01si";
@@ -55,6 +57,9 @@ pub struct StoreIdentity {
     /// The bound M on clock errors that the cluster was bootstrapped with, in nanoseconds.
     #[prost(uint64, tag = "5")]
     pub max_clock_error_ns: u64,
+    /// The cluster version whose gates are open on this node. Never above `format_version`.
+    #[prost(uint32, tag = "6")]
+    pub active_version: u32,
 }
 
 impl StoreIdentity {
@@ -66,7 +71,14 @@ impl StoreIdentity {
             cluster_id_low: cluster_id as u64,
             node_id,
             max_clock_error_ns,
+            active_version: FORMAT_VERSION,
         }
+    }
+
+    /// The same identity, in a cluster whose upgrade has come this far.
+    #[must_use]
+    pub fn with_versions(self, record: VersionRecord) -> Self {
+        StoreIdentity { format_version: record.fence_version().0, active_version: record.active, ..self }
     }
 
     /// The cluster.
@@ -271,3 +283,6 @@ pub fn range_ids(reader: &dyn Reader) -> Result<Vec<u64>, EngineError> {
         start = keys::range_id_prefix(next);
     }
 }
+
+#[cfg(test)]
+mod formats;

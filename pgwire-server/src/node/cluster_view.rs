@@ -9,8 +9,10 @@ use bytes::Bytes;
 use clock::Timestamp;
 use kv::api::Span;
 use kv::liveness::Membership;
+use kv::node::upgrade::UpgradeError;
 use kv::node::{Admin, LISTED_LOCKS_MAX, SettingError};
 use kv::settings::InvalidSetting;
+use kv::version::Feature;
 use kv::zone::Zone;
 use sql::catalog::locks::{LockReport, NodeLocks};
 use sql::{
@@ -118,7 +120,8 @@ impl ClusterView for View {
     }
 
     fn nodes(&self) -> Vec<NodeView> {
-        let nodes = self.0.upgrade().map(|admin| admin.nodes()).unwrap_or_default().into_iter();
+        let Ok(admin) = self.admin() else { return Vec::new() };
+        let nodes = admin.nodes().into_iter();
         nodes
             .map(|node| NodeView {
                 node_id: node.descriptor.node_id,
@@ -130,6 +133,10 @@ impl ClusterView for View {
                 leases: node.status.as_ref().map(|status| status.leases),
                 bytes: node.status.as_ref().map(|status| status.bytes),
                 requests: node.status.as_ref().map(|status| status.requests),
+                build: node.descriptor.version,
+                binary_version: node.newest_version.0,
+                store_version: node.store_version.0,
+                cluster_version: admin.cluster_version().0,
             })
             .collect()
     }
@@ -190,6 +197,10 @@ impl ClusterView for View {
         Ok(checked.map_err(|error| SqlError::from(txn::Error::from(error)))?.into_iter().map(view).collect())
     }
 
+    fn require(&self, feature: Feature) -> Result<(), SqlError> {
+        Ok(self.admin()?.require(feature)?)
+    }
+
     fn settings(&self) -> Vec<SettingView> {
         let settings = self.0.upgrade().map(|admin| admin.settings()).unwrap_or_default().into_iter();
         let view = |kv::settings::SettingInfo { name, value, description }| SettingView { name, value, description };
@@ -200,7 +211,13 @@ impl ClusterView for View {
         self.admin()?.set_setting(name, value).await.map_err(|error| match error {
             SettingError::Invalid(InvalidSetting::Unknown(name)) => SqlError::no_cluster_setting(&name),
             SettingError::Invalid(error) => SqlError::new(sql::code::INVALID_PARAMETER_VALUE, error.to_string()),
-            SettingError::Kv(error) => SqlError::from(txn::Error::from(error)),
+            SettingError::Kv(error) | SettingError::Upgrade(UpgradeError::Kv(error)) => {
+                SqlError::from(txn::Error::from(error))
+            }
+            SettingError::Upgrade(error) => {
+                SqlError::new(sql::code::OBJECT_NOT_IN_PREREQUISITE_STATE, error.to_string())
+            }
+            SettingError::Gated(error) => error.into(),
         })
     }
 }

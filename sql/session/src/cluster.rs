@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use kv::zone::Zone;
+use kv_types::version::Feature;
+use kv_types::zone::Zone;
 use sql_error::SqlError;
 use sql_execute::peers::PeerNetwork;
 use txn::{Span, Timestamp};
@@ -68,6 +69,12 @@ pub trait ClusterView: PeerNetwork {
     /// # Errors
     /// When the directory does not answer.
     async fn check(&self, start: Bytes, end: Bytes) -> Result<Vec<CheckView>, SqlError>;
+
+    /// Checks that the cluster version allows a feature.
+    ///
+    /// # Errors
+    /// 0A000, saying what the upgrade is waiting for.
+    fn require(&self, feature: Feature) -> Result<(), SqlError>;
 
     /// The settings of the cluster.
     fn settings(&self) -> Vec<SettingView>;
@@ -194,4 +201,12 @@ pub struct NodeView {
     pub bytes: Option<u64>,
     /// How many requests a second it serves under its leases, if it said so.
     pub requests: Option<u64>,
+    /// The build of its binary.
+    pub build: String,
+    /// The newest cluster version that its binary supports.
+    pub binary_version: u32,
+    /// The format of its store. Binaries of earlier versions cannot open it.
+    pub store_version: u32,
+    /// The version of the cluster, as the gateway knows it.
+    pub cluster_version: u32,
 }

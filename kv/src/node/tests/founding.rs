@@ -8,7 +8,8 @@ use crate::engine::{Engine, WriteBatch};
 use crate::keys;
 use crate::liveness::NODE_ID_COUNTER;
 use crate::replica::admin::RANGE_ID_COUNTER;
-use crate::store::{FORMAT_VERSION, StoreIdentity};
+use crate::store::StoreIdentity;
+use crate::version::ClusterVersion;
 
 /// More polls than founding takes.
 const POLLS_MAX: usize = 10_000;
@@ -68,19 +69,25 @@ fn counters_that_start_again_give_no_number_twice() {
 }
 
 #[test]
-fn a_store_of_an_earlier_format_is_marked_as_of_this_one() {
+fn an_early_store_is_raised_only_to_the_oldest_supported_format() {
     simulate(8, async {
-        let mut cluster = Cluster::of(8, 1).await;
+        let mut cluster = Cluster::new(8);
+        cluster.settings.newest_version = ClusterVersion::OLDEST;
+        cluster.add("").await;
+        cluster.settings.newest_version = ClusterVersion::NEWEST;
         let identity = |engine: &dyn Engine| StoreIdentity::load(&*engine.snapshot()).expect("read").expect("founded");
         cluster.stop(1).await;
         let age = async |engine: &dyn Engine, _: &_| {
             let mut batch = WriteBatch::new();
-            StoreIdentity { format_version: FORMAT_VERSION - 1, ..identity(engine) }.save(&mut batch);
+            StoreIdentity { format_version: 1, active_version: 0, ..identity(engine) }.save(&mut batch);
             engine.write(batch).and_then(|()| engine.sync()).expect("memory takes it");
         };
         cluster.offline(1, age).await;
         cluster.start(1).await;
         cluster.crash(1).await;
-        assert_eq!(cluster.offline(1, async |engine, _| identity(engine).format_version).await, FORMAT_VERSION);
+        assert_eq!(
+            cluster.offline(1, async |engine, _| identity(engine).format_version).await,
+            ClusterVersion::OLDEST.0
+        );
     });
 }

@@ -48,6 +48,7 @@ pub async fn open(engine: Arc<dyn Engine>) -> Arc<Store> {
     let router = Arc::new(Router::new(transport, registry, hlc.clone(), settings.clone()));
     let parts = StoreParts {
         node_id: 1,
+        gates: Arc::default(),
         engine,
         multi_raft: multi_raft.expect("the settings are sound"),
         router,

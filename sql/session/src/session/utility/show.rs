@@ -49,6 +49,10 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
             Column::computed("leases", PgType::Int8),
             Column::computed("bytes", PgType::Int8),
             Column::computed("requests_per_second", PgType::Int8),
+            Column::computed("build", PgType::Text),
+            Column::computed("binary_version", PgType::Int8),
+            Column::computed("store_version", PgType::Int8),
+            Column::computed("cluster_version", PgType::Int8),
         ])),
         StatementKind::ShowObjects { what, .. } => match *what {
             "tables" | "sequences" => texts(&["schema_name", "name", "type", "owner"]),
@@ -92,6 +96,10 @@ impl Session {
                         number(node.leases),
                         number(node.bytes),
                         number(node.requests),
+                        Datum::Text(node.build),
+                        Datum::Int8(node.binary_version.into()),
+                        Datum::Int8(node.store_version.into()),
+                        Datum::Int8(node.cluster_version.into()),
                     ]
                 })
                 .collect(),
@@ -148,7 +156,7 @@ impl Session {
 
     /// The span of a table or an index; without a name, the whole keyspace.
     pub(super) fn shown_span(&self, name: Option<&ast::ObjectName>) -> Result<(Bytes, Bytes), SqlError> {
-        let Some(name) = name else { return Ok((kv::keys::MIN.into(), kv::keys::MAX.into())) };
+        let Some(name) = name else { return Ok((kv_types::keys::MIN.into(), kv_types::keys::MAX.into())) };
         let running = self.running(Arc::from([]));
         let (table, index) = crate::session::ddl::table_or_index(&running.catalog, &running.view, name)?;
         Ok(index.map_or_else(|| table.span(), |index| table.index_span(&index)))

@@ -1,0 +1,107 @@
+//! Cluster versions, and the features that they gate.
+//!
+//! A binary runs in clusters of the versions [`ClusterVersion::OLDEST`] to [`ClusterVersion::NEWEST`]. Code that stores
+//! or sends something new asks for its [`Feature`] first. The protocol that raises the version is `kv::node::upgrade`.
+//!
+//! Invariant (`old_until_finalized`): until an upgrade is finalized, nothing is stored or sent that the previous
+//! release would misread.
+
+use std::fmt;
+
+/// A version of everything that nodes store and send. A store's format has the same number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClusterVersion(pub u32);
+
+impl ClusterVersion {
+    /// The version of binaries and clusters that do not state one.
+    pub const UNSTATED: ClusterVersion = ClusterVersion(4);
+    /// The oldest version that this binary can run at.
+    pub const OLDEST: ClusterVersion = ClusterVersion(4);
+    /// The newest version that this binary can run at, and the version of the clusters that it creates.
+    pub const NEWEST: ClusterVersion = ClusterVersion(5);
+
+    /// The version in a protobuf field, which is 0 if an older binary wrote the message.
+    pub fn from_field(field: u32) -> Self {
+        ClusterVersion(field).max(Self::UNSTATED)
+    }
+
+    /// The wire version that members of a cluster at this version must speak. Each cluster version adds one.
+    pub const fn wire_version(self) -> u32 {
+        self.0 + 2
+    }
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Something that binaries of an earlier cluster version would ignore or misread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Feature {
+    /// Its name in error messages.
+    pub name: &'static str,
+    /// The first version that has it.
+    pub since: ClusterVersion,
+}
+
+impl Feature {
+    /// Older nodes would ignore the setting, and replace the replicas of a node that the others still wait for.
+    pub const TIME_UNTIL_STORE_DEAD: Feature =
+        Feature { name: "cluster setting \"server.time_until_store_dead\"", since: ClusterVersion(5) };
+
+    /// Older nodes ignore the schema in `schema.table.column`, so they would bind the stored SQL text differently.
+    pub const STORED_SAME_NAMED_TABLES: Feature = Feature {
+        name: "a stored definition that uses equally named tables of different schemas",
+        since: ClusterVersion(5),
+    };
+}
+
+/// A feature was used before the upgrade that brings it was finalized.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} requires cluster version {}, but the cluster is at version {active}: {waiting_for}", .feature.name, .feature.since)]
+pub struct FeatureGated {
+    /// The feature.
+    pub feature: Feature,
+    /// The version that is active on this node.
+    pub active: ClusterVersion,
+    /// What finalization is waiting for.
+    pub waiting_for: String,
+}
+
+/// The state of the cluster's upgrade, stored at [`crate::keys::cluster_version`]. A missing record is the default.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct VersionRecord {
+    /// The version whose features may be used. Every member has persisted it.
+    #[prost(uint32, tag = "1")]
+    pub active: u32,
+    /// The version that every member must persist. It is above `active` while an upgrade is being finalized.
+    #[prost(uint32, tag = "2")]
+    pub fence: u32,
+    /// Whether an operator holds the cluster at `active`.
+    #[prost(bool, tag = "3")]
+    pub is_held: bool,
+}
+
+impl VersionRecord {
+    /// The record of a cluster that is at `version`, with no upgrade under way.
+    pub fn at(version: ClusterVersion) -> Self {
+        VersionRecord { active: version.0, fence: version.0, is_held: false }
+    }
+
+    /// Whether finalization has begun and not ended.
+    pub fn is_finalizing(&self) -> bool {
+        self.fence_version() > self.active_version()
+    }
+
+    /// See the field `active`.
+    pub fn active_version(&self) -> ClusterVersion {
+        ClusterVersion::from_field(self.active)
+    }
+
+    /// See the field `fence`.
+    pub fn fence_version(&self) -> ClusterVersion {
+        ClusterVersion::from_field(self.fence)
+    }
+}
