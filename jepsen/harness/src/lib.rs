@@ -19,6 +19,7 @@ pub mod nemesis;
 pub mod pgbench;
 pub mod postgres;
 pub mod run;
+pub mod upgrade;
 
 pub use duration::parse_duration;
 pub use filter::require_known;

@@ -11,9 +11,9 @@
 //! error. So a client that was given up stands for one transaction of unknown outcome, at most.
 
 mod audit;
+mod background;
 mod tool;
 
-use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -22,6 +22,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::cluster::{Cluster, ClusterConfig, Signal};
+pub use background::{Load, under_load};
 use tool::{Figures, Run};
 
 /// In which of its ways pgbench sends statements.
@@ -197,29 +198,10 @@ pub async fn beside<T>(
     gateways: usize,
     other: impl AsyncFnOnce(&mut Cluster) -> Result<T>,
 ) -> Result<(T, String)> {
-    let (directory, is_done) = (cluster.config().directory.clone(), Cell::new(false));
-    let through = async |port| {
-        let time = Duration::from_secs(10);
-        let mut runs = Vec::new();
-        while !is_done.get() {
-            let figures =
-                tool::run(Run { port, mode: Mode::Prepared, clients: 2, time, max_tries: 10, directory: &directory })
-                    .await?;
-            ensure!(figures.failed + figures.given_up == 0, "{figures}:\n{}", figures.complaints);
-            runs.push(figures);
-        }
-        Ok(runs)
-    };
-    let runs = futures::future::try_join_all(
-        (0..gateways).map(|node| through(cluster.node(node).ports().sql)).collect::<Vec<_>>(),
-    );
-    let (done, runs) = tokio::try_join!(async { other(cluster).await.inspect(|_| is_done.set(true)) }, runs)?;
-    let (totals, runs) = (audit::read(cluster, 0).await?, runs.concat());
-    totals.check()?;
-    let (processed, retried) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.processed, sum.1 + run.retried));
-    ensure!(totals.transactions == processed, "{processed} transactions were acknowledged: {totals:?}");
-    let gap = runs.iter().map(|run| run.longest_gap).max().unwrap_or_default();
-    Ok((done, format!("{processed} transactions, {retried} retried, 0 failed, longest gap at a gateway {gap:.1?}")))
+    let gateways: Vec<usize> = (0..gateways).collect();
+    let (done, load) = under_load(cluster, &gateways, other).await?;
+    ensure!(load.unknown == 0, "{load}:\n{}", load.complaints);
+    Ok((done, load.to_string()))
 }
 
 /// Hits the process in the middle of the run, or one after the other, and lets it come back.

@@ -13,6 +13,7 @@
 mod fault_injection;
 mod sampling;
 mod striking;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +23,7 @@ use std::time::Duration;
 use clock::{Gate, Random, SimulatedTime, Tasks};
 use kv::engine::MemoryEngine;
 use kv::node::Node;
+use kv::version::ClusterVersion;
 use parking_lot::Mutex;
 use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
@@ -94,6 +96,8 @@ struct Slot {
     node: Option<Arc<Node>>,
     id: Option<NodeId>,
     standing: Standing,
+    /// The newest cluster version of the binary that its next life runs.
+    binary: ClusterVersion,
     /// How often it has started.
     lives: u64,
     /// Nobody speaks SQL to it.
@@ -166,7 +170,9 @@ impl SimCluster {
         let time = self.shared.time.another(0);
         let offset_ns = drawn_within(random, limit_ns);
         time.set_skew(offset_ns, 0, limit_ns);
+        let is_old = self.shared.settings.upgrades && index < self.shared.settings.nodes;
         slots.push(Slot {
+            binary: if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST },
             time,
             disk: SimDir::new(random.fork(&format!("disk {index}"))),
             log: SimDir::new(random.fork(&format!("log disk {index}"))),
@@ -208,6 +214,7 @@ impl SimCluster {
             let parts = Parts {
                 index,
                 life: slot.lives,
+                binary: slot.binary,
                 is_founder: index == 0 && slot.lost == 0,
                 time: slot.time.clone(),
                 disk: slot.disk.clone(),

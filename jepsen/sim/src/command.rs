@@ -49,6 +49,9 @@ pub struct SimArguments {
     /// Nothing disturbs the founding, thresholds are as usual, and nodes are not hit at exact steps: what seeds meant at first.
     #[arg(long)]
     pub plain: bool,
+    /// Leave out the rolling upgrade that some seeds draw.
+    #[arg(long)]
+    pub no_upgrade: bool,
     /// Write here who sent what to whom, and when; "-" for standard output. With --seed.
     #[arg(long)]
     pub timeline: Option<PathBuf>,
@@ -68,7 +71,7 @@ impl SimArguments {
             Some(list) => Some(list.split(',').map(str::parse).collect::<Result<Vec<usize>, _>>()?),
         };
         let (workload, duration, rate, log) = (workload.to_owned(), self.time, self.rate, self.log.clone());
-        Ok(RunOptions { seed, workload, duration, rate, faults, plain: self.plain, log })
+        Ok(RunOptions { seed, workload, duration, rate, faults, plain: self.plain, no_upgrade: self.no_upgrade, log })
     }
 }
 
@@ -162,9 +165,11 @@ fn kept(arguments: &SimArguments) -> Result<Vec<RunOptions>> {
                 bail!("jepsen/seeds: there is no workload {name}");
             }
             let mut options = arguments.options(seed.parse()?, name)?;
+            options.no_upgrade = true;
             for word in words {
                 match word {
                     "plain" => options.plain = true,
+                    "upgrade" => options.no_upgrade = false,
                     time => options.duration = parse_duration(time).map_err(anyhow::Error::msg)?,
                 }
             }

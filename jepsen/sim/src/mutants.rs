@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use clock::Random;
-use clock::mutation::Mutant;
 use jepsen_workloads::workload;
+use pgwire_server::mutants::names;
 
 use super::parallel_runner::{self, RunnerOptions};
 use super::run::RunOptions;
@@ -35,7 +35,7 @@ pub struct MutantArguments {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bound {
     /// Which.
-    pub mutant: Mutant,
+    pub mutant: &'static str,
     /// After how many seeds at the latest.
     pub seeds: usize,
     /// By which workload; all in turn for `None`.
@@ -49,9 +49,9 @@ pub struct Bound {
 pub fn bounds() -> Result<Vec<Bound>> {
     let lines = BOUNDS.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let bounds: Vec<Bound> = lines.map(bound).collect::<Result<_>>()?;
-    for mutant in Mutant::ALL {
-        if !bounds.iter().any(|bound| bound.mutant == *mutant) {
-            bail!("jepsen/mutants has no line for {}", mutant.name());
+    for mutant in names() {
+        if !bounds.iter().any(|bound| bound.mutant == mutant) {
+            bail!("jepsen/mutants has no line for {mutant}");
         }
     }
     Ok(bounds)
@@ -60,7 +60,7 @@ pub fn bounds() -> Result<Vec<Bound>> {
 fn bound(line: &str) -> Result<Bound> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let [name, seeds, workload] = words[..] else { bail!("expected a name, a number of seeds and a workload: {line}") };
-    let mutant = Mutant::ALL.iter().copied().find(|mutant| mutant.name() == name);
+    let mutant = names().into_iter().find(|mutant| *mutant == name);
     let mutant = mutant.with_context(|| format!("there is no mutant {name}"))?;
     let workload = match workload {
         "any" => None,
@@ -78,7 +78,7 @@ fn bound(line: &str) -> Result<Bound> {
 /// When one is missed, or a seed that caught one fails without the mutant as well.
 pub async fn run(arguments: &MutantArguments) -> Result<()> {
     let bounds = bounds()?;
-    let names: Vec<&str> = bounds.iter().map(|bound| bound.mutant.name()).collect();
+    let names: Vec<&str> = bounds.iter().map(|bound| bound.mutant).collect();
     jepsen_harness::require_known("mutant", &arguments.only, &names)?;
 
     let seed = arguments.seed.unwrap_or_else(|| Random::from_entropy().seed() >> 32);
@@ -86,7 +86,7 @@ pub async fn run(arguments: &MutantArguments) -> Result<()> {
     println!("{:<26} {:<7} {:>11} {:>6}  by", "mutant", "verdict", "seeds", "time");
     let (begin, mut uncaught, mut hunted) = (Instant::now(), Vec::new(), 0);
     for bound in bounds {
-        let name = bound.mutant.name();
+        let name = bound.mutant;
         if !arguments.only.is_empty() && !arguments.only.iter().any(|only| only == name) {
             continue;
         }
@@ -129,13 +129,13 @@ enum End {
 
 async fn hunt(bound: &Bound, seed: u64, jobs: usize) -> Result<Hunt> {
     let begin = Instant::now();
-    let random = Random::from_seed(seed).fork(bound.mutant.name());
+    let random = Random::from_seed(seed).fork(bound.mutant);
     let names = workload::names();
     let runs = (0..bound.seeds).map(|number| {
         let workload = bound.workload.as_deref().unwrap_or(names[number % names.len()]);
         RunOptions::new(random.next_u64() >> 32, workload)
     });
-    let name = bound.mutant.name();
+    let name = bound.mutant;
     let binary = std::env::current_exe()?;
     let runner = RunnerOptions {
         binary: binary.clone(),
@@ -177,6 +177,6 @@ mod tests {
 
     #[test]
     fn every_mutant_has_a_bound() {
-        assert_eq!(bounds().unwrap().len(), Mutant::ALL.len());
+        assert_eq!(bounds().unwrap().len(), names().len());
     }
 }

@@ -33,7 +33,7 @@ pub async fn carry_out(cluster: &SimCluster, plan: &[Planned], duration: Duratio
         begin_fault(cluster, planned);
         match planned.fault {
             Fault::WrongClock(..) | Fault::DisownedClock(..) | Fault::BitRot(..) | Fault::Replace(_) => {
-                rare::hold(cluster, planned, plan.len() == 1).await;
+                rare::hold(cluster, planned, plan.len() == 1 && !cluster.upgrades()).await;
             }
             Fault::SplitStorm(..)
             | Fault::Returning(..)

@@ -28,6 +28,8 @@ const FOUNDERS: usize = 3;
 pub(super) struct Parts {
     pub index: usize,
     pub life: u64,
+    /// The newest cluster version that it supports.
+    pub binary: kv::version::ClusterVersion,
     /// Whether it began the cluster.
     pub is_founder: bool,
     pub time: SimulatedTime,
@@ -66,7 +68,7 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
         tasks: parts.tasks.clone(),
         raft_tasks: parts.tasks.clone(),
         random: parts.random.clone(),
-        settings: parts.settings.kv.clone(),
+        settings: kv::Settings { newest_version: parts.binary, ..parts.settings.kv.clone() },
         groups: parts.settings.groups.clone(),
         wal: WalOptions::small(),
         locality: format!("region=r{}", index + 1).parse().context("a region has a name")?,

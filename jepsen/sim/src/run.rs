@@ -41,6 +41,8 @@ pub struct RunOptions {
     /// Nothing disturbs the founding, thresholds are as usual, and none of the [harsh](super::plan::harsh) faults happens: what
     /// seeds meant before there were any.
     pub plain: bool,
+    /// Leave out the rolling upgrade that some seeds draw.
+    pub no_upgrade: bool,
     /// What to log, as for meridian's --log.
     pub log: String,
 }
@@ -49,7 +51,16 @@ impl RunOptions {
     /// A run of a seed with all its faults.
     pub fn new(seed: u64, workload: &str) -> Self {
         let (duration, log) = (Duration::from_secs(20), "off".to_owned());
-        RunOptions { seed, workload: workload.to_owned(), duration, rate: 20, faults: None, plain: false, log }
+        RunOptions {
+            seed,
+            workload: workload.to_owned(),
+            duration,
+            rate: 20,
+            faults: None,
+            plain: false,
+            no_upgrade: false,
+            log,
+        }
     }
 }
 
@@ -89,6 +100,7 @@ const CALM: Duration = Duration::from_secs(5);
 /// # Errors
 /// When there is no runtime to be had.
 pub fn run_seed(options: &RunOptions, timeline: Option<Timeline>) -> std::io::Result<Outcome> {
+    pgwire_server::mutants::check_selected();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -179,13 +191,15 @@ async fn safety_and_liveness(
     let nemesis = async {
         // Not while tables are set up: what is loaded into one that nobody can see yet may land below any read.
         cluster.set_reads_followers(true);
-        nemesis::carry_out(cluster, plan, options.duration, &recorder).await;
+        let faults = nemesis::carry_out(cluster, plan, options.duration, &recorder);
+        futures::future::join(faults, cluster.roll_upgrade(options.duration)).await;
         cluster.set_reads_followers(false);
         Ok(())
     };
     let failed = |problem: anyhow::Error| cluster.monitor().report("liveness", &format!("{problem:#}"));
     let (_, verdict) = workload::drive(workload, database, load, &recorder, nemesis).await.map_err(failed).ok()?;
     liveness::liveness(cluster, database).await;
+    cluster.expect_finalization().await;
     if verdict.counts.ok > 0 {
         return Some(verdict);
     }

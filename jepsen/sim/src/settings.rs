@@ -31,6 +31,8 @@ pub struct SimSettings {
     pub prelude: Option<&'static str>,
     /// How far the last of the nodes that found it is from the others, one way.
     pub far: Option<Duration>,
+    /// Whether the cluster starts at the previous version and is upgraded during the run.
+    pub upgrades: bool,
 }
 
 impl Default for SimSettings {
@@ -49,6 +51,7 @@ impl Default for SimSettings {
             follower_reads: false,
             prelude: None,
             far: None,
+            upgrades: false,
         }
     }
 }

@@ -87,7 +87,8 @@ fn all_alone(
     is_wanted: impl Fn(&SimSettings, &Fault) -> bool,
 ) -> impl Iterator<Item = RunOptions> {
     let duration = Duration::from_secs(seconds);
-    let runs = (0..2_000).map(move |seed| RunOptions { duration, plain, ..RunOptions::new(seed, workload) });
+    let runs =
+        (0..2_000).map(move |seed| RunOptions { duration, plain, no_upgrade: true, ..RunOptions::new(seed, workload) });
     runs.filter_map(move |options| {
         let settings = settings_of(&options);
         let founding = founding_of(&options, settings.nodes).map(|founding| founding.faults).unwrap_or_default();

@@ -211,6 +211,14 @@ impl Node {
         }
     }
 
+    /// Sets the binary that the node runs from its next start on. The former one may have refused to run.
+    pub fn set_binary(&mut self, binary: &Path) {
+        self.spec.binary = binary.to_owned();
+        if let Body::Process(process) = &mut self.body {
+            process.forget_exit();
+        }
+    }
+
     fn log_path(&self) -> PathBuf {
         self.spec.directory.join("log")
     }

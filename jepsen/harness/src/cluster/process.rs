@@ -63,6 +63,13 @@ impl Process {
         Ok(())
     }
 
+    /// Lets a process that exited by itself be started again. Otherwise it stays down, so that no restart hides a crash.
+    pub fn forget_exit(&mut self) {
+        if !self.is_running() {
+            self.child = None;
+        }
+    }
+
     /// Its ID, while it runs.
     pub fn id(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)

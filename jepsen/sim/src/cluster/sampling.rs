@@ -32,6 +32,7 @@ impl SimCluster {
             loop {
                 tokio::time::sleep(SAMPLE_INTERVAL).await;
                 cluster.monitor().look_at(&cluster.sample());
+                cluster.check_versions();
             }
         });
     }

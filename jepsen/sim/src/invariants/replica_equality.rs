@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use clock::mutation::{self, Mutant};
 use kv::engine::Engine;
 use kv::keys;
+use kv::mutation::{self, Mutant};
 use kv::mvcc::key;
 use kv::replica::RangeState;
 

@@ -137,6 +137,8 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
     if !options.plain {
         make_smaller(options, settings);
         close_timestamps(options, settings);
+        settings.upgrades = !options.no_upgrade && random("upgrade").chance(0.15);
+        settings.kv.finalize_after_ms = 1_000;
     }
 }
 

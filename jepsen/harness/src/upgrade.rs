@@ -1,0 +1,224 @@
+//! A rolling upgrade of three real processes from the previous release, under pgbench.
+//!
+//! ```text
+//!   upgrade with a hold (SIGTERM) ─▶ roll back (kill -9) ─▶ upgrade (SIGTERM) ─▶ release the hold ─▶ old binary is refused
+//! ```
+//!
+//! Clients use the two nodes that are not being restarted. After each restart, the restarted node changes the schema
+//! and all nodes read the result, so that each binary reads what the other one wrote.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use tokio_postgres::SimpleQueryMessage;
+use tokio_postgres::error::SqlState;
+
+use crate::cluster::{Cluster, ClusterConfig, Signal, find_binary};
+use crate::pgbench;
+
+/// The longest time for which a gateway may acknowledge no transaction.
+const GAP_MAX: Duration = Duration::from_secs(5);
+
+/// Longer than the delay of automatic finalization.
+const HOLD_TIME: Duration = Duration::from_secs(19);
+
+/// How long to wait for a change of state.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Statements that need the new cluster version.
+const GATED: [&str; 2] = [
+    "SET CLUSTER SETTING server.time_until_store_dead = '10m'",
+    "CREATE VIEW common AS SELECT s1.items.id FROM s1.items WHERE EXISTS (SELECT FROM s2.items WHERE s2.items.id = s1.items.id)",
+];
+
+/// `jepsen upgrade`
+#[derive(Clone, Debug, Args)]
+pub struct UpgradeArguments {
+    /// The `meridian` binary of the previous release.
+    #[arg(long)]
+    pub from: PathBuf,
+}
+
+/// Runs the whole procedure on a fresh cluster.
+///
+/// # Errors
+/// If a step fails; the data and logs are then kept.
+pub async fn run(arguments: &UpgradeArguments) -> Result<()> {
+    let old = arguments.from.canonicalize().with_context(|| format!("cannot find {}", arguments.from.display()))?;
+    let directory = tempfile::TempDir::with_prefix("meridian-upgrade-")?;
+    let config = ClusterConfig { binary: old.clone(), ..ClusterConfig::in_directory(directory.path())? };
+    let mut upgrade = Upgrade { cluster: Cluster::start(config).await?, schemas: 0 };
+
+    let result = upgrade.run(&old, &find_binary()?).await;
+    if result.is_err() {
+        upgrade.cluster.print_logs();
+        println!("data and logs are kept in {}", directory.keep().display());
+    }
+    result
+}
+
+struct Upgrade {
+    cluster: Cluster,
+    /// Number of schemas that [`Upgrade::check_schema_changes`] has created.
+    schemas: usize,
+}
+
+impl Upgrade {
+    async fn run(&mut self, old: &Path, new: &Path) -> Result<()> {
+        pgbench::initialise(&self.cluster, 1).await?;
+        self.check_schema_changes(0).await?;
+
+        self.restart("upgrade", 0, new, Signal::Terminate).await?;
+        let old_version = version(&self.cluster, 0).await?;
+        self.expect_gated("runs an older binary").await?;
+        query(&self.cluster, 0, &format!("SET CLUSTER SETTING cluster.preserve_downgrade_option = '{old_version}'"))
+            .await?;
+        for node in 1..3 {
+            self.restart("upgrade", node, new, Signal::Terminate).await?;
+        }
+        self.stage("hold", &[0, 1, 2], async |_| {
+            tokio::time::sleep(HOLD_TIME).await;
+            Ok(())
+        })
+        .await?;
+        self.expect_gated("cluster.preserve_downgrade_option is set").await?;
+
+        for (name, binary, signal) in [("roll back", old, Signal::Kill), ("upgrade", new, Signal::Terminate)] {
+            for node in 0..3 {
+                self.restart(name, node, binary, signal).await?;
+            }
+        }
+
+        self.finalize(&old_version).await?;
+        self.expect_refused(old).await?;
+        self.cluster.node_mut(2).set_binary(new);
+        self.cluster.restart(2).await?;
+        self.check_schema_changes(2).await?;
+        println!("upgraded from version {old_version} to {}: nothing lost", version(&self.cluster, 2).await?);
+        Ok(())
+    }
+
+    /// Runs one operation under load.
+    async fn stage(
+        &mut self,
+        name: &str,
+        gateways: &[usize],
+        operation: impl AsyncFnOnce(&mut Cluster) -> Result<()>,
+    ) -> Result<()> {
+        let once_loaded = async |cluster: &mut Cluster| {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            operation(cluster).await
+        };
+        let ((), load) =
+            pgbench::under_load(&mut self.cluster, gateways, once_loaded).await.context(name.to_owned())?;
+
+        println!("{name}: {load}");
+        ensure!(load.longest_gap <= GAP_MAX, "{name}: a gap exceeds {GAP_MAX:?}\n{}", load.complaints);
+        Ok(())
+    }
+
+    async fn restart(&mut self, name: &str, node: usize, binary: &Path, signal: Signal) -> Result<()> {
+        let gateways = [(node + 1) % 3, (node + 2) % 3];
+        self.stage(&format!("{name} node {}", node + 1), &gateways, async |cluster| {
+            cluster.node_mut(node).signal(signal).await?;
+            cluster.node_mut(node).set_binary(binary);
+            cluster.restart(node).await
+        })
+        .await?;
+        self.check_schema_changes(node).await
+    }
+
+    async fn finalize(&mut self, old_version: &str) -> Result<()> {
+        self.stage("finalize", &[0, 1, 2], async |cluster| {
+            query(cluster, 1, "RESET CLUSTER SETTING cluster.preserve_downgrade_option").await?;
+            for node in 0..3 {
+                wait_for("finalization", async || Ok(version(cluster, node).await? != old_version)).await?;
+            }
+            Ok(())
+        })
+        .await?;
+
+        for statement in GATED {
+            query(&self.cluster, 0, statement).await?;
+        }
+        Ok(())
+    }
+
+    async fn expect_gated(&self, reason: &str) -> Result<()> {
+        let client = self.cluster.connect(0).await?;
+        for statement in GATED {
+            let result = client.batch_execute(statement).await;
+            let error = result.as_ref().err().and_then(tokio_postgres::Error::as_db_error);
+            let is_gated = error.is_some_and(|error| {
+                *error.code() == SqlState::FEATURE_NOT_SUPPORTED && error.message().contains(reason)
+            });
+            ensure!(is_gated, "{statement}: expected 0A000 with \"{reason}\", got {result:?}");
+        }
+        Ok(())
+    }
+
+    /// The old binary must refuse a finalized store. Leaves the last node stopped.
+    async fn expect_refused(&mut self, old: &Path) -> Result<()> {
+        let node = self.cluster.node_mut(2);
+        node.signal(Signal::Kill).await?;
+        node.set_binary(old);
+        node.start().await?;
+
+        wait_for("the old binary to exit", async || Ok(!node.is_running().await)).await?;
+        ensure!(node.log_contains("start the node with a newer build"), "the old binary exited for another reason");
+        Ok(())
+    }
+
+    /// Creates and fills a schema through one node, reads all such schemas through every node as their roles, and
+    /// compares the replicas.
+    async fn check_schema_changes(&mut self, through: usize) -> Result<()> {
+        self.schemas += 1;
+        let client = self.cluster.connect(through).await?;
+        for statement in include_str!("upgrade.sql").replace('#', &self.schemas.to_string()).lines() {
+            client.batch_execute(statement).await.with_context(|| statement.to_owned())?;
+        }
+
+        for (node, schema) in (0..3).flat_map(|node| (1..=self.schemas).map(move |schema| (node, schema))) {
+            let sql = format!(
+                "SET ROLE reader{schema}; SET vectorize = 'always'; SET distsql = 'always'; SELECT * FROM s{schema}.totals"
+            );
+            let rows = query(&self.cluster, node, &sql).await?;
+            ensure!(rows == [["400", "80200"]], "node {}: {sql}: {rows:?}", node + 1);
+        }
+
+        let ranges = client.query("CHECK REPLICAS", &[]).await?;
+        ensure!(!ranges.is_empty(), "CHECK REPLICAS checked nothing");
+        for range in ranges {
+            let status: &str = range.try_get("status")?;
+            ensure!(status == "consistent", "a range is {status}: {}", range.try_get::<_, &str>("detail")?);
+        }
+        Ok(())
+    }
+}
+
+async fn query(cluster: &Cluster, node: usize, sql: &str) -> Result<Vec<Vec<String>>> {
+    let messages = cluster.connect(node).await?.simple_query(sql).await.with_context(|| sql.to_owned())?;
+    let row = |message| match message {
+        SimpleQueryMessage::Row(row) => {
+            Some((0..row.len()).map(|at| row.get(at).unwrap_or("NULL").to_owned()).collect())
+        }
+        _ => None,
+    };
+    Ok(messages.into_iter().filter_map(row).collect())
+}
+
+async fn version(cluster: &Cluster, node: usize) -> Result<String> {
+    Ok(query(cluster, node, "SHOW CLUSTER SETTING version").await?.concat().concat())
+}
+
+async fn wait_for(what: &str, mut has_happened: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    let poll = async {
+        while !has_happened().await? {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        Ok(())
+    };
+    tokio::time::timeout(PATIENCE, poll).await.with_context(|| format!("timed out waiting for {what}"))?
+}
