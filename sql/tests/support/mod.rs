@@ -74,6 +74,10 @@ impl ClusterView for OneRange {
     async fn check(&self, _: Bytes, _: Bytes) -> Result<Vec<CheckView>, SqlError> {
         Ok(Vec::new())
     }
+    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
+        Ok(())
+    }
+
     fn settings(&self) -> Vec<SettingView> {
         Vec::new()
     }

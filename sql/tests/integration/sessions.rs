@@ -1,14 +1,13 @@
 //! Sessions against each other on one range: what is retried behind the client's back, what is cancelled, what is waited for.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use sql::types::Datum;
 use sql::{CancelToken, SessionParams, SqlNode, SqlSettings, TransactionStatus};
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, run_until, session};
+use crate::support::{in_runtime, run, run_until, session};
 
 async fn node() -> SqlNode {
     support::nodes(1, 13, SqlSettings::default()).await.remove(0)

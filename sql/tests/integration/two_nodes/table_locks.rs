@@ -5,7 +5,7 @@ use std::time::Duration;
 use sql::Session;
 use sql::types::Datum;
 
-use super::support::{in_runtime, run, session, two_nodes};
+use crate::support::{in_runtime, run, session, two_nodes};
 
 /// Table 13.2 of PostgreSQL's manual: each mode, and with which of them in this order it conflicts.
 const MODES: [(&str, &str); 8] = [

@@ -1,14 +1,11 @@
 //! What holds between rows holds whatever sessions on two gateways do at once.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use clock::Random;
 use sql::{Session, SqlError};
 
-mod support;
-
-use support::{in_runtime, run, session, two_nodes};
+use crate::support::{in_runtime, run, session, two_nodes};
 
 /// Runs the statements in a transaction, and lets others run between them.
 async fn transact(session: &mut Session, statements: &[String], pause: Duration) -> Result<(), SqlError> {

@@ -1,14 +1,13 @@
 //! What statements and sessions hold is counted: refused with 53200 where it is too much, and given back.
-#![allow(missing_docs)]
 
-mod support;
+use crate::support;
 
 use std::collections::BTreeSet;
 
+use crate::support::{copy, copy_in, in_runtime, run, session};
 use bytes::Bytes;
 use sql::types::Datum;
 use sql::{ExecuteOptions, Outcome, RowStream, Session, SqlError, SqlNode, SqlSettings, Statement};
-use support::{copy, copy_in, in_runtime, run, session};
 
 /// What a client may hold in any case, and what all of them may hold beyond that.
 const FREE_BYTES: usize = 1 << 20;

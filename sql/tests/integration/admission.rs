@@ -1,12 +1,10 @@
 //! Sessions that keep failing each other take turns, and nobody else waits for them. All in virtual time.
 
-mod support;
-
 use std::time::Duration;
 
+use crate::support::{nodes, run, session};
 use futures::future::join_all;
 use sql::{Session, SqlError, SqlNode, SqlSettings};
-use support::{nodes, run, session};
 use tokio::time::{Instant, sleep};
 
 const READ: &str = "SELECT sum(n) FROM t";

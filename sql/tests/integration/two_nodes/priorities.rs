@@ -3,7 +3,7 @@
 use sql::Session;
 use sql::types::Datum;
 
-use super::support::{in_runtime, run, session, two_nodes};
+use crate::support::{in_runtime, run, session, two_nodes};
 
 const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)";
 

@@ -1,11 +1,8 @@
 //! Locks on tables and advisory locks: a request that is refused, or given up, leaves its session with nothing.
-#![allow(missing_docs)]
 
-mod support;
-
+use crate::support::{in_runtime, remote_node, run, session, two_nodes};
 use sql::Session;
 use sql::types::Datum;
-use support::{in_runtime, remote_node, run, session, two_nodes};
 
 async fn refusal(session: &mut Session, text: &str) -> &'static str {
     run(session, text).await.expect_err(text).code

@@ -2,7 +2,7 @@
 //!
 //! Each block's statements are raw lines (`> SELECT 1`); `b:> SELECT 1` speaks in another session. COPY data follows its statement
 //! as `copy <text>` lines, where `\t` and `\n` stand for themselves, ended by `copy` alone. How long things took is left out.
-#![allow(missing_docs, clippy::disallowed_methods, reason = "a test reads its own scripts")]
+#![allow(clippy::disallowed_methods, reason = "a test reads its own scripts")]
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -71,6 +71,10 @@ impl ClusterView for OneRange {
             leases: Some(1),
             bytes: Some(70),
             requests: Some(12),
+            build: "0.1.0+test".into(),
+            binary_version: 6,
+            store_version: 5,
+            cluster_version: 4,
         }]
     }
     async fn clocks(&self) -> Vec<sql::ClockView> {
@@ -107,6 +111,10 @@ impl ClusterView for OneRange {
         let detail = "n1: checksum 0000abcd, 7 entries, 70 bytes at index 9".to_owned();
         Ok(vec![CheckView { range_id: 1, start, end, status: "consistent", detail }])
     }
+    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
+        Ok(())
+    }
+
     fn settings(&self) -> Vec<SettingView> {
         let setting = |(name, value)| SettingView { name, value, description: "what it does" };
         let rows = [("cluster.replication_factor", "3"), ("server.consistency_check.interval", "24h")];

@@ -1,22 +1,16 @@
 //! Two gateways on one range: what one of them alters, the other never uses as it was; and their sessions reach each other.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use sql::SqlError;
 use sql::types::Datum;
 
-#[path = "two_nodes/notifications.rs"]
 mod notifications;
-#[path = "two_nodes/priorities.rs"]
 mod priorities;
-#[path = "two_nodes/sessions.rs"]
 mod sessions;
-mod support;
-#[path = "two_nodes/table_locks.rs"]
 mod table_locks;
 
-use support::{in_runtime, run, session, two_nodes};
+use crate::support::{in_runtime, run, session, two_nodes};
 
 #[test]
 fn what_one_node_creates_alters_and_drops_the_other_sees() {

@@ -1,12 +1,11 @@
 //! Much in one row, one statement, one transaction: it works, or is refused before anything of it is there.
-#![allow(missing_docs)]
 
 use sql::types::Datum;
 use sql::{SqlNode, SqlSettings};
 
-mod support;
+use crate::support;
 
-use support::{copy_in, in_runtime, run, session};
+use crate::support::{copy_in, in_runtime, run, session};
 
 async fn node() -> SqlNode {
     support::nodes(1, 19, SqlSettings::default()).await.remove(0)

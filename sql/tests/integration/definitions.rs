@@ -1,5 +1,4 @@
 //! Statements that change the catalog: what is stopped leaves nothing behind, and nobody waits for what is none of his business.
-#![allow(missing_docs)]
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -8,9 +7,9 @@ use std::time::Duration;
 use sql::types::Datum;
 use sql::{CancelToken, Session, SessionParams, SqlError, SqlNode, SqlSettings};
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, run_until, session};
+use crate::support::{in_runtime, run, run_until, session};
 
 async fn node() -> SqlNode {
     let settings = SqlSettings { catalog_poll_ms: 20, ddl_wait_ms: 1_000, ..SqlSettings::default() };

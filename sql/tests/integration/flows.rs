@@ -1,14 +1,13 @@
 //! What several nodes join and aggregate is what the gateway would have computed, in the same transaction; and nothing is left of it.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use sql::{Session, SqlNode, SqlSettings};
 use tokio::runtime::Handle;
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 const TABLES: &str = "
     CREATE TABLE t (id int PRIMARY KEY, k int, n numeric, s char(4), at timestamptz);

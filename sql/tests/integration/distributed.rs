@@ -1,14 +1,13 @@
 //! What is computed at the leaseholder is what the gateway would have computed, in the same transaction.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use sql::{Session, SqlSettings};
 use tokio::runtime::Handle;
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 /// Two pages.
 const TABLE: &str = "

@@ -1,14 +1,13 @@
 //! Statistics come by themselves, reach every node, and change the plans of prepared statements.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use sql::SqlSettings;
 use sql::types::Datum;
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 #[test]
 fn a_table_that_was_filled_is_analyzed_and_another_node_plans_anew() {

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use sql::types::Datum;
 use sql::{Session, SessionParams, SqlNode, SqlSettings};
 
-use super::support::{self, in_runtime, run, session};
+use crate::support::{self, in_runtime, run, session};
 
 /// Far more than any machine needs.
 const PATIENCE: Duration = Duration::from_secs(60);

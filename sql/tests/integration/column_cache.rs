@@ -1,5 +1,4 @@
 //! A scan through the column cache sees what any scan sees, and conflicts as any does; and workers change no answer.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
@@ -7,9 +6,9 @@ use sql::types::Datum;
 use sql::{Session, SqlNode, SqlSettings};
 use tokio::runtime::Handle;
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 const TABLE: &str = "
     CREATE TABLE t (id int PRIMARY KEY, v int);

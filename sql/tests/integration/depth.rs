@@ -1,16 +1,13 @@
 //! Statements that nest deeply or are wide: every construct, over literals and over columns, in each place where it may stand. They are
 //! answered, or refused by name. A stack that overflows ends the process, and so fails this test; and so does planning whose time doubles
 //! with each level, or grows with the cube of them, as it is not done when the statement's time is up.
-#![allow(missing_docs)]
 
 use std::collections::BTreeMap;
 
 use clock::Tasks;
 use sql::{Row, Session, SqlError, SqlSettings};
 
-mod support;
-
-use support::{nodes_on, run, session};
+use crate::support::{nodes_on, run, session};
 
 /// What the threads that serve connections have.
 const STACK_BYTES: usize = 2 << 20;

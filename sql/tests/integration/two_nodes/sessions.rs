@@ -5,8 +5,8 @@ use std::time::Duration;
 use sql::types::Datum;
 use sql::{Session, SqlError};
 
-use super::support::two_nodes;
-use super::support::{in_runtime, run, run_until, session};
+use crate::support::two_nodes;
+use crate::support::{in_runtime, run, run_until, session};
 
 /// Runs statements as a connection does, so that others can stop them.
 async fn run_cancellable(session: &mut Session, text: &str) -> Result<(), SqlError> {

@@ -1,11 +1,10 @@
 //! An index-only scan gives what the rows have, to the letter.
-#![allow(missing_docs)]
 
 use sql::{Session, SqlSettings};
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 /// A type, two of its values in their order, and whether its keys give them back.
 const TYPES: [(&str, &str, &str, bool); 19] = [

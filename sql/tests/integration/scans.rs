@@ -1,12 +1,11 @@
 //! Joins through an index ask for many rows at once, and scans give the same rows whichever way they take.
-#![allow(missing_docs)]
 
 use sql::types::Datum;
 use sql::{Session, SqlSettings};
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 const TABLES: &str = "
     CREATE TABLE big (id int PRIMARY KEY, s text, c char(4), n numeric, f float8, d date, b bool, a int[]);

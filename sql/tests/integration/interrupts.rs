@@ -1,12 +1,10 @@
 //! Statements that compute for long are stopped wherever they are, and leave nothing running.
 
-mod support;
-
 use std::time::Duration;
 
+use crate::support::{nodes_on, run, run_until, session};
 use clock::Tasks;
 use sql::{CancelToken, SqlSettings};
-use support::{nodes_on, run, run_until, session};
 
 /// Far more than any machine needs to stop, far less than any of the statements takes.
 const PATIENCE: Duration = Duration::from_secs(60);

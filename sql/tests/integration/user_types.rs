@@ -1,14 +1,13 @@
 //! Types that users make, seen from two gateways: what one of them changes, the other never uses as it was.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 
 use sql::types::{Datum, PgType, TypeSettings, to_text};
 use sql::{Session, SqlNode, SqlSettings};
 
-mod support;
+use crate::support;
 
-use support::{in_runtime, run, session};
+use crate::support::{in_runtime, run, session};
 
 /// They look for a newer catalog so seldom that each is behind the other after every change.
 async fn nodes() -> (SqlNode, SqlNode) {

@@ -1,12 +1,12 @@
 //! What statements leave in the keyspace, and what they make of damage done there.
-#![allow(missing_docs, reason = "tests")]
 
-mod support;
+use crate::support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::support::{in_runtime, nodes_behind, session};
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::Tasks;
@@ -17,7 +17,6 @@ use kv::keys;
 use kv::zone::{SpanConfigs, Zone, Zones};
 use sql::types::Datum;
 use sql::{CancelToken, CopyIn, ExecuteOptions, Outcome, Session, SqlError, SqlNode, SqlSettings};
-use support::{in_runtime, nodes_behind, session};
 
 /// A session, the range beneath it, and its node.
 struct Both(Session, Arc<dyn Sender>, SqlNode);

@@ -1,16 +1,13 @@
 //! The ranges do not answer: a statement keeps to its time all the same, and what needs no range is answered.
-#![allow(missing_docs)]
-
-mod support;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::support::{in_runtime, nodes_behind, run, session};
 use async_trait::async_trait;
 use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
 use sql::{Session, SqlError, SqlNode, SqlSettings};
-use support::{in_runtime, nodes_behind, run, session};
 use tokio::sync::watch;
 
 /// Far less than a statement that minds no timeout waits, far more than any of these needs.

@@ -1,0 +1,25 @@
+//! Integration tests of the SQL layer. They share one binary, because each binary links DataFusion. Only `growth` and
+//! `panics` stand apart: they install a process-wide allocator and memory meter.
+
+mod admission;
+mod beneath;
+mod column_cache;
+mod constraints;
+mod definitions;
+mod depth;
+mod distributed;
+mod flows;
+mod index_only;
+mod interrupts;
+mod large;
+mod locks;
+mod memory;
+mod scans;
+mod scripts;
+mod sessions;
+mod silent;
+mod statistics;
+#[path = "../support/mod.rs"]
+mod support;
+mod two_nodes;
+mod user_types;
