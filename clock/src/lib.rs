@@ -9,7 +9,7 @@
 //!    simulated)                                    not even over a restart
 //! ```
 //!
-//! The crate also holds three of the five seams through which the outside world reaches a node:
+//! The crate also holds three of the interfaces that the simulator replaces:
 //! time ([`TimeSource`]), randomness ([`Random`]) and tasks ([`Tasks`]). It knows nothing of
 //! networks, disks or data.
 

@@ -1,189 +1,41 @@
 //! Switches that bring known bugs back, to find out whether the tests would catch them.
 //!
-//! A mutant is chosen for a whole process by the environment variable [`VARIABLE`], and exists in builds with debug assertions
-//! only: in a release build [`is`] is the constant `false`, and what it guards is compiled away. Each stands for a line of
-//! how such systems have failed before; `jepsen mutants` runs the suite against every one.
+//! The environment variable [`VARIABLE`] selects one mutant for a whole process. Mutants exist only in builds with
+//! debug assertions; elsewhere the code that they guard is compiled away. `jepsen mutants` runs the simulator against
+//! each of them.
+//!
+//! Each crate lists its own mutants with [`mutants!`](crate::mutants), so adding one rebuilds nothing below that crate.
 
-/// The environment variable that names the mutant a process is.
+/// The environment variable that selects a mutant by name.
 pub const VARIABLE: &str = "MERIDIAN_MUTANT";
 
+/// The name of the mutant that this process was started as.
+pub fn selected() -> Option<String> {
+    std::env::var(VARIABLE).ok().filter(|_| cfg!(debug_assertions))
+}
+
+/// Declares a crate's mutants: the enum `Mutant`, the list `NAMES` and the switch `is`.
+#[macro_export]
 macro_rules! mutants {
     ($($(#[doc = $what:literal])+ $mutant:ident = $name:literal,)+) => {
         /// A known bug.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Mutant {
             $($(#[doc = $what])+ $mutant,)+
         }
 
-        impl Mutant {
-            /// All of them.
-            pub const ALL: &[Mutant] = &[$(Mutant::$mutant),+];
+        /// The names of this crate's mutants.
+        pub const NAMES: &[&str] = &[$($name),+];
 
-            /// Its name, as [`VARIABLE`] takes it.
-            pub fn name(self) -> &'static str {
-                match self {
-                    $(Mutant::$mutant => $name,)+
-                }
-            }
-
-            /// What it does wrong.
-            pub fn what(self) -> &'static str {
-                match self {
-                    $(Mutant::$mutant => concat!($($what),+),)+
-                }
-            }
+        /// Whether this process runs with the bug. Always `false` without debug assertions.
+        #[inline]
+        pub fn is(mutant: Mutant) -> bool {
+            static SELECTED: std::sync::LazyLock<Option<Mutant>> =
+                std::sync::LazyLock::new(|| match $crate::mutation::selected()?.as_str() {
+                    $($name => Some(Mutant::$mutant),)+
+                    _ => None,
+                });
+            cfg!(debug_assertions) && *SELECTED == Some(mutant)
         }
     };
-}
-
-mutants! {
-    /// A transaction is acknowledged without commit wait.
-    NoCommitWait = "no-commit-wait",
-    /// A leaseholder serves whatever its lease covers.
-    LeaseNeverEnds = "lease-never-ends",
-    /// A lease is acquired before the former one has run out, and may overlap it.
-    LeaseOverlaps = "lease-overlaps",
-    /// A new leader takes over a leader lease as soon as the expiration in the log has passed.
-    LeaderLeaseCutShort = "leader-lease-cut-short",
-    /// A restarted leaseholder goes on under the lease of its former life.
-    LeaseSurvivesRestart = "lease-survives-restart",
-    /// A holder whose transfer is on its way goes on serving.
-    TransferKeepsServing = "transfer-keeps-serving",
-    /// A new leaseholder does not know what the former one has served.
-    ReadsForgottenWithLease = "reads-forgotten-with-lease",
-    /// Writes may land below reads that were served.
-    ReadsNotRemembered = "reads-not-remembered",
-    /// The lease is checked when a request arrives, and neither after a wait nor on the timestamp that evaluation has moved to.
-    LeaseCheckedOnce = "lease-checked-once",
-    /// The push of a transaction without a record is forgotten.
-    PushForgotten = "push-forgotten",
-    /// A commit that is sent again does not look whether it has taken effect.
-    CommitTwice = "commit-twice",
-    /// A proposal that nothing was heard of for a while counts as rejected.
-    SilenceIsRejection = "silence-is-rejection",
-    /// A command joins a log entry that is on its way already, and so is applied by its proposer alone.
-    JoinsSealedEntry = "joins-sealed-entry",
-    /// A commit whose answer was lost is reported as failed.
-    LostAnswerIsFailure = "lost-answer-is-failure",
-    /// The intent of a transaction without a record is taken as aborted.
-    MissingRecordIsAbort = "missing-record-is-abort",
-    /// Whoever aborts a transaction leaves no tombstone.
-    AbortWithoutTombstone = "abort-without-tombstone",
-    /// A snapshot moves forward without its reads being verified.
-    RefreshSkipped = "refresh-skipped",
-    /// Reads and refreshes below the garbage collection threshold are answered.
-    ThresholdUnchecked = "threshold-unchecked",
-    /// A scan that goes on after a page skips a row.
-    PageSkipsRow = "page-skips-row",
-    /// The log answers before it has synced.
-    AnswerBeforeSync = "answer-before-sync",
-    /// A vote is acknowledged, and not written.
-    VoteForgotten = "vote-forgotten",
-    /// Commands are applied whatever lease they were evaluated under.
-    LeaseSequenceIgnored = "lease-sequence-ignored",
-    /// A snapshot is installed over a range whose split is still to be applied.
-    SnapshotOverSplit = "snapshot-over-split",
-    /// A split leaves the data of its right side over where a replica of that is just coming into being by a message.
-    SplitPassesStarting = "split-passes-starting",
-    /// Locking reads take no lock, and do not look for newer versions.
-    LocksNotTaken = "locks-not-taken",
-    /// Readers pass over the intents of others, however far below them.
-    IntentPassedOver = "intent-passed-over",
-    /// Readers take uncertain versions for later ones: those of relaxed transactions alone are uncertain, since whoever waits for
-    /// its commit is acknowledged below every later reader.
-    UncertaintyIgnored = "uncertainty-ignored",
-    /// Garbage collection removes the newest version at or below its threshold, too.
-    NewestIsGarbage = "newest-is-garbage",
-    /// Entries are applied before this node's log has synced them.
-    AppliedBeforeSync = "applied-before-sync",
-    /// Records of a batch that was torn by a power loss are taken as they are.
-    TornTailKept = "torn-tail-kept",
-    /// What is applied, and so every snapshot, keeps the membership that its group began with.
-    MembershipForgotten = "membership-forgotten",
-    /// A coordinator that stalled for longer than records are kept creates one all the same, since its snapshot is young.
-    RetentionFromSnapshot = "retention-from-snapshot",
-    /// The record of a commit is forgotten although intents that it names are not resolved.
-    RecordBeforeIntents = "record-before-intents",
-    /// One replica skips a write now and then.
-    ReplicaDiverges = "replica-diverges",
-    /// A range that is frozen for a merge goes on serving.
-    FrozenServes = "frozen-serves",
-    /// A merge takes effect although the left range has left the generation that the right one was frozen for.
-    MergeIgnoresGeneration = "merge-ignores-generation",
-    /// A merge does not wait for every replica of the right range to be frozen.
-    MergeWithoutCatchUp = "merge-without-catch-up",
-    /// A merged range does not know what its right part has served.
-    MergeForgetsReads = "merge-forgets-reads",
-    /// A replica of a merged range is cleared before its left neighbour on the same node has taken its data over.
-    MergedClearedEarly = "merged-cleared-early",
-    /// A replica that hibernates is not woken by its peers' messages.
-    SleepsThroughMessages = "sleeps-through-messages",
-    /// A replica that moves is destroyed as soon as its successor is announced, while it still votes.
-    RemovedWhileMoving = "removed-while-moving",
-    /// ALTER waits for no other node to know of a change before it goes on.
-    AlterWaitsForNobody = "alter-waits-for-nobody",
-    /// A transaction commits by tables as it knew them, though its node's lease on the catalog has run out.
-    CommitOutlivesLease = "commit-outlives-lease",
-    /// ALTER within a transaction reads the table as of its lock, without what those whom it waited for have committed since.
-    AlterAtOldSnapshot = "alter-at-old-snapshot",
-    /// A parallel commit is acknowledged at its record's timestamp although one of its writes was pushed above it.
-    StagedBelowWrite = "staged-below-write",
-    /// Recovery commits a staging transaction without looking for its writes.
-    RecoveryAlwaysCommits = "recovery-always-commits",
-    /// Recovery aborts a staging transaction although all its writes are there.
-    RecoveryAlwaysAborts = "recovery-always-aborts",
-    /// A coordinator whose parallel commit met an error goes on, or fails, without taking its record out of STAGING.
-    StagingNotWithdrawn = "staging-not-withdrawn",
-    /// A write resolves the intent of a staging transaction, and leaves nothing by which recovery would know that it was there.
-    ReceiptForgotten = "receipt-forgotten",
-    /// The row cache does not learn of intents.
-    CacheMissesIntents = "cache-misses-intents",
-    /// A page that a gateway has kept is said to hold although its span was written to.
-    ValidatorMissesWrites = "validator-misses-writes",
-    /// What a leaf transaction has read is not refreshed with its root's reads.
-    LeafReadsForgotten = "leaf-reads-forgotten",
-    /// A stream between two stages of a query that has failed counts as one that has ended.
-    FailedStreamEnds = "failed-stream-ends",
-    /// FOR UPDATE's locks live in the leaseholder's memory alone.
-    LocksNotReplicated = "locks-not-replicated",
-    /// A conditional put does not look whether its key exists.
-    ConditionUnchecked = "condition-unchecked",
-    /// A run of puts does not look whether its span is vacant.
-    VacancyUnchecked = "vacancy-unchecked",
-    /// The latches of a write leave when it is acknowledged, though it has not applied yet.
-    AcknowledgedUnseen = "acknowledged-unseen",
-    /// A write that no refresh vouches for does not look whether its key was written since it was read.
-    OverwriteUnchecked = "overwrite-unchecked",
-    /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.
-    ChecksNotVerified = "checks-not-verified",
-    /// At READ COMMITTED, a statement that meets a newer version goes on with what it has read, instead of being executed again.
-    StatementNotRepeated = "statement-not-repeated",
-    /// A timestamp is closed while writes below it are still on their way.
-    ClosedAboveWrites = "closed-above-writes",
-    /// A leaseholder closes timestamps that its lease does not cover.
-    ClosedBeyondLease = "closed-beyond-lease",
-    /// A follower goes by a closed timestamp before it has applied the entries that came before it.
-    ClosedBeforeApplied = "closed-before-applied",
-    /// The victim of a deadlock depends on where the walk along its cycle began.
-    VictimByWalk = "victim-by-walk",
-}
-
-/// Whether this process is the mutant.
-#[cfg(debug_assertions)]
-pub fn is(mutant: Mutant) -> bool {
-    static CHOSEN: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
-    let chosen = CHOSEN.get_or_init(|| {
-        let name = std::env::var(VARIABLE).ok()?;
-        let found = Mutant::ALL.iter().copied().find(|mutant| mutant.name() == name);
-        assert!(found.is_some(), "{VARIABLE} names no mutant: {name}");
-        found
-    });
-    *chosen == Some(mutant)
-}
-
-/// Whether this process is the mutant: never, in a build without debug assertions.
-#[cfg(not(debug_assertions))]
-#[inline(always)]
-pub const fn is(_mutant: Mutant) -> bool {
-    false
 }

@@ -23,7 +23,8 @@
 //! The module knows nothing of clocks or logs: it judges one lease against the next.
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
+
+use crate::mutation::{self, Mutant};
 
 /// A lease, as it is replicated in its range.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

@@ -8,7 +8,9 @@
 //!   leaseholder         │          lease ─▶ latches ─▶ lock table ─▶ evaluate ─▶ a read? ─▶ answer
 //!                       │                      ▲           │ blocked     │ a write
 //!                       │                      └── wait ◀──┘             ▼
-//!   every replica    answer ◀─ latches leave ◀─ apply to the engine ◀─ Raft log
+//!                    answer ◀───────────────── committed ◀───────── Raft log
+//!                                                  ▼
+//!   every replica         latches leave ◀─ apply to the engine
 //! ```
 //!
 //! 1. **Ask.** A client, mostly the transaction coordinator, hands a [`BatchRequest`](api::BatchRequest) to a [`Sender`](api::Sender).
@@ -25,7 +27,8 @@
 //!    yet: the result is an answer and, of a write, a [`Command`](command::Command) with its effects. A read is done here.
 //! 6. **Replicate.** The [`Proposer`] hands the command to the range's Raft group. Once a quorum has synced it, every replica applies the
 //!    same effects, unless the lease has changed since they were evaluated: then none does, and the request begins again.
-//! 7. **Answer.** The latches leave, and the client is told. If the answer is lost, the router repeats only what is safe to repeat. A
+//! 7. **Answer.** A plain write is acknowledged as soon as it is certain to apply, and keeps its latches until it has applied. A
+//!    command with a trigger is answered after it has applied. If the answer is lost, the router repeats only what is safe to repeat. A
 //!    commit whose outcome it cannot find out is [ambiguous](api::KvError::Ambiguous), never failed.
 //!
 //! A read of the past goes to the nearest replica instead, which serves it without the lease if its timestamp is closed: see [`replica`].
@@ -38,21 +41,18 @@
 //!
 //! The crate knows nothing of SQL, and of a transaction only what its requests carry and what its record says.
 
-pub mod api;
 pub mod command;
 mod concurrency;
 pub mod consistency;
-pub mod descriptor;
 pub mod directory;
-pub mod encoding;
 pub mod engine;
 mod evaluate;
 mod extent;
-pub mod keys;
+pub mod gates;
 pub mod lease;
 pub mod liveness;
-pub mod locality;
 pub mod message;
+pub mod mutation;
 pub mod mvcc;
 pub mod node;
 mod pace;
@@ -60,10 +60,9 @@ pub mod placement;
 pub mod recovery;
 pub mod replica;
 pub mod router;
-pub mod settings;
 pub mod store;
-pub mod zone;
 
+pub use kv_types::{api, descriptor, encoding, keys, limits, locality, settings, version, zone};
 pub use node::{Admin, Begin, Node, NodeConfig, NodeError, NodeInfo, RangeInfo, StatusInfo};
 pub use replica::{LocalProposer, Proposer, Replica, ReplicaContext, ReplicaEvents, local_range};
 pub use settings::Settings;

@@ -49,7 +49,6 @@ mod touched;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use clock::{Hlc, Random, Tasks, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use raft_groups::LogPosition;
@@ -69,6 +68,7 @@ use crate::concurrency::ConcurrencyManager;
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, EngineWriter, Reader};
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{MvccStats, WriteHistory};
 use crate::settings::{ClusterValues, Settings};
 use lease::LeaseState;

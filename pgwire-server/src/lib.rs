@@ -15,5 +15,7 @@ pub mod faults;
 pub mod http;
 pub mod logging;
 pub mod metrics;
+pub mod mutants;
 pub mod node;
+pub mod version;
 pub mod wire;

@@ -28,6 +28,7 @@ mod node;
 pub use node::SqlNode;
 pub use sql_catalog as catalog;
 pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
+pub use sql_context::settings;
 pub use sql_context::{CancelToken, Column, Deadline, Row, SessionView, Timeouts};
 pub use sql_error::{SqlError, code};
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
@@ -43,3 +44,6 @@ pub use sql_session::{
     SqlSettings, TransactionStatus,
 };
 pub use sql_types as types;
+
+/// The names of the mutants in the SQL crates.
+pub const MUTANTS: [&[&str]; 2] = [sql_catalog::mutation::NAMES, sql_execute::mutation::NAMES];

@@ -1,7 +1,7 @@
 //! What a gateway promised, told to whoever audits it: trace events of the target `audit`. Nobody listens in production.
 
 use clock::Timestamp;
-use kv::api::TxnMeta;
+use kv_types::api::TxnMeta;
 
 /// A strict transaction has its snapshot.
 pub(crate) fn began(meta: &TxnMeta) {

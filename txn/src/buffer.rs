@@ -20,7 +20,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{Delete, KeyValue, Put, Request, RequestKind};
+use kv_types::api::{Delete, KeyValue, Put, Request, RequestKind};
 
 /// Buffered writes; see the module.
 #[derive(Debug, Default)]

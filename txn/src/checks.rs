@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use clock::Timestamp;
-use kv::api::{Refresh, Span};
+use kv_types::api::{Refresh, Span};
 
 use crate::spans::SpanSet;
 

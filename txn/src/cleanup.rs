@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::Timestamp;
 use futures::future::join_all;
-use kv::api::{
+use kv_types::api::{
     BatchResponse, EndTxn, KvError, MarkCommitted, RecoverTxn, ReleaseLocks, Request, RequestKind, ResolveIntents,
     Span, TxnMeta, TxnStatus,
 };

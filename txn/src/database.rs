@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
-use kv::api::{
+use kv_types::api::{
     BatchResponse, ClearSpan, Increment, KvError, Request, RequestKind, ResponseKind, Sender, Span, TxnId, TxnMeta,
 };
 

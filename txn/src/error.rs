@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::{HlcError, Timestamp};
-use kv::api::{KvError, RetryReason, TxnId, error_detail};
+use kv_types::api::{KvError, RetryReason, TxnId, error_detail};
 
 /// Why an operation of a transaction failed.
 #[derive(Clone, Debug, thiserror::Error)]

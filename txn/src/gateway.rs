@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks};
 use futures::future::BoxFuture;
-use kv::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
+use kv_types::api::{BatchHeader, BatchRequest, BatchResponse, KvError, Request, Sender, TxnMeta};
 use parking_lot::Mutex;
 
 use crate::heartbeat::Heartbeats;

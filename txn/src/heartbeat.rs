@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use clock::{Hlc, Tasks, Timestamp};
 use futures::future::join_all;
-use kv::api::{BatchHeader, BatchRequest, HeartbeatTxn, RequestKind, ResponseKind, Sender, TxnId, TxnMeta, TxnStatus};
+use kv_types::api::{
+    BatchHeader, BatchRequest, HeartbeatTxn, RequestKind, ResponseKind, Sender, TxnId, TxnMeta, TxnStatus,
+};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -112,7 +114,7 @@ async fn beat_once(transaction: &Arc<dyn KeptAlive>, sender: &Arc<dyn Sender>, h
                 transaction.heartbeat_answered(record.txn.write_timestamp, record.status() == TxnStatus::Aborted);
             }
         }
-        Err(kv::api::KvError::TxnAborted(_) | kv::api::KvError::Forgotten(_)) => {
+        Err(kv_types::api::KvError::TxnAborted(_) | kv_types::api::KvError::Forgotten(_)) => {
             transaction.heartbeat_answered(Timestamp::MIN, true)
         }
         Err(error) => tracing::debug!(%error, "a heartbeat failed"),

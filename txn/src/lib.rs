@@ -23,6 +23,7 @@ mod error;
 mod gateway;
 mod heartbeat;
 mod locks;
+pub mod mutation;
 mod settings;
 mod spans;
 mod transaction;
@@ -45,4 +46,6 @@ pub use transaction::{
 
 // Of the crates below, only what this one's own signatures name.
 pub use clock::Timestamp;
-pub use kv::api::{Cost, Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId, Validator};
+pub use kv_types::api::{
+    Cost, Isolation, KeyValue, KvError, LockStrength, RetryReason, Sender, Span, TxnId, Validator,
+};

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kv::api::{LockStrength, Request, RequestKind, Span};
+use kv_types::api::{LockStrength, Request, RequestKind, Span};
 
 use crate::spans::{SpanSet, subtract};
 

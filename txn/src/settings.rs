@@ -52,7 +52,7 @@ impl Default for Settings {
             request_timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_millis(500),
             ambiguous_commit_bound: Duration::from_secs(12),
-            closed_timestamp_lag: kv::api::CLOSED_TIMESTAMP_LAG,
+            closed_timestamp_lag: kv_types::api::CLOSED_TIMESTAMP_LAG,
         }
     }
 }

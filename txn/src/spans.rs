@@ -9,7 +9,7 @@
 //! Invariant: what was ever inserted stays covered until [`SpanSet::clear`]. Condensing only widens.
 
 use bytes::Bytes;
-use kv::api::Span;
+use kv_types::api::Span;
 
 /// Spans whose memory is bounded; see the module.
 #[derive(Debug, Default)]

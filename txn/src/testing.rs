@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Interval, TimeSource, Timestamp};
-use kv::api::{
+use kv_types::api::{
     BatchRequest, BatchResponse, KvError, Sender, SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, error_detail,
 };
 use parking_lot::Mutex;

@@ -20,7 +20,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use clock::{Random, Tasks, Timestamp};
 
 use super::QueuedRequest;
@@ -28,6 +27,7 @@ use super::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
 use super::wait_for_graph::{self, Cycle, Walk};
 use crate::api::*;
 use crate::keys;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::Resolution;
 
 /// The longest pause between two rounds, and so how long a deadlock may go unnoticed.

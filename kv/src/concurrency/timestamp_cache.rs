@@ -17,10 +17,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 
 use crate::api::TxnId;
+use crate::mutation::{self, Mutant};
 
 /// Up to when something was read, and by whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,11 +17,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 
 use crate::api::error_detail::Wait;
 use crate::api::{TxnId, TxnMeta, WaitEdge};
+use crate::mutation::{self, Mutant};
 
 #[derive(Debug)]
 struct Noted {

@@ -13,13 +13,13 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::declare::is_span_within;
 use super::records::{StoredRecord, TxnRecordStore, forgotten};
 use super::{Evaluation, LaterCause, LockUpdate, Refusal};
 use crate::api::*;
 use crate::engine::{EngineError, Reader};
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Resolution};
 
 /// Intents that are resolved in the batch of the end itself; those beyond, and spans, are left to the coordinator.

@@ -10,11 +10,11 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::{Evaluation, Refusal};
 use crate::api::*;
 use crate::concurrency::lock_table::Holding;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Changes, RefreshOutcome, Resolution};
 
 impl Evaluation<'_> {

@@ -1,12 +1,12 @@
 //! Get, Scan and Refresh.
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 
 use super::{Evaluation, Input, LaterCause, Refusal, ServedRead};
 use crate::api::*;
 use crate::concurrency::timestamp_cache::ReadMark;
 use crate::keys;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Changes, RefreshOutcome, ScanLimits, ScanOutcome};
 
 /// Values that one batch may read without a limit of its own: an answer is one message, which is no larger than 64 MiB.

@@ -37,7 +37,6 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use prost::Message;
 use std::time::Duration;
 
@@ -46,6 +45,7 @@ use crate::api::*;
 use crate::concurrency::timestamp_cache::ReadMark;
 use crate::engine::{EngineError, Reader};
 use crate::keys;
+use crate::mutation::{self, Mutant};
 
 /// Heartbeats that a coordinator may miss before its transaction may be aborted.
 const MISSED_HEARTBEATS: u64 = 5;
@@ -382,3 +382,6 @@ impl OldRecord {
         record.intents.iter().map(resolve).collect()
     }
 }
+
+#[cfg(test)]
+mod formats;

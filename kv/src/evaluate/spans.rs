@@ -56,7 +56,7 @@ impl Evaluation<'_> {
             self.resolve_locks(&key.start, &resolution)?;
         }
         self.out.lock_updates.push(LockUpdate::Span { start, end: done_to, txn, ended, timestamp });
-        self.rest(outcome.resume.map(|span| ResolveIntents { span, ..resolve.clone() }.into_kind()))
+        self.rest(outcome.resume.map(|span| RequestKind::ResolveIntents(ResolveIntents { span, ..resolve.clone() })))
     }
 
     /// Waits for the intents in a piece instead of removing them: recovery would miss one, and abort a parallel commit whose client has
@@ -81,11 +81,5 @@ impl Evaluation<'_> {
         }
         self.out.rest = Some(Box::new(BatchRequest { header, requests: vec![kind.into()] }));
         Ok(())
-    }
-}
-
-impl ResolveIntents {
-    fn into_kind(self) -> RequestKind {
-        RequestKind::ResolveIntents(self)
     }
 }

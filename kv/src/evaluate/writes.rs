@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use prost::Message;
 
 use super::{Evaluation, LaterCause, LockUpdate, Refusal, Stand, end_txn};
 use crate::api::*;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Ingested, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 
 impl Evaluation<'_> {

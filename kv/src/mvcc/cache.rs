@@ -24,7 +24,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use foldhash::fast::FixedState;
 use parking_lot::Mutex;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
@@ -32,6 +31,7 @@ use quick_cache::unsync::{Cache, DefaultLifecycle};
 use super::key;
 use crate::engine::{Cursor, Engine, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
 use crate::keys;
+use crate::mutation::{self, Mutant};
 
 /// As many as a word has bits, so that a set of them is one.
 const SHARDS: usize = u64::BITS as usize;

@@ -20,7 +20,6 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::MvccStats;
 use super::key;
@@ -28,6 +27,7 @@ use super::stats::{Entry, walk};
 use super::value::VersionRef;
 use super::write::KeyState;
 use crate::engine::{EngineError, Overlay, Reader};
+use crate::mutation::{self, Mutant};
 
 /// How much a walk takes in before it stops.
 #[derive(Clone, Copy, Debug)]

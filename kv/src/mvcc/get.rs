@@ -3,11 +3,11 @@
 
 use bytes::{Buf, Bytes};
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::value::{Intent, VersionRef};
 use super::{FoundIntent, ReadAt, key};
 use crate::engine::{EngineError, Head, Reader};
+use crate::mutation::{self, Mutant};
 
 /// What a point read found.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -198,4 +198,6 @@ fn find_existing<'a>(reader: &dyn Reader, run: &'a Ingest) -> Result<Vec<Entry<'
 }
 
 #[cfg(test)]
+mod formats;
+#[cfg(test)]
 mod tests;

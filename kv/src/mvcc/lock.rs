@@ -138,3 +138,6 @@ pub fn find_locked_keys(
     }
     Ok(None)
 }
+
+#[cfg(test)]
+mod formats;

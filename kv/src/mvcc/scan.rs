@@ -7,7 +7,6 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::get::{Verdict, judge};
 use super::value::VersionRef;
@@ -15,6 +14,7 @@ use super::{FoundIntent, ReadAt, key};
 use crate::api::{KeyValue, Span};
 use crate::engine::{EngineError, Reader};
 use crate::keys;
+use crate::mutation::{self, Mutant};
 
 /// Entries of a decided key that are stepped over before the rest of the key is skipped by a new seek.
 const STEPS_BEFORE_SEEK: usize = 16;

@@ -7,33 +7,6 @@ use super::value::VersionRef;
 use crate::api::MvccStats;
 use crate::engine::{EngineError, Reader};
 
-impl MvccStats {
-    /// A key is now there (`sign` 1), or no more (-1).
-    pub(super) fn key(&mut self, sign: i64, key_len: usize) {
-        self.key_count += sign;
-        self.key_bytes += sign * key_len as i64;
-    }
-
-    /// A version is now there, or no more.
-    pub(super) fn version(&mut self, sign: i64, value_len: usize) {
-        self.version_count += sign;
-        self.key_bytes += sign * key::VERSION_SUFFIX_LEN as i64;
-        self.value_bytes += sign * value_len as i64;
-    }
-
-    /// A version that makes its key live is now the newest, or no more. `value_len` is that of the encoded value.
-    pub(super) fn live(&mut self, sign: i64, key_len: usize, value_len: usize) {
-        self.live_count += sign;
-        self.live_bytes += sign * (key_len + key::VERSION_SUFFIX_LEN + value_len) as i64;
-    }
-
-    /// An intent is now there, or no more.
-    pub(super) fn intent(&mut self, sign: i64, intent_len: usize) {
-        self.intent_count += sign;
-        self.intent_bytes += sign * intent_len as i64;
-    }
-}
-
 /// One engine entry of a walk over versioned keys.
 pub(super) struct Entry<'a> {
     /// Bytes up to and including the terminator; changes exactly when the key does.

@@ -182,3 +182,6 @@ impl Intent {
         }
     }
 }
+
+#[cfg(test)]
+mod formats;

@@ -18,12 +18,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 
 use super::key;
 use crate::api::Validator;
 use crate::engine::{Run, WriteBatch};
+use crate::mutation::{self, Mutant};
 
 /// With more parts, the range becomes one again.
 const PARTS_MAX: usize = 4_096;

@@ -26,10 +26,10 @@
 use std::time::Duration;
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::Replica;
 use crate::api::KvError;
+use crate::mutation::{self, Mutant};
 
 /// How long closing waits for a lease that covers the present, before it makes do with what there is.
 const LEASE_PATIENCE: Duration = Duration::from_millis(100);

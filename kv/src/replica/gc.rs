@@ -20,7 +20,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 use raft_groups::LogPosition;
 
@@ -32,6 +31,7 @@ use crate::concurrency::latches::{LatchAccess, LatchSpan};
 use crate::engine::Overlay;
 use crate::evaluate::{OldRecord, find_old_records};
 use crate::keys;
+use crate::mutation::{self, Mutant};
 use crate::mvcc::{self, Garbage, GarbageLimits, MvccStats};
 
 /// How much one step of a walk for versions takes in.

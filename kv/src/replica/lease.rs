@@ -25,7 +25,6 @@
 use std::time::Duration;
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 
 use super::propose::ProposalOutcome;
 use super::{Proposer, Replica};
@@ -33,6 +32,7 @@ use crate::api::{KvError, error_detail};
 use crate::command::{Command, Trigger};
 use crate::keys;
 use crate::lease::{Lease, LeaseChange};
+use crate::mutation::{self, Mutant};
 
 /// How long a request looks again for a leader before it is sent elsewhere.
 const LEADER_PATIENCE: Duration = Duration::from_millis(300);

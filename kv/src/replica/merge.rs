@@ -20,14 +20,13 @@
 //!
 //! Sources: CockroachDB's technical note on range merges; TiKV's PrepareMerge and CommitMerge.
 
-use clock::mutation::{self, Mutant};
-
 use super::Replica;
 use super::admin::whole;
 use crate::api::{DecideMerge, FrozenRange, KvError};
 use crate::command::{Command, Trigger};
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
+use crate::mutation::{self, Mutant};
 
 /// Whether a range serves nothing, and applies nothing but its thaw.
 pub(super) fn is_frozen(range: &RangeDescriptor) -> bool {

@@ -135,3 +135,6 @@ fn get<M: Message + Default>(reader: &dyn Reader, range_id: u64, what: RangeLoca
 fn put(batch: &mut WriteBatch, range_id: u64, what: RangeLocal, message: &impl Message) {
     batch.put(keys::range_local(range_id, what), message.encode_to_vec());
 }
+
+#[cfg(test)]
+mod formats;

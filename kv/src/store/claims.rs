@@ -24,11 +24,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::descriptor::RangeDescriptor;
+use crate::mutation::{self, Mutant};
 
 #[cfg(test)]
 mod tests;

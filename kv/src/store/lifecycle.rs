@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use clock::mutation::{self, Mutant};
 use parking_lot::RwLock;
 use raft_groups::{Group, GroupEnd, GroupId, ReplicaId, initial_state};
 use tokio::sync::{Notify, mpsc};
@@ -23,6 +22,7 @@ use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, EngineWriter, WriteBatch};
 use crate::keys::{self, RangeLocal};
+use crate::mutation::{self, Mutant};
 use crate::mvcc::MvccStats;
 use crate::replica::{GroupCommit, RangeState, Replica, ReplicaContext, ReplicaError};
 

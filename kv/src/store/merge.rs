@@ -12,7 +12,6 @@
 
 use std::time::Duration;
 
-use clock::mutation::{self, Mutant};
 use prost::Message;
 
 use super::lifecycle::Work;
@@ -21,6 +20,7 @@ use super::{Store, snapshot};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, WriteBatch};
 use crate::keys;
+use crate::mutation::{self, Mutant};
 use crate::replica::RangeState;
 
 /// How long a frozen range waits for its slowest replica, before the merge is given up.

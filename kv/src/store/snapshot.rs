@@ -31,6 +31,8 @@ use crate::keys::{self, RangeLocal};
 use crate::replica::{RangeState, ReplicaRecord};
 
 #[cfg(test)]
+mod formats;
+#[cfg(test)]
 mod tests;
 
 /// How much is put into place as one sorted run.

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{BufMut, BytesMut};
-use clock::mutation::{self, Mutant};
 use futures::stream::{self, Stream};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -20,6 +19,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::durability::Durability;
 use super::types::{Entry, EntryParts, LogId, Types, Vote, decode_vote, encode_vote, log_id, position};
+use crate::mutation::{self, Mutant};
 use crate::wal::{GroupLog, LogEntry, WalError};
 
 /// A reader stops after this many bytes of commands, but gives at least one entry.

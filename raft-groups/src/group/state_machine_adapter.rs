@@ -9,7 +9,6 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
@@ -26,6 +25,7 @@ use super::types::{
     position,
 };
 use crate::ReplicaId;
+use crate::mutation::{self, Mutant};
 use crate::state_machine::{
     AppliedState, CommittedEntry, EntryKind, SnapshotSink, SnapshotSource, StateMachine, StateMachineError,
 };

@@ -15,9 +15,8 @@ mod record;
 
 pub(super) use record::Record;
 
-use clock::mutation::{self, Mutant};
-
 use crate::disk::SECTOR_BYTES;
+use crate::mutation::{self, Mutant};
 
 /// Where the first batch of a segment begins.
 pub(super) const SEGMENT_HEADER_BYTES: usize = 4096;

@@ -20,14 +20,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use clock::mutation::{self, Mutant};
-
 use super::batch::Batch;
 use super::queue::Item;
 use super::segment::Segment;
 use super::segment_log::SegmentLog;
 use super::shared::{Lifecycle, Shared};
 use super::{WalError, WalOptions};
+use crate::mutation::{self, Mutant};
 use compose::Plan;
 use finish::Recent;
 

@@ -1,6 +1,6 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
-use kv::zone::ZoneOptions;
+use kv_types::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
 use sql_types::{Domain, PgType, Type};
@@ -38,23 +38,30 @@ pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinit
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Descriptor {
     /// A database.
+    #[serde(rename = "database")]
     Database(DatabaseDescriptor),
     /// A schema.
+    #[serde(rename = "schema")]
     Schema(SchemaDescriptor),
     /// A table or a view.
+    #[serde(rename = "table")]
     Table(Box<TableDescriptor>),
     /// A sequence.
+    #[serde(rename = "sequence")]
     Sequence(SequenceDescriptor),
     /// An enum, a composite type or a domain.
+    #[serde(rename = "type")]
     Type(TypeDescriptor),
     /// A role.
+    #[serde(rename = "role")]
     Role(RoleDescriptor),
     /// A function or a procedure.
+    #[serde(rename = "routine")]
     Routine(RoutineDescriptor),
     /// An extension.
+    #[serde(rename = "extension")]
     Extension(ExtensionDescriptor),
 }
 
@@ -62,26 +69,28 @@ pub enum Descriptor {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DatabaseDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique.
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
-    #[serde(deserialize_with = "role::owner")]
+    #[serde(rename = "owner", deserialize_with = "role::owner")]
     pub owner: u32,
     /// What was granted on it.
-    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
     /// What its zone sets.
-    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    #[serde(rename = "zone", default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
     /// What its sessions begin with: settings and their values.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "settings", default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
     /// What is granted on the objects that are made in it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "default_privileges", default, skip_serializing_if = "Vec::is_empty")]
     pub default_privileges: Vec<DefaultPrivileges>,
     /// What COMMENT ON has said of it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
 }
 
@@ -89,19 +98,22 @@ pub struct DatabaseDescriptor {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SchemaDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Its database.
+    #[serde(rename = "database_id")]
     pub database_id: u32,
     /// Name, unique in the database.
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
-    #[serde(deserialize_with = "role::owner")]
+    #[serde(rename = "owner", deserialize_with = "role::owner")]
     pub owner: u32,
     /// What was granted on it.
-    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
     /// What COMMENT ON has said of it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
 }
 
@@ -109,100 +121,117 @@ pub struct SchemaDescriptor {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TableDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Rises with each change of this table.
+    #[serde(rename = "version")]
     pub version: u64,
     /// Its schema.
+    #[serde(rename = "schema_id")]
     pub schema_id: u32,
     /// Name, unique in the schema among tables, indexes and sequences.
+    #[serde(rename = "name")]
     pub name: String,
     /// The role that owns it.
-    #[serde(deserialize_with = "role::owner")]
+    #[serde(rename = "owner", deserialize_with = "role::owner")]
     pub owner: u32,
     /// What was granted on it.
-    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
     /// The columns in order of declaration, hidden ones included.
+    #[serde(rename = "columns")]
     pub columns: Vec<ColumnDescriptor>,
     /// The ID the next column gets.
+    #[serde(rename = "next_column_id")]
     pub next_column_id: u32,
     /// Where the rows are. Unnamed and not a constraint when the table has only the hidden row ID as key.
+    #[serde(rename = "primary")]
     pub primary: IndexDescriptor,
     /// Whether the primary index was declared, rather than made of the hidden row ID.
+    #[serde(rename = "has_primary_key")]
     pub has_primary_key: bool,
     /// The secondary indexes.
+    #[serde(rename = "indexes")]
     pub indexes: Vec<IndexDescriptor>,
     /// CHECK constraints.
+    #[serde(rename = "checks")]
     pub checks: Vec<CheckDescriptor>,
     /// FOREIGN KEY constraints. Whoever adds one locks the table that it refers to as well.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "foreign_keys", default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_keys: Vec<ForeignKeyDescriptor>,
     /// Its triggers, in the order of their names.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "triggers", default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<TriggerDescriptor>,
     /// Its statistics objects.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "statistics", default, skip_serializing_if = "Vec::is_empty")]
     pub statistics: Vec<StatisticsDescriptor>,
     /// DISABLE TRIGGER ALL: what is written to it is not checked against foreign keys, nor acted on.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "skips_foreign_keys", default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_foreign_keys: bool,
     /// Which of its rows are there for whom.
-    #[serde(default, skip_serializing_if = "RowSecurity::is_unused")]
+    #[serde(rename = "row_security", default, skip_serializing_if = "RowSecurity::is_unused")]
     pub row_security: RowSecurity,
     /// Whether a default or a check of it, or of one of its domains, names a function that a user has made.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "names_routines", default, skip_serializing_if = "std::ops::Not::not")]
     pub names_routines: bool,
     /// Its query, if it is a view.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "view", default, skip_serializing_if = "Option::is_none")]
     pub view: Option<ViewDefinition>,
     /// What becomes of a temporary table when a transaction commits; nothing if there is none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "on_commit", default, skip_serializing_if = "Option::is_none")]
     pub on_commit: Option<OnCommit>,
     /// Storage parameters, kept and shown, without effect; or the options of a view.
-    #[serde(default)]
+    #[serde(rename = "options", default)]
     pub options: Vec<(String, String)>,
     /// What its zone sets.
-    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    #[serde(rename = "zone", default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
     /// Copies of the types that users have made and that it depends on, however indirectly. Whoever changes one of them changes the
     /// table too, so that its rows are read and written by one version of the type on all nodes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "types", default, skip_serializing_if = "Vec::is_empty")]
     pub types: Vec<TypeDescriptor>,
     /// What COMMENT ON has said of it and of its parts.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "comments", default, skip_serializing_if = "Vec::is_empty")]
     pub comments: Vec<(TablePart, String)>,
     /// Who is changing it.
-    #[serde(default)]
+    #[serde(rename = "lock", default)]
     pub lock: Option<TableLock>,
 }
 
 /// A table, or something that goes with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum TablePart {
     /// The table itself.
+    #[serde(rename = "whole")]
     Whole,
     /// The column of this ID.
+    #[serde(rename = "column")]
     Column(u32),
     /// The index of this OID.
+    #[serde(rename = "index")]
     Index(u32),
     /// The constraint of this OID.
+    #[serde(rename = "constraint")]
     Constraint(u32),
     /// The trigger of this OID.
+    #[serde(rename = "trigger")]
     Trigger(u32),
     /// The policy of this OID.
+    #[serde(rename = "policy")]
     Policy(u32),
     /// The statistics object of this OID.
+    #[serde(rename = "statistics")]
     Statistics(u32),
 }
 
 /// What a commit does to a temporary table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum OnCommit {
     /// It is emptied.
+    #[serde(rename = "delete_rows")]
     DeleteRows,
     /// It is dropped.
+    #[serde(rename = "drop")]
     Drop,
 }
 
@@ -210,8 +239,10 @@ pub enum OnCommit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableLock {
     /// The node.
+    #[serde(rename = "node")]
     pub node: u64,
     /// The node's incarnation, so that a restarted node does not keep the locks of its former life.
+    #[serde(rename = "incarnation")]
     pub incarnation: u64,
     /// Which of the node's locks it is.
     #[serde(rename = "session")]
@@ -222,48 +253,54 @@ pub struct TableLock {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ColumnDescriptor {
     /// Identity within the table, from 1, never reused; PostgreSQL's attribute number.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Name, unique in the table.
+    #[serde(rename = "name")]
     pub name: String,
     /// The type of its values: the base of a domain.
+    #[serde(rename = "ty")]
     pub ty: PgType,
     /// The domain that it, or each of its elements, was declared as.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "domain", default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<Domain>,
     /// PostgreSQL's type modifier; -1 for none.
+    #[serde(rename = "typmod")]
     pub typmod: i32,
     /// Whether NULL is allowed.
+    #[serde(rename = "nullable")]
     pub nullable: bool,
     /// The default's SQL text.
-    #[serde(default)]
+    #[serde(rename = "default", default)]
     pub default: Option<String>,
     /// The text form of the value that rows written before the column was added have; `None` for NULL.
-    #[serde(default)]
+    #[serde(rename = "missing", default)]
     pub missing: Option<String>,
     /// GENERATED … AS IDENTITY.
-    #[serde(default)]
+    #[serde(rename = "identity", default)]
     pub identity: Option<Identity>,
     /// The sequence that belongs to the column (serial, identity) and is dropped with it.
-    #[serde(default)]
+    #[serde(rename = "sequence_id", default)]
     pub sequence_id: Option<u32>,
     /// The SQL text of the expression over the row's other columns that it always equals.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "generated", default, skip_serializing_if = "Option::is_none")]
     pub generated: Option<String>,
     /// Not named by `*`, not shown: the hidden row ID, or a virtual column.
-    #[serde(default)]
+    #[serde(rename = "hidden", default)]
     pub hidden: bool,
     /// What was granted on it alone.
-    #[serde(default, skip_serializing_if = "Acl::is_default")]
+    #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
 }
 
 /// How an identity column takes values from users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Identity {
     /// Never, unless OVERRIDING SYSTEM VALUE says so.
+    #[serde(rename = "always")]
     Always,
     /// When they give one.
+    #[serde(rename = "by_default")]
     ByDefault,
 }
 

@@ -49,7 +49,7 @@ impl EntryColumns {
     /// XX001 when the bytes are no such entry.
     pub fn decode_into(&self, key: &[u8], value: &[u8], row: &mut [Datum]) -> Result<(), SqlError> {
         let mut key = key.get(self.prefix_len..).unwrap_or_default();
-        if self.has_bucket && kv::encoding::take_u64(&mut key).is_err() {
+        if self.has_bucket && kv_types::encoding::take_u64(&mut key).is_err() {
             return Err(SqlError::new("XX001", "an index entry has no bucket"));
         }
         for (columns, mut rest) in [(&self.in_key, key), (&self.in_value, value)] {

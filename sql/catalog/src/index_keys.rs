@@ -29,7 +29,7 @@ impl IndexKeys {
 
     /// What all of them begin with.
     pub fn prefix(self) -> Vec<u8> {
-        kv::keys::index_prefix(u64::from(self.table_id), u64::from(self.index_id))
+        kv_types::keys::index_prefix(u64::from(self.table_id), u64::from(self.index_id))
     }
 
     /// What those of each bucket begin with; the one prefix of an index that is not sharded.
@@ -49,7 +49,7 @@ impl IndexKeys {
 
     fn bucket_prefix(self, bucket: u32) -> Vec<u8> {
         let mut prefix = self.prefix();
-        kv::encoding::put_u64(&mut prefix, u64::from(bucket));
+        kv_types::encoding::put_u64(&mut prefix, u64::from(bucket));
         prefix
     }
 }

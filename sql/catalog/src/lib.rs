@@ -46,6 +46,7 @@ mod lease;
 mod lock_mode;
 pub mod locks;
 mod manager;
+pub mod mutation;
 pub mod peer_message;
 pub mod pg_catalog;
 mod readable;

@@ -15,18 +15,18 @@ const MAX_SHOWN: usize = 100;
 /// A key of the keyspace; a boundary of a range may also be a key's first part. Tables that were dropped show as numbers.
 pub fn readable_key(catalog: &Catalog, key: &[u8]) -> String {
     match key {
-        [] | [kv::keys::META] => return "/Min".to_owned(),
+        [] | [kv_types::keys::META] => return "/Min".to_owned(),
         [0xff, ..] => return "/Max".to_owned(),
-        [kv::keys::META, rest @ ..] => return readable_system("Meta", rest),
-        [kv::keys::SYSTEM, rest @ ..] => return readable_system("System", rest),
-        [kv::keys::TABLE] => return "/Table".to_owned(),
+        [kv_types::keys::META, rest @ ..] => return readable_system("Meta", rest),
+        [kv_types::keys::SYSTEM, rest @ ..] => return readable_system("System", rest),
+        [kv_types::keys::TABLE] => return "/Table".to_owned(),
         _ => {}
     }
-    if let Some((table, index, rest)) = kv::keys::decode_index_prefix(key) {
+    if let Some((table, index, rest)) = kv_types::keys::decode_index_prefix(key) {
         return readable_entry(catalog, table, index, rest);
     }
-    let mut rest = key.strip_prefix(&[kv::keys::TABLE]).unwrap_or(key);
-    match kv::encoding::take_u64(&mut rest) {
+    let mut rest = key.strip_prefix(&[kv_types::keys::TABLE]).unwrap_or(key);
+    match kv_types::encoding::take_u64(&mut rest) {
         Ok(table) if rest.is_empty() => format!("/Table/{}", table_name(catalog, table)),
         _ => format!("/{}", key.escape_ascii()),
     }
@@ -42,7 +42,7 @@ pub fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
     if let Some(words) = keys::kind_of(key).and_then(|kind| catalog_in_words(catalog, kind)) {
         return (words, None);
     }
-    let found = kv::keys::decode_index_prefix(key).and_then(|(table, index, rest)| {
+    let found = kv_types::keys::decode_index_prefix(key).and_then(|(table, index, rest)| {
         let table = find(catalog, table)?;
         Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == index)?, rest))
     });
@@ -134,7 +134,7 @@ fn readable_entry(catalog: &Catalog, table_id: u64, index_id: u64, mut rest: &[u
 
 /// Takes the bucket off what follows the prefix of a hash-sharded index.
 fn take_bucket(index: &IndexDescriptor, rest: &mut &[u8]) -> Option<u64> {
-    index.bucket_count.and_then(|_| kv::encoding::take_u64(rest).ok())
+    index.bucket_count.and_then(|_| kv_types::encoding::take_u64(rest).ok())
 }
 
 /// As many columns as the key holds whole; of an index that is not unique also those of the primary key.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::mutation::{self, Mutant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sql_error::SqlError;
@@ -14,6 +13,7 @@ use super::{
     Catalog, CatalogPart, DatabaseDescriptor, Descriptor, ExplicitLock, FIRST_USER_ID, SUPERUSER_OID, TableLock, keys,
     zones,
 };
+use crate::mutation::{self, Mutant};
 
 /// The databases of a new cluster, with the OIDs of their `public` schemas.
 const FIRST_DATABASES: [(u32, &str, u32); 2] = [(5, "postgres", 2200), (4, "defaultdb", 2201)];
@@ -54,7 +54,7 @@ async fn load_changed(transaction: &Transaction, known: &Catalog, changed: BTree
     // All go first: one may have taken the name of another.
     changed.iter().for_each(|id| catalog.remove(*id));
     for key in changed.into_iter().map(keys::descriptor_key) {
-        for value in read_span(transaction, (key.clone(), kv::keys::next(&key))).await?.values() {
+        for value in read_span(transaction, (key.clone(), kv_types::keys::next(&key))).await?.values() {
             catalog.insert(decode(value)?);
         }
     }
@@ -277,3 +277,6 @@ pub(super) async fn allocate_ids(database: &txn::Database, wanted: u32) -> Resul
         .map(|last| last - (wanted - 1))
         .ok_or_else(|| SqlError::new(sql_error::code::PROGRAM_LIMIT_EXCEEDED, "all object IDs are used up"))
 }
+
+#[cfg(test)]
+mod formats;

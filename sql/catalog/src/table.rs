@@ -98,14 +98,14 @@ impl Table {
     /// The span of everything the table has, `[start, end)`.
     pub fn span(&self) -> (Bytes, Bytes) {
         let id = u64::from(self.descriptor.id);
-        (kv::keys::table_prefix(id).into(), kv::keys::table_prefix(id + 1).into())
+        (kv_types::keys::table_prefix(id).into(), kv_types::keys::table_prefix(id + 1).into())
     }
 }
 
 /// The span of an index's entries, `[start, end)`.
 pub fn index_span(table_id: u32, index_id: u32) -> (Bytes, Bytes) {
     let (table, index) = (u64::from(table_id), u64::from(index_id));
-    (kv::keys::index_prefix(table, index).into(), kv::keys::index_prefix(table, index + 1).into())
+    (kv_types::keys::index_prefix(table, index).into(), kv_types::keys::index_prefix(table, index + 1).into())
 }
 
 fn positions(descriptor: &TableDescriptor, index: &IndexDescriptor) -> Vec<usize> {

@@ -9,7 +9,7 @@
 //! rewritten, and commit with it. The guard of the catalog's part keeps other writers away from the row.
 
 use bytes::Bytes;
-use kv::zone::{SpanConfig, SpanConfigs, ZoneOptions};
+use kv_types::zone::{SpanConfig, SpanConfigs, ZoneOptions};
 use sql_error::SqlError;
 use txn::{ReadKind, ScanRequest, Transaction};
 
@@ -33,11 +33,15 @@ impl NamedZone {
     /// Replaces what it sets. REQUIRES: the transaction has entered [`super::CatalogPart::Databases`].
     pub async fn write(self, transaction: &Transaction, options: ZoneOptions) -> Result<(), SqlError> {
         let end = match self {
-            NamedZone::Default => kv::keys::MAX,
-            NamedZone::System => &[kv::keys::TABLE],
+            NamedZone::Default => kv_types::keys::MAX,
+            NamedZone::System => &[kv_types::keys::TABLE],
         };
-        write(transaction, self as u64, vec![SpanConfig { start: kv::keys::MIN.into(), end: end.into(), options }])
-            .await
+        write(
+            transaction,
+            self as u64,
+            vec![SpanConfig { start: kv_types::keys::MIN.into(), end: end.into(), options }],
+        )
+        .await
     }
 }
 
@@ -71,7 +75,7 @@ fn of_index(table: &Table, index: &IndexDescriptor, mut inherited: ZoneOptions) 
     for partition in &index.partitions {
         for prefix in table.keys(index).bucket_prefixes() {
             let key = |behind: &[u8]| Bytes::from([&prefix, behind].concat());
-            let end = |end: &[u8]| if end.is_empty() { kv::keys::prefix_end(&prefix) } else { key(end) };
+            let end = |end: &[u8]| if end.is_empty() { kv_types::keys::prefix_end(&prefix) } else { key(end) };
             spans.extend(partition.spans.iter().map(|(from, to)| span((key(from), end(to)), partition.zone.clone())));
         }
     }
@@ -83,8 +87,9 @@ fn span((start, end): (Bytes, Bytes), options: ZoneOptions) -> SpanConfig {
 }
 
 async fn read(transaction: &Transaction, owner: u64) -> Result<Vec<SpanConfig>, SqlError> {
-    let key = kv::keys::zones(owner);
-    let request = ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(key.clone(), kv::keys::next(&key)) };
+    let key = kv_types::keys::zones(owner);
+    let request =
+        ScanRequest { kind: ReadKind::Unverified, ..ScanRequest::over(key.clone(), kv_types::keys::next(&key)) };
     let Some(row) = transaction.scan(&request).await?.rows.pop() else { return Ok(Vec::new()) };
     let configs = SpanConfigs::from_value(row.value);
     configs.map(|configs| configs.spans).ok_or_else(|| SqlError::internal("a zone configuration cannot be read"))
@@ -96,7 +101,7 @@ pub(super) async fn write(transaction: &Transaction, owner: u64, mut spans: Vec<
         return Ok(());
     }
     if spans.is_empty() {
-        return Ok(transaction.delete(kv::keys::zones(owner)).await?);
+        return Ok(transaction.delete(kv_types::keys::zones(owner)).await?);
     }
-    Ok(transaction.put(kv::keys::zones(owner), SpanConfigs { spans }.to_value()).await?)
+    Ok(transaction.put(kv_types::keys::zones(owner), SpanConfigs { spans }.to_value()).await?)
 }

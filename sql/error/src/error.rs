@@ -63,6 +63,7 @@ pub mod code {
     pub const AMBIGUOUS_COLUMN: &str = "42702";
     pub const AMBIGUOUS_FUNCTION: &str = "42725";
     pub const DUPLICATE_ALIAS: &str = "42712";
+    pub const AMBIGUOUS_ALIAS: &str = "42P09";
     pub const GROUPING_ERROR: &str = "42803";
     pub const WINDOWING_ERROR: &str = "42P20";
     pub const INVALID_RECURSION: &str = "42P19";
@@ -423,12 +424,21 @@ impl fmt::Display for SqlError {
 
 impl std::error::Error for SqlError {}
 
-impl From<kv::zone::InvalidZone> for SqlError {
-    fn from(error: kv::zone::InvalidZone) -> Self {
+impl From<kv_types::zone::InvalidZone> for SqlError {
+    fn from(error: kv_types::zone::InvalidZone) -> Self {
         match error {
-            kv::zone::InvalidZone::Unsupported(_) => SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string()),
+            kv_types::zone::InvalidZone::Unsupported(_) => {
+                SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string())
+            }
             _ => SqlError::new(code::INVALID_PARAMETER_VALUE, error.to_string()),
         }
+    }
+}
+
+impl From<kv_types::version::FeatureGated> for SqlError {
+    fn from(error: kv_types::version::FeatureGated) -> Self {
+        SqlError::new(code::FEATURE_NOT_SUPPORTED, error.to_string())
+            .hint("Finish the upgrade first. SHOW NODES lists the versions of each node.")
     }
 }
 

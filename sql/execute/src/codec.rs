@@ -66,7 +66,7 @@ pub fn is_possible(key: &[u8]) -> bool {
 pub fn possible_span(start: Vec<u8>, end: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
     let end = match is_possible(&end) {
         true => end,
-        false => kv::keys::prefix_end(&possible_prefix(end)).to_vec(),
+        false => kv_types::keys::prefix_end(&possible_prefix(end)).to_vec(),
     };
     (possible_prefix(start), end)
 }
@@ -148,7 +148,7 @@ pub(crate) fn row_entry(table: &Table, row: &[Datum]) -> Result<Entry, SqlError>
 /// What the keys of an inverted index begin with whose rows have a term in the index's column at this place.
 pub fn term_prefix(table: &Table, index: &IndexDescriptor, column: usize, term: &[u8]) -> Vec<u8> {
     let mut key = table.keys(index).prefix();
-    kv::encoding::put_i64(&mut key, column as i64);
+    kv_types::encoding::put_i64(&mut key, column as i64);
     key.extend_from_slice(term);
     key
 }
@@ -231,3 +231,6 @@ pub(crate) fn row_value(table: &Table, row: &[Datum]) -> Bytes {
 pub fn decode_row(table: &Table, value: &[u8]) -> Result<Vec<Datum>, SqlError> {
     table.codec.decode(value)
 }
+
+#[cfg(test)]
+mod formats;

@@ -45,7 +45,7 @@ impl IndexScan {
             // A bound that lacks the prefix is the end of the index.
             let within = |bound: &Bytes| match bound.strip_prefix(&prefix[..]) {
                 Some(columns) => [&own, columns].concat().into(),
-                None => kv::keys::prefix_end(&own),
+                None => kv_types::keys::prefix_end(&own),
             };
             let rest = ScanRequest { start: within(&request.start), end: within(&request.end), ..request.clone() };
             Bucket { prefix_len: own.len(), rows: VecDeque::new(), rest: Some(rest) }

@@ -21,6 +21,7 @@ pub mod executor;
 mod external_sort;
 mod index_load;
 mod index_scan;
+pub mod mutation;
 pub mod outbox;
 pub mod peers;
 pub mod report;

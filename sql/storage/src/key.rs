@@ -15,7 +15,7 @@
 //!   2 0 shape    any other; no element begins with 0      shape: the number of dimensions, their lengths, their lower bounds
 //! ```
 
-use kv::encoding::{self, Decimal};
+use kv_types::encoding::{self, Decimal};
 use sql_error::SqlError;
 use sql_types::numeric::BigInt;
 use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, UserKind, bits};

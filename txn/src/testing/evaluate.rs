@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{
+use kv_types::api::{
     BatchHeader, BatchRequest, BatchResponse, Counter, Done, EndTxn, Ended, KeyValue, KvError, LockStrength, NotBegun,
     Put, Refresh, Request, RequestKind, ResolveIntents, Response, ResponseKind, Rows, Scan, SequenceSpan, Span, TxnId,
     TxnRecord, TxnStatus, Value, error_detail,

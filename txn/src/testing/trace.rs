@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{
+use kv_types::api::{
     BatchRequest, BatchResponse, KvError, LockStrength, Request, RequestKind, ResponseKind, Span, TxnStatus,
 };
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
-use kv::api::{BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, RetryReason, Sender, error_detail};
+use kv_types::api::{
+    BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, RetryReason, Sender, error_detail,
+};
 
 use crate::{
     Database, Error, Expiration, LeasedReads, LockStrength, OwnWrites, ScanRequest, Settings, Transaction, TxnOptions,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp, VolatileCeiling};
 use goldenscript::{Argument, ArgumentConsumer, Command, Context};
-use kv::api::{KvError, LockStrength, error_detail};
+use kv_types::api::{KvError, LockStrength, error_detail};
 
 use crate::testing::{Fault, SerialRanges, TickingTime};
 use crate::{

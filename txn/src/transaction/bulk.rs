@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
+use kv_types::api::{BatchResponse, Ingest, KvError, Request, RequestKind, TxnMeta};
 use tokio::task::JoinHandle;
 
 use super::Transaction;
@@ -49,10 +49,10 @@ fn into_runs(mut batch: BulkBatch) -> Vec<Request> {
 
 /// Tells whether a key lies in the same index as this one; or in none, if that does.
 pub(super) fn in_index_of(first: &[u8]) -> impl Fn(&[u8]) -> bool {
-    let index = kv::keys::decode_index_prefix(first).map(|(.., rest)| &first[..first.len() - rest.len()]);
+    let index = kv_types::keys::decode_index_prefix(first).map(|(.., rest)| &first[..first.len() - rest.len()]);
     move |key| match index {
         Some(prefix) => key.starts_with(prefix),
-        None => kv::keys::decode_index_prefix(key).is_none(),
+        None => kv_types::keys::decode_index_prefix(key).is_none(),
     }
 }
 
@@ -89,7 +89,7 @@ impl Transaction {
     pub fn may_have_written(&self, start: &[u8], end: &[u8]) -> bool {
         let state = self.state.lock();
         let overlaps = |(from, to): (Bytes, Bytes)| from < end && start < to;
-        state.buffer.has_any((start, end)) || state.intents.to_sorted().iter().map(kv::keys::bounds).any(overlaps)
+        state.buffer.has_any((start, end)) || state.intents.to_sorted().iter().map(kv_types::keys::bounds).any(overlaps)
     }
 
     /// Whether an earlier statement may still read. It would see what is loaded now.

@@ -16,9 +16,8 @@ mod parallel_commit;
 
 use std::time::Duration;
 
-use clock::mutation::{self, Mutant};
 use clock::{HlcError, Timestamp};
-use kv::api::{
+use kv_types::api::{
     BatchHeader, BatchResponse, Cost, EndTxn, HeartbeatTxn, KvError, Request, RequestKind, ResponseKind, RetryReason,
     TxnStatus,
 };
@@ -26,6 +25,7 @@ use kv::api::{
 use super::refresh::Attempts;
 use super::{Phase, Transaction};
 use crate::cleanup::{self, Ending};
+use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 use parallel_commit::Staged;
 

@@ -15,7 +15,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::Ingest;
+use kv_types::api::Ingest;
 
 use super::bulk::in_index_of;
 use super::{GetOptions, ReadKind, State, Transaction};

@@ -16,10 +16,10 @@
 //! Source: CockroachDB's READ COMMITTED, save that there a write is an intent at once, and constraints rely on replicated locks.
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
-use kv::api::{Isolation, KvError, LockStrength, RetryReason};
+use kv_types::api::{Isolation, KvError, LockStrength, RetryReason};
 
 use super::{State, Transaction};
+use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 
 impl Transaction {

@@ -20,12 +20,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
-use kv::api::{Cost, Span, TxnMeta};
+use kv_types::api::{Cost, Span, TxnMeta};
 
 use super::{Transaction, TxnOptions, merge_ranges};
 use crate::Error;
 use crate::gateway::Gateway;
+use crate::mutation::{self, Mutant};
 
 /// How long a leaf waits for a lock at most. Longer waits are the root's, which can be cancelled.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -134,3 +134,6 @@ impl Transaction {
         Ok((input, state.moves))
     }
 }
+
+#[cfg(test)]
+mod formats;

@@ -16,10 +16,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
-use kv::api::{KvError, RetryReason, Span};
+use kv_types::api::{KvError, RetryReason, Span};
 
 use super::Transaction;
+use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 
 /// How far a range may move a commit that relies on a lease without asking its coordinator. So long after a coordinator has died,

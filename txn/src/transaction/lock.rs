@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{AcquireLock, KvError, LockStrength, Request, RequestKind, SequenceSpan};
+use kv_types::api::{AcquireLock, KvError, LockStrength, Request, RequestKind, SequenceSpan};
 
 use super::refresh::Attempts;
 use super::{State, Transaction};

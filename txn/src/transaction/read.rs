@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::api::{
+use kv_types::api::{
     BatchHeader, BatchResponse, Get, KeyValue, KvError, LockStrength, Request, RequestKind, Response, ResponseKind,
     Rows, Scan, Span, Validator,
 };

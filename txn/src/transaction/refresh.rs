@@ -8,10 +8,10 @@
 //! ```
 
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
-use kv::api::{Isolation, KvError, Refresh, Request, RequestKind, RetryReason, Span, TxnMeta, error_detail};
+use kv_types::api::{Isolation, KvError, Refresh, Request, RequestKind, RetryReason, Span, TxnMeta, error_detail};
 
 use super::{Phase, State, Transaction};
+use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 
 /// Counts the attempts at one request: a bound, so that a fault elsewhere cannot make an endless loop of it.

@@ -13,7 +13,7 @@
 //! Names, and which of them shadows which, are the caller's business. Source: CockroachDB's `ignored_seqnums`.
 
 use clock::Timestamp;
-use kv::api::{ReleaseLocks, Request, RequestKind, ResolveIntents, SequenceSpan, Span, TxnStatus};
+use kv_types::api::{ReleaseLocks, Request, RequestKind, ResolveIntents, SequenceSpan, Span, TxnStatus};
 
 use super::{State, Transaction};
 use crate::Error;

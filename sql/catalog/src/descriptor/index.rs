@@ -1,6 +1,6 @@
 //! Indexes and their parts.
 
-use kv::zone::ZoneOptions;
+use kv_types::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
 
 use super::constraint::{Deferrability, Exclusion};
@@ -13,47 +13,53 @@ pub const FIRST_INDEX_ID: u32 = 1;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct IndexDescriptor {
     /// OID.
+    #[serde(rename = "id")]
     pub id: u32,
     /// Its place in the table's keyspace; a truncated or rebuilt index gets a new one. Never used a second time, not even after a
     /// rollback: what was written there may still be on its way, or on its way out.
+    #[serde(rename = "index_id")]
     pub index_id: u32,
     /// Name, unique in the schema.
+    #[serde(rename = "name")]
     pub name: String,
     /// The columns it is sorted by.
+    #[serde(rename = "columns")]
     pub columns: Vec<IndexColumn>,
     /// INCLUDE: the IDs of further columns. Its entries do not hold them, since each leads to its row before anything is read of that.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "included", default, skip_serializing_if = "Vec::is_empty")]
     pub included: Vec<u32>,
     /// How it is kept.
-    #[serde(default)]
+    #[serde(rename = "method", default)]
     pub method: IndexMethod,
     /// The operator classes that are not their columns' default ones, by the IDs of those.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "operator_classes", default, skip_serializing_if = "Vec::is_empty")]
     pub operator_classes: Vec<(u32, String)>,
     /// Whether no two rows may have the same (non-NULL) values.
+    #[serde(rename = "unique")]
     pub unique: bool,
     /// Whether NULL is a value like any other there.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "nulls_not_distinct", default, skip_serializing_if = "std::ops::Not::not")]
     pub nulls_not_distinct: bool,
     /// Whether it belongs to a PRIMARY KEY, UNIQUE or EXCLUDE constraint of the same name.
+    #[serde(rename = "constraint")]
     pub constraint: bool,
     /// When that constraint is checked.
-    #[serde(default, skip_serializing_if = "Deferrability::is_immediate")]
+    #[serde(rename = "deferrability", default, skip_serializing_if = "Deferrability::is_immediate")]
     pub deferrability: Deferrability,
     /// What an EXCLUDE constraint forbids.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "exclusion", default, skip_serializing_if = "Option::is_none")]
     pub exclusion: Option<Exclusion>,
     /// Of a partial index: the virtual column that is true for the rows which have an entry.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "predicate", default, skip_serializing_if = "Option::is_none")]
     pub predicate: Option<u32>,
     /// Over how many buckets it is hash-sharded, if it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "bucket_count", default, skip_serializing_if = "Option::is_none")]
     pub bucket_count: Option<u32>,
     /// Parts of it that can have zones of their own.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "partitions", default, skip_serializing_if = "Vec::is_empty")]
     pub partitions: Vec<PartitionDescriptor>,
     /// What its zone sets.
-    #[serde(default, skip_serializing_if = "ZoneOptions::is_empty")]
+    #[serde(rename = "zone", default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
 }
 
@@ -61,12 +67,16 @@ pub struct IndexDescriptor {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PartitionDescriptor {
     /// Name, unique in the index.
+    #[serde(rename = "name")]
     pub name: String,
     /// Its values, as SQL text.
+    #[serde(rename = "values")]
     pub values: String,
     /// Its keys `[start, end)` behind the index's prefix; an empty end is that of the index.
+    #[serde(rename = "spans")]
     pub spans: Vec<(Vec<u8>, Vec<u8>)>,
     /// What its zone sets.
+    #[serde(rename = "zone")]
     pub zone: ZoneOptions,
 }
 
@@ -74,10 +84,13 @@ pub struct PartitionDescriptor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexColumn {
     /// Which.
+    #[serde(rename = "column_id")]
     pub column_id: u32,
     /// From the largest to the smallest.
+    #[serde(rename = "descending")]
     pub descending: bool,
     /// NULLs before all other values.
+    #[serde(rename = "nulls_first")]
     pub nulls_first: bool,
 }
 

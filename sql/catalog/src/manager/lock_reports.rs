@@ -61,7 +61,7 @@ impl CatalogManager {
         let report = |by: &Activity, (table, mode): TableUse, is_granted, since_micros: Option<i64>| {
             let state = by.state.lock();
             LockReport {
-                key: kv::keys::table_prefix(table.into()),
+                key: kv_types::keys::table_prefix(table.into()),
                 table: Some((table, mode)),
                 transaction: state.transaction.map(TxnId::to_bytes).unwrap_or_default(),
                 strength: 0,

@@ -17,13 +17,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
-use clock::mutation::{self, Mutant};
 use sql_error::{RetryScope, SqlError, code};
 use txn::{COMMIT_WINDOW, LockStrength, ScanRequest, Transaction, TxnOptions};
 
 use super::super::lease::Lease;
 use super::super::{Descriptor, LockMode, Table, TableLock, TableUse, keys, store};
 use super::{CatalogManager, Pin};
+use crate::mutation::{self, Mutant};
 
 /// How long it rests between two looks at the leases of the others: a quarter of what it has waited so far, within these bounds.
 const LOOK_AGAIN: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(20)];

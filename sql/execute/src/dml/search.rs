@@ -30,7 +30,7 @@ pub(super) async fn search<T>(
     visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
 ) -> Result<Option<T>, SqlError> {
     let (transaction, prefix) = (&running.transaction, key_prefix(table, index, &values)?);
-    let end = kv::keys::prefix_end(&prefix).to_vec();
+    let end = kv_types::keys::prefix_end(&prefix).to_vec();
     let (start, end) = possible_span(prefix, end);
     let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
     let request = ScanRequest { kind: options.kind, ..ScanRequest::over(start.into(), end.into()) };

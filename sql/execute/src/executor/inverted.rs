@@ -73,7 +73,7 @@ async fn rarest(transaction: &Transaction, candidates: &[Prefixes]) -> Result<us
 async fn count(transaction: &Transaction, prefixes: &Prefixes, max_rows: u64) -> Result<u64> {
     let mut entries = 0;
     for prefix in prefixes {
-        let whole = ScanRequest::over(prefix.clone().into(), kv::keys::prefix_end(prefix));
+        let whole = ScanRequest::over(prefix.clone().into(), kv_types::keys::prefix_end(prefix));
         entries += transaction.scan(&ScanRequest { max_rows, kind: ReadKind::Unverified, ..whole }).await?.rows.len();
     }
     Ok(entries as u64)

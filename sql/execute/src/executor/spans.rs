@@ -211,7 +211,7 @@ pub(super) fn put_value(
 
 /// The least key above all that begin with this one.
 fn successor(key: &[u8]) -> Vec<u8> {
-    kv::keys::prefix_end(key).into()
+    kv_types::keys::prefix_end(key).into()
 }
 
 /// A text above all that begin with this one, if there is a near one.

@@ -104,3 +104,6 @@ impl Peers {
         handler.ok_or(absence)?(request).await
     }
 }
+
+#[cfg(test)]
+mod formats;

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use kv::encoding;
+use kv_types::encoding;
 use serde_json::Value;
 use sql_types::trigram::{self, Trigrams};
 use sql_types::tsquery::{Kind, Node, Operator};

@@ -4,7 +4,7 @@
 //!   mark of the kind · the value, or how many elements or pairs there are · each of them
 //! ```
 
-use kv::encoding;
+use kv_types::encoding;
 use serde_json::Value;
 use sql_types::Numeric;
 

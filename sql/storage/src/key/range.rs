@@ -7,7 +7,7 @@
 //!   4             no upper bound
 //! ```
 
-use kv::encoding::DecodeError;
+use kv_types::encoding::DecodeError;
 use sql_types::{Cut, Datum, PgType, RangeValue, Span};
 
 use super::{put_value, take_value, wrong};

@@ -16,7 +16,7 @@
 
 use std::time::Duration;
 
-use kv::api::{BatchHeader, EndTxn, KvError, Request, RequestKind};
+use kv_types::api::{BatchHeader, EndTxn, KvError, Request, RequestKind};
 
 use super::{Committed, Sent, Transaction};
 use crate::{Conflict, Error};

@@ -16,14 +16,14 @@
 //!
 //! It is tried once, and only by a transaction that has no intents yet: so an intent that is found is the write that was listed.
 
-use clock::mutation::{self, Mutant};
-use kv::api::{
+use kv_types::api::{
     BatchResponse, EndTxn, HeartbeatTxn, KvError, RequestKind, ResponseKind, TxnRecord, TxnStatus, error_detail,
 };
 
 use super::ambiguous_commit::{FIRST_PAUSE, LONGEST_PAUSE};
 use super::{Attempts, Committed, Sent, Transaction};
 use crate::Error;
+use crate::mutation::{self, Mutant};
 use crate::spans::point;
 
 /// What a parallel commit came to.

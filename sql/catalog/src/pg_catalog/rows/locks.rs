@@ -13,7 +13,7 @@ pub(super) fn lock_type(lock: &LockReport) -> &'static str {
     match lock.table {
         Some(_) => "relation",
         None if AdvisoryKey::decode(&lock.key).is_some() => "advisory",
-        None if kv::keys::decode_index_prefix(&lock.key).is_some() => "tuple",
+        None if kv_types::keys::decode_index_prefix(&lock.key).is_some() => "tuple",
         None => "object",
     }
 }
@@ -39,7 +39,7 @@ pub fn pg_locks(table: &SystemTable, context: &Context, locks: &[LockReport], no
     );
     for lock in locks {
         let advisory = AdvisoryKey::decode(&lock.key);
-        let (database, relation) = match (advisory, kv::keys::decode_index_prefix(&lock.key)) {
+        let (database, relation) = match (advisory, kv_types::keys::decode_index_prefix(&lock.key)) {
             _ if let Some((id, _)) = lock.table => (database_of(&context.catalog, id), Some(id)),
             (Some(key), _) => (Some(key.database), None),
             (_, Some((id, ..))) => (database_of(&context.catalog, id as u32), Some(id as u32)),

@@ -126,3 +126,6 @@ pub(super) async fn run(
     let batches = writer.into_inner().map_err(failed)?.into();
     Ok(Answer { batches, transaction: LeafOutput::default(), resume: rest.start.into(), rows_read, rows_cached })
 }
+
+#[cfg(test)]
+mod formats;

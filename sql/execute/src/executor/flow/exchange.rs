@@ -12,7 +12,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use clock::mutation::{self, Mutant};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::buffer::Buffer;
 use datafusion::arrow::ipc::reader::StreamDecoder;
@@ -29,6 +28,7 @@ use super::shared::{Flow, Pull, Request};
 use crate::columns::copy_batch;
 use crate::engine::from_datafusion;
 use crate::executor::Result;
+use crate::mutation::{self, Mutant};
 
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
@@ -158,5 +158,7 @@ impl<F: FnMut(u64) -> P, P: Future<Output = Result<Piece>>> Inbox<F> {
     }
 }
 
+#[cfg(test)]
+mod formats;
 #[cfg(test)]
 mod tests;

@@ -209,3 +209,6 @@ impl Flow {
         }
     }
 }
+
+#[cfg(test)]
+mod formats;

@@ -46,7 +46,7 @@ impl Session {
             }
             let spans = match &keys[..] {
                 [from, to] if by.is_range => vec![(from.clone(), to.clone())],
-                _ => keys.iter().map(|key| (key.clone(), kv::keys::prefix_end(key).to_vec())).collect(),
+                _ => keys.iter().map(|key| (key.clone(), kv_types::keys::prefix_end(key).to_vec())).collect(),
             };
             let zone = index.partitions.iter().find(|former| former.name == name).map(|former| former.zone.clone());
             partitions.push(PartitionDescriptor {

@@ -53,7 +53,7 @@ impl Session {
         }
         if is_undone {
             for key in keys {
-                changed.extend(cluster.unsplit(key.clone(), kv::keys::next(&key)).await?);
+                changed.extend(cluster.unsplit(key.clone(), kv_types::keys::next(&key)).await?);
             }
         } else {
             // From the right: the left side keeps its leader, while a right one has first to elect one, and its rows are counted.

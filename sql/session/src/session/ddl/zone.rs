@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kv::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
+use kv_types::zone::{InvalidZone, NUM_REPLICAS, NUM_VOTERS, SYSTEM_REPLICAS, Zone, ZoneOptions};
 use sql_bind::normalize;
 use sql_catalog::{CatalogPart, DatabaseDescriptor, Descriptor, IndexDescriptor, NamedZone, Table};
 use sql_context::Row;

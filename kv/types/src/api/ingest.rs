@@ -77,7 +77,7 @@ impl Ingest {
     }
 
     /// Whether it decodes to its end, and its keys are strictly ascending and lie in its span.
-    pub(crate) fn is_well_formed(&self) -> bool {
+    pub fn is_well_formed(&self) -> bool {
         let (mut rest, mut last) = (&self.packed[..], None);
         while !rest.is_empty() {
             match take_entry(&mut rest) {
@@ -89,7 +89,7 @@ impl Ingest {
     }
 
     /// Drops the entries that lie outside of its span, once that was narrowed.
-    pub(crate) fn trim(&mut self) {
+    pub fn trim(&mut self) {
         let mut rest = &self.packed[..];
         let [from, to] = [&self.span.start, &self.span.end].map(|bound| {
             let mut ahead = rest;
@@ -109,3 +109,6 @@ fn take_entry<'a>(input: &mut &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
     };
     Some((take()?, take()?))
 }
+
+#[cfg(test)]
+mod formats;

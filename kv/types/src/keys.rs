@@ -5,7 +5,7 @@
 //!   \x01 k <key> <what> …            by key: descriptor, transaction and merge records, locks      plain engine keys
 //!   \x02 <end key>                   directory: end key of a range → its descriptor               versioned
 //!   \x03 <kind> …                    system: liveness, nodes, counters, settings, zones, jobs,    versioned
-//!                                    ranges by their IDs
+//!                                    ranges by their IDs, the cluster version
 //!   \x04 <table> <index> …           rows and index entries                                       versioned
 //! ```
 //!
@@ -13,7 +13,7 @@
 //! themselves: those by key belong to whatever range holds that key ([`addressing`]), those by range ID to that range's
 //! replica alone. A split moves neither.
 //!
-//! The module knows nothing of versions: see [`crate::mvcc::key`] for what a versioned key looks like in the engine.
+//! The module knows nothing of versions: see `kv::mvcc::key` for what a versioned key looks like in the engine.
 
 #[cfg(test)]
 mod tests;
@@ -219,6 +219,11 @@ pub fn counter(name: &str) -> Bytes {
 /// A cluster setting.
 pub fn setting(name: &str) -> Bytes {
     [&[SYSTEM, b's'], name.as_bytes()].concat().into()
+}
+
+/// The cluster's [`VersionRecord`](crate::version::VersionRecord).
+pub fn cluster_version() -> Bytes {
+    Bytes::from_static(&[SYSTEM, b'v'])
 }
 
 /// The zone configurations that one owner has made.

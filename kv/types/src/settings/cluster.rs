@@ -16,6 +16,7 @@ use parking_lot::RwLock;
 use super::Settings;
 use crate::api::KeyValue;
 use crate::keys;
+use crate::version::Feature;
 
 /// The most voters a range can have.
 pub(crate) const COPIES_MAX: usize = 9;
@@ -46,6 +47,8 @@ pub struct ClusterValues {
     pub hibernate_after_ms: u64,
     /// Whether leases move only because they are better elsewhere.
     pub lease_rebalancing: bool,
+    /// How long a node may be silent before its replicas are replaced, in milliseconds; 0 for each node's own setting.
+    pub node_dead_after_ms: u64,
 }
 
 /// A name that no setting has, or a value that does not fit it.
@@ -91,42 +94,42 @@ struct Definition {
 const DEFINITIONS: &[Definition] = &[
     Definition {
         name: REPLICATION_FACTOR,
-        description: "how many nodes keep a copy of each range: 1, 3, 5, 7 or 9",
+        description: "default number of replicas of each range: 1, 3, 5, 7 or 9",
         expected: COPIES_EXPECTED,
         show: |values| values.replication_factor.to_string(),
         set: |values, text| parse_copies(text).map(|copies| values.replication_factor = copies),
     },
     Definition {
         name: CHECK_INTERVAL,
-        description: "how often the replicas of each range are compared: a duration, 0 for never",
+        description: "interval between consistency checks of each range: a duration, 0 for never",
         expected: DURATION_EXPECTED,
         show: |values| words_of_milliseconds(values.check_interval_ms),
         set: |values, text| parse_milliseconds(text).map(|interval_ms| values.check_interval_ms = interval_ms),
     },
     Definition {
         name: CHECK_MAX_RATE,
-        description: "how many bytes a second each node reads to compare replicas, at most",
+        description: "maximum bytes per second that a node reads for consistency checks",
         expected: "expected a number of bytes above 0, such as 8MiB or 1048576",
         show: |values| words_of_bytes(values.check_bytes_a_second),
         set: |values, text| parse_bytes(text).filter(|rate| *rate > 0).map(|rate| values.check_bytes_a_second = rate),
     },
     Definition {
         name: "kv.range_split.load_qps_threshold",
-        description: "above how many requests a second a range is split, 0 for never",
+        description: "requests per second above which a range is split, 0 for never",
         expected: "expected a number of requests a second; 0 for never",
         show: |values| values.load_split_requests.to_string(),
         set: |values, text| text.parse().ok().map(|requests| values.load_split_requests = requests),
     },
     Definition {
         name: "kv.range_split.load_cpu_threshold",
-        description: "above how much time a second, spent evaluating requests, a range is split: a duration, 0 for never",
+        description: "request evaluation time per second above which a range is split: a duration, 0 for never",
         expected: DURATION_EXPECTED,
         show: |values| words_of_milliseconds(values.load_split_busy_ms),
         set: |values, text| parse_milliseconds(text).map(|busy_ms| values.load_split_busy_ms = busy_ms),
     },
     Definition {
         name: "kv.snapshot_rebalance.max_rate",
-        description: "how many bytes a second each node sends in snapshots, at most",
+        description: "maximum bytes per second that a node sends in snapshots",
         expected: "expected a number of bytes, at least 1MiB",
         show: |values| words_of_bytes(values.snapshot_bytes_a_second),
         set: |values, text| {
@@ -135,33 +138,48 @@ const DEFINITIONS: &[Definition] = &[
     },
     Definition {
         name: "kv.protected_timestamp.max_age",
-        description: "for how long a running transaction keeps old versions beyond gc.ttlseconds: a duration, 0 for not at all",
+        description: "how long a running transaction protects old versions beyond gc.ttlseconds: a duration, 0 for not at all",
         expected: DURATION_EXPECTED,
         show: |values| words_of_milliseconds(values.protection_ms_max),
         set: |values, text| parse_milliseconds(text).map(|age_ms| values.protection_ms_max = age_ms),
     },
     Definition {
         name: MERGE_AFTER,
-        description: "for how long a small range serves little before it is merged: a duration, 0 for never",
+        description: "how long a small range must have little load before it is merged: a duration, 0 for never",
         expected: DURATION_EXPECTED,
         show: |values| words_of_milliseconds(values.merge_after_ms),
         set: |values, text| parse_milliseconds(text).map(|after_ms| values.merge_after_ms = after_ms),
     },
     Definition {
         name: "kv.range_hibernation.idle_after",
-        description: "for how long a range is not used before its Raft group stops, at most: a duration, 0 for never",
+        description: "maximum idle time before a range hibernates: a duration, 0 for never",
         expected: DURATION_EXPECTED,
         show: |values| words_of_milliseconds(values.hibernate_after_ms),
         set: |values, text| parse_milliseconds(text).map(|after_ms| values.hibernate_after_ms = after_ms),
     },
     Definition {
         name: "kv.allocator.lease_rebalancing.enabled",
-        description: "whether leases move to where requests come from, and so that nodes serve alike",
+        description: "whether leases move toward their clients and to balance load",
         expected: "expected true or false",
         show: |values| values.lease_rebalancing.to_string(),
         set: |values, text| text.to_ascii_lowercase().parse().ok().map(|is_on| values.lease_rebalancing = is_on),
     },
+    Definition {
+        name: TIME_UNTIL_STORE_DEAD,
+        description: "how long a node may be down before its replicas are replaced: a duration, 0 to use --node-dead-after",
+        expected: "expected a duration from 10s to a year; 0 to use each node's --node-dead-after",
+        show: |values| words_of_milliseconds(values.node_dead_after_ms),
+        set: |values, text| {
+            let after_ms = parse_milliseconds(text).filter(|after_ms| *after_ms == 0 || *after_ms >= 10_000);
+            after_ms.map(|after_ms| values.node_dead_after_ms = after_ms)
+        },
+    },
 ];
+
+/// The feature that must be active before a setting may be changed, if older binaries do not know the setting.
+pub fn feature_of(name: &str) -> Option<Feature> {
+    (name == TIME_UNTIL_STORE_DEAD).then_some(Feature::TIME_UNTIL_STORE_DEAD)
+}
 
 /// The name of [`ClusterValues::replication_factor`].
 pub const REPLICATION_FACTOR: &str = "cluster.replication_factor";
@@ -171,6 +189,8 @@ pub const CHECK_INTERVAL: &str = "server.consistency_check.interval";
 pub const CHECK_MAX_RATE: &str = "server.consistency_check.max_rate";
 /// The name of [`ClusterValues::merge_after_ms`].
 pub const MERGE_AFTER: &str = "kv.range_merge.cold_after";
+/// The name of [`ClusterValues::node_dead_after_ms`].
+pub const TIME_UNTIL_STORE_DEAD: &str = "server.time_until_store_dead";
 
 impl ClusterValues {
     /// What a node was started with.
@@ -186,6 +206,7 @@ impl ClusterValues {
             merge_after_ms: settings.merge_after_ms,
             hibernate_after_ms: settings.hibernate_after_ms,
             lease_rebalancing: settings.lease_rebalancing,
+            node_dead_after_ms: 0,
         }
     }
 

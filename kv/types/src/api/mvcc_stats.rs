@@ -1,4 +1,6 @@
-//! How much a range holds, as ranges tell each other. [`crate::mvcc`] keeps the numbers exact.
+//! How much a range holds, as ranges tell each other. `kv::mvcc` keeps the numbers exact.
+
+use clock::Timestamp;
 
 /// Counts and sizes of what a span holds. Sizes are of keys as given and of values as encoded, before compression.
 ///
@@ -32,6 +34,31 @@ pub struct MvccStats {
 }
 
 impl MvccStats {
+    /// A key is now there (`sign` 1), or no more (-1).
+    pub fn key(&mut self, sign: i64, key_len: usize) {
+        self.key_count += sign;
+        self.key_bytes += sign * key_len as i64;
+    }
+
+    /// A version is now there, or no more.
+    pub fn version(&mut self, sign: i64, value_len: usize) {
+        self.version_count += sign;
+        self.key_bytes += sign * Timestamp::ENCODED_LEN as i64;
+        self.value_bytes += sign * value_len as i64;
+    }
+
+    /// A version that makes its key live is now the newest, or no more. `value_len` is that of the encoded value.
+    pub fn live(&mut self, sign: i64, key_len: usize, value_len: usize) {
+        self.live_count += sign;
+        self.live_bytes += sign * (key_len + Timestamp::ENCODED_LEN + value_len) as i64;
+    }
+
+    /// An intent is now there, or no more.
+    pub fn intent(&mut self, sign: i64, intent_len: usize) {
+        self.intent_count += sign;
+        self.intent_bytes += sign * intent_len as i64;
+    }
+
     /// Bytes in all.
     pub fn total_bytes(&self) -> i64 {
         self.key_bytes + self.value_bytes + self.intent_bytes

@@ -14,6 +14,7 @@ pub use cluster::{ClusterSettings, ClusterValues, InvalidSetting, SettingInfo, S
 use crate::api::CLOSED_TIMESTAMP_LAG;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
+use crate::version::ClusterVersion;
 
 /// A copy on its way that is slower than this gets nowhere.
 const COPIED_BYTES_A_SECOND_MIN: u64 = 2 << 20;
@@ -68,7 +69,7 @@ pub struct Settings {
     pub txn_heartbeat_ms: u64,
     /// How long a request waits for a lock before it pushes the holder.
     pub push_delay_ms: u64,
-    /// While so many proposals of the node are in flight, new ones gather for a moment: see [`crate::replica::GroupCommit`].
+    /// While so many proposals of the node are in flight, new ones gather for a moment: see `kv::replica::GroupCommit`.
     pub commit_siblings: usize,
     /// Bytes of the rows that were read or written by key lately, which a node keeps at hand.
     pub row_cache_bytes: u64,
@@ -101,6 +102,10 @@ pub struct Settings {
     pub check_interval_ms: u64,
     /// How many bytes a second a node reads for that at most, where the cluster does not say.
     pub check_bytes_a_second: u64,
+    /// The newest cluster version that the node supports. Simulated nodes lower it to act as the previous release.
+    pub newest_version: ClusterVersion,
+    /// How long all nodes must have run a newer binary before the upgrade is finalized automatically.
+    pub finalize_after_ms: u64,
 }
 
 impl Default for Settings {
@@ -143,6 +148,8 @@ impl Default for Settings {
             snapshot_batch_bytes: 4 << 20,
             check_interval_ms: 86_400_000,
             check_bytes_a_second: 8 << 20,
+            newest_version: ClusterVersion::NEWEST,
+            finalize_after_ms: 15_000,
         }
     }
 }
@@ -180,16 +187,5 @@ impl Settings {
     /// How long a lease lasts.
     pub fn lease_duration(&self) -> Duration {
         Duration::from_millis(self.lease_duration_ms)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Settings;
-
-    #[test]
-    fn a_snapshot_is_sent_anew_before_its_learner_is_given_up() {
-        let step = raft_groups::GroupConfig::default().longest_snapshot_step();
-        assert!(Settings::default().learner_patience(0) > step, "one lost answer would be taken for a stuck learner");
     }
 }

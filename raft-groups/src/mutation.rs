@@ -1,0 +1,12 @@
+//! The known bugs that a debug build can switch on in this crate. See [`clock::mutation`].
+
+clock::mutants! {
+    /// The log answers before it has synced.
+    AnswerBeforeSync = "answer-before-sync",
+    /// A vote is acknowledged, and not written.
+    VoteForgotten = "vote-forgotten",
+    /// Entries are applied before this node's log has synced them.
+    AppliedBeforeSync = "applied-before-sync",
+    /// Records of a batch that was torn by a power loss are taken as they are.
+    TornTailKept = "torn-tail-kept",
+}

@@ -1,0 +1,22 @@
+//! The known bugs that a debug build can switch on in this crate. See [`clock::mutation`].
+
+clock::mutants! {
+    /// A transaction is acknowledged without commit wait.
+    NoCommitWait = "no-commit-wait",
+    /// A commit whose answer was lost is reported as failed.
+    LostAnswerIsFailure = "lost-answer-is-failure",
+    /// A snapshot moves forward without its reads being verified.
+    RefreshSkipped = "refresh-skipped",
+    /// A transaction commits by tables as it knew them, though its node's lease on the catalog has run out.
+    CommitOutlivesLease = "commit-outlives-lease",
+    /// A parallel commit is acknowledged at its record's timestamp although one of its writes was pushed above it.
+    StagedBelowWrite = "staged-below-write",
+    /// A coordinator whose parallel commit met an error goes on, or fails, without taking its record out of STAGING.
+    StagingNotWithdrawn = "staging-not-withdrawn",
+    /// What a leaf transaction has read is not refreshed with its root's reads.
+    LeafReadsForgotten = "leaf-reads-forgotten",
+    /// Below SERIALIZABLE, what the checks of constraints have read is not verified at the commit.
+    ChecksNotVerified = "checks-not-verified",
+    /// At READ COMMITTED, a statement that meets a newer version goes on with what it has read, instead of being executed again.
+    StatementNotRepeated = "statement-not-repeated",
+}
