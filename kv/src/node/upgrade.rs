@@ -51,6 +51,9 @@ pub enum UpgradeError {
     /// Finalization waits for an operator or a node.
     #[error("cannot finalize the upgrade: {0}")]
     Blocked(String),
+    /// The fence is set, but a member has not persisted it.
+    #[error("finalization has begun and cannot be undone; it will complete by itself, but is waiting because {0}")]
+    Unfinished(String),
     /// The cluster has passed the version that was asked for.
     #[error("the cluster is committed to version {0}, which cannot be undone")]
     Irreversible(ClusterVersion),

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use prost::Message;
+
 use super::cluster::{Cluster, pass, simulate};
 use crate::api::{Put, RequestKind};
 use crate::engine::Engine;
@@ -9,7 +11,7 @@ use crate::liveness::{Membership, NodeDescriptor, Registry};
 use crate::node::upgrade::{PRESERVE_DOWNGRADE, VERSION};
 use crate::settings::cluster::TIME_UNTIL_STORE_DEAD;
 use crate::store::StoreIdentity;
-use crate::version::ClusterVersion;
+use crate::version::{ClusterVersion, VersionRecord};
 
 const OLD: ClusterVersion = ClusterVersion::OLDEST;
 const NEW: ClusterVersion = ClusterVersion::NEWEST;
@@ -207,5 +209,25 @@ fn a_record_that_recovery_rolled_back_is_repaired() {
         assert_at(&cluster, NEW);
         pass(3).await;
         assert_eq!(cluster.node(2).shared.registry.gates().record().active_version(), NEW);
+    });
+}
+
+#[test]
+fn a_crash_after_the_fence_is_reported_and_only_delays_finalization() {
+    simulate(907, async {
+        let mut cluster = old_cluster(907, 3).await;
+        restart(&mut cluster, &[1, 2, 3], NEW).await;
+        cluster.crash(3).await;
+        pass(10).await;
+        let value = VersionRecord { fence: NEW.0, ..VersionRecord::at(OLD) }.encode_to_vec().into();
+        let fence = Put { key: crate::keys::cluster_version(), value, ..Put::default() };
+        cluster.send(1, RequestKind::Put(fence)).await.unwrap();
+
+        assert_refused(set(&cluster, 1, VERSION, "5").await, "finalization has begun");
+        assert_refused(set(&cluster, 2, TIME_UNTIL_STORE_DEAD, "1h").await, "node 3 is down");
+
+        cluster.start(3).await;
+        pass(10).await;
+        assert_at(&cluster, NEW);
     });
 }

@@ -79,6 +79,9 @@ impl Upgrade<'_> {
                     heartbeats += 1;
                     tokio::time::sleep(Duration::from_millis(self.0.settings.liveness_interval_ms)).await;
                 }
+                Err(UpgradeError::Blocked(reason)) if gates.record().is_finalizing() => {
+                    return Err(UpgradeError::Unfinished(reason));
+                }
                 outcome => outcome?,
             }
         }
