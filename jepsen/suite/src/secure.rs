@@ -63,7 +63,9 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let (config, ports) = (cluster.config(), std::array::from_fn(|node| std::array::from_fn(|at| free[3 * node + at])));
     let site = Site { binary: config.binary.canonicalize()?, folder: config.directory.join("secure"), ports };
     site.make_certificates().await?;
-    ensure!(!site.meridian("start-single-node").await?, "a node starts without --certs-dir or --insecure");
+    let exposed = site.meridian("start-single-node --advertise-addr 0.0.0.0:7433");
+    let exited = tokio::time::timeout(Duration::from_secs(30), exposed).await;
+    ensure!(matches!(exited, Ok(Ok(false))), "a node starts beyond loopback without --certs-dir or --insecure");
     let _nodes = [site.start(0, "")?, site.start(1, " --hba-file rules")?];
     let init = format!("init --host 127.0.0.1:{} --certs-dir own", ports[0][1]);
     eventually(|| site.meridian(&init)).await?;
