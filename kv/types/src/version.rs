@@ -47,6 +47,10 @@ pub struct Feature {
 }
 
 impl Feature {
+    /// Older nodes would drop these fields when they rewrite a table's descriptor.
+    pub const STORED_TUNING_HINTS: Feature =
+        Feature { name: "storing UNLOGGED, index parameters or column options", since: ClusterVersion(5) };
+
     /// Older nodes would ignore the setting, and replace the replicas of a node that the others still wait for.
     pub const TIME_UNTIL_STORE_DEAD: Feature =
         Feature { name: "cluster setting \"server.time_until_store_dead\"", since: ClusterVersion(5) };
