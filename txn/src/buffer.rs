@@ -134,6 +134,15 @@ impl WriteBuffer {
         self.as_seen(key, write, before_statement).map(|(_, write)| write.value.clone())
     }
 
+    /// A copy of the writes that were buffered when the current statement began, for reading only.
+    pub fn before_statement(&self) -> WriteBuffer {
+        let seen = self.entries.iter().filter_map(|(key, write)| self.as_seen(key, write, true));
+        WriteBuffer {
+            entries: seen.map(|(key, write)| (key.clone(), write.clone())).collect(),
+            ..WriteBuffer::default()
+        }
+    }
+
     /// Starts a statement: what was written so far will not be undone by a rewind.
     pub fn mark(&mut self) {
         self.unnest(0);

@@ -40,8 +40,8 @@ pub use error::{Conflict, Error};
 pub use settings::Settings;
 pub use transaction::{
     COMMIT_WINDOW, CommitOutcome, Expiration, GetOptions, HeldLocks, LeafInput, LeafOutput, LeasedReads,
-    NestedStatement, OwnWrites, Page, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest, StatementMark, StillHeld,
-    Transaction, TxnOptions, WaitPolicy,
+    NestedStatement, OwnWrites, Page, ReadKind, ReadOn, Revalidated, Savepoint, ScanRequest, StatementMark,
+    StatementView, StillHeld, Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

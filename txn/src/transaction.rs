@@ -52,7 +52,7 @@ pub use commit::CommitOutcome;
 pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
-pub use nested::NestedStatement;
+pub use nested::{NestedStatement, StatementView};
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
 pub use savepoint::{Savepoint, StillHeld};
 
@@ -134,8 +134,12 @@ struct State {
     statement: u64,
     /// The newest sequence number before the statement in hand.
     statement_sequence: u32,
-    /// The same of the statements that it is nested in, the innermost last.
-    enclosing_sequences: Vec<u32>,
+    /// The statements that it is nested in, the innermost last.
+    enclosing: Vec<StatementView>,
+    /// While a suspended query is resumed: the buffered writes that it sees.
+    frozen_writes: Option<Arc<WriteBuffer>>,
+    /// A query has been suspended, and may be resumed.
+    has_suspended: bool,
     /// The statement in hand, or one around it or within it, has written intents, which a rewind must ignore.
     statement_spilled: bool,
     /// The statement in hand has loaded rows in bulk, which a rewind cannot undo.
@@ -216,7 +220,9 @@ impl Transaction {
             reading_on: 0,
             statement: 0,
             statement_sequence: 0,
-            enclosing_sequences: Vec::new(),
+            enclosing: Vec::new(),
+            frozen_writes: None,
+            has_suspended: false,
             statement_spilled: false,
             statement_loaded: false,
             locks: LockSpans::default(),
@@ -476,7 +482,8 @@ impl State {
     fn begin_statement(&mut self, read_span_bytes: usize) -> StatementMark {
         self.reads.take_from(&mut self.statement_reads, read_span_bytes);
         self.statement += 1;
-        self.enclosing_sequences.clear();
+        self.enclosing.clear();
+        self.frozen_writes = None;
         self.statement_sequence = self.meta.sequence;
         self.statement_spilled = false;
         self.statement_loaded = false;

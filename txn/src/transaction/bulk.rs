@@ -94,7 +94,8 @@ impl Transaction {
 
     /// Whether an earlier statement may still read. It would see what is loaded now.
     pub fn is_reading_on(&self) -> bool {
-        self.state.lock().reading_on > 0
+        let state = self.state.lock();
+        state.reading_on > 0 || state.has_suspended
     }
 
     /// Before a read of `key`, or of `[key, end)`, sees to it that the rows loaded there are there.

@@ -1,21 +1,36 @@
 //! Statements within a statement: those of the functions and triggers that it calls.
 //!
 //! ```text
-//!   UPDATE ──w1──┬─────────────────┬──w3──▶      it reads what was there before w1, throughout
-//!                └ nested ──w2─────┘             it reads w1; can be undone by itself
+//!   UPDATE at 10 ──w1──┬───────────────────────┬──w3──▶      reads at 10 throughout, and sees none of w1 to w3
+//!                      └ nested at 12 ──w2─────┘             sees w1; can be undone by itself
 //! ```
 //!
-//! A nested statement has a line of its own between the writes that its reads see and those that they do not. All else is the outermost
-//! statement's: its snapshot, what it has read, its locks. So that one is executed again as a whole, with all that it has called.
+//! A nested statement sees all earlier writes of its transaction. At READ COMMITTED it also has its own snapshot and read spans, so a
+//! conflict retries only that statement. At the other levels the outermost statement is retried, with everything that it called.
 //!
-//! REQUIRES: a statement does not read while another is nested in it.
+//! Invariant (`nested_snapshot_is_fresh`): at READ COMMITTED a nested statement sees every commit that was acknowledged before it
+//! began, and its caller continues at its own snapshot. Otherwise:
 //!
-//! Source: PostgreSQL's command IDs and subtransactions.
+//! ```text
+//!   f() is called at 10 ─▶ waits for a lock ─▶ the holder commits invoice 7 at 11 ─▶ f reads max = 6 at 10 ─▶ a second invoice 7
+//! ```
+//!
+//! A query can also be suspended, and resumed within a later statement. It then sees the data as it was when the query began.
+//!
+//! REQUIRES: a statement does not read while it is suspended or another is nested in it.
+//!
+//! Source: PostgreSQL's command IDs, subtransactions and stack of active snapshots.
 
 use std::sync::Arc;
 
+use clock::Timestamp;
+use kv_types::api::Isolation;
+
 use super::{State, Transaction};
 use crate::Error;
+use crate::buffer::WriteBuffer;
+use crate::mutation::{self, Mutant};
+use crate::spans::SpanSet;
 
 /// A statement within the one in hand. It ends when this is dropped, and what it has written stays.
 #[derive(Debug)]
@@ -28,18 +43,80 @@ pub struct NestedStatement {
     depth: usize,
 }
 
+/// The data that a statement sees, saved while other statements run.
+#[derive(Debug)]
+pub struct StatementView {
+    /// The newest write before the statement.
+    sequence: u32,
+    /// `None` if it shares its snapshot with those statements.
+    snapshot: Option<Snapshot>,
+    /// Of a query that was suspended: the writes that were buffered when it began.
+    frozen_writes: Option<Arc<WriteBuffer>>,
+}
+
+/// A READ COMMITTED snapshot, with the spans that were read at it.
+#[derive(Debug)]
+struct Snapshot {
+    read_timestamp: Timestamp,
+    uncertainty_limit: Timestamp,
+    reads: SpanSet,
+    /// The memory limit of a set of spans.
+    cap_bytes: usize,
+}
+
 impl Transaction {
-    /// Starts a statement that sees all that was written so far.
+    /// Starts a statement that sees all that was written so far, at its caller's snapshot.
     pub fn nest(self: &Arc<Self>) -> NestedStatement {
+        self.enter(&mut self.state.lock(), None)
+    }
+
+    /// The same, but at READ COMMITTED the statement has a new snapshot.
+    pub fn nest_with_snapshot(self: &Arc<Self>) -> NestedStatement {
         let mut state = self.state.lock();
-        let state = &mut *state;
-        state.buffer.nest();
-        state.enclosing_sequences.push(std::mem::replace(&mut state.statement_sequence, state.meta.sequence));
-        NestedStatement {
-            transaction: self.clone(),
-            statement: state.statement,
-            depth: state.enclosing_sequences.len(),
+        let callers = if mutation::is(Mutant::RoutineKeepsSnapshot) { None } else { self.save_snapshot(&mut state) };
+        if callers.is_some() {
+            let is_renewed = self.renew_snapshot(&mut state);
+            assert!(is_renewed, "nested_snapshot_is_fresh: a nested statement kept its caller's snapshot");
         }
+        self.enter(&mut state, callers)
+    }
+
+    /// Saves the view of the current statement, a query, for [`Transaction::resume`].
+    pub fn suspend(&self) -> StatementView {
+        let mut state = self.state.lock();
+        state.has_suspended = true;
+        let writes = state.frozen_writes.clone().unwrap_or_else(|| Arc::new(state.buffer.before_statement()));
+        StatementView {
+            sequence: state.statement_sequence,
+            snapshot: self.save_snapshot(&mut state),
+            frozen_writes: Some(writes),
+        }
+    }
+
+    /// Continues a suspended query. REQUIRES: no other query is reading, and the result is neither undone nor rewound.
+    pub fn resume(self: &Arc<Self>, view: StatementView) -> NestedStatement {
+        let mut state = self.state.lock();
+        let callers = view.snapshot.as_ref().and_then(|_| self.save_snapshot(&mut state));
+        let nested = self.enter(&mut state, callers);
+        state.restore(view);
+        nested
+    }
+
+    fn enter(self: &Arc<Self>, state: &mut State, snapshot: Option<Snapshot>) -> NestedStatement {
+        state.buffer.nest();
+        let sequence = std::mem::replace(&mut state.statement_sequence, state.meta.sequence);
+        state.enclosing.push(StatementView { sequence, snapshot, frozen_writes: state.frozen_writes.take() });
+        NestedStatement { transaction: self.clone(), statement: state.statement, depth: state.enclosing.len() }
+    }
+
+    /// Takes the current statement's snapshot and read spans, if each statement has its own.
+    fn save_snapshot(&self, state: &mut State) -> Option<Snapshot> {
+        (!self.historical && state.has_statement_snapshots()).then(|| Snapshot {
+            read_timestamp: state.meta.read_timestamp,
+            uncertainty_limit: state.meta.uncertainty_limit,
+            reads: std::mem::take(&mut state.statement_reads),
+            cap_bytes: self.gateway.settings.read_span_bytes,
+        })
     }
 }
 
@@ -51,7 +128,7 @@ impl NestedStatement {
     pub fn undo(self) -> Result<(), Error> {
         let mut state = self.transaction.state.lock();
         state.check_active()?;
-        if state.statement != self.statement || state.enclosing_sequences.len() < self.depth {
+        if state.statement != self.statement || state.enclosing.len() < self.depth {
             return Err(Error::Internal("a nested statement is undone after its end".to_owned()));
         }
         state.unnest(self.depth);
@@ -61,6 +138,25 @@ impl NestedStatement {
             state.ignore_above(before);
         }
         Ok(())
+    }
+
+    /// Whether it has met [`Error::StatementRetry`] at its own snapshot, so that it can be retried without its caller.
+    pub fn can_rewind(&self) -> bool {
+        let state = self.transaction.state.lock();
+        let has_own_snapshot = state.enclosing.get(self.depth - 1).is_some_and(|caller| caller.snapshot.is_some());
+        has_own_snapshot && state.has_statement_snapshots() && state.must_rewind.is_some()
+    }
+
+    /// Undoes it so that it can be executed again. Its locks stay. REQUIRES: [`NestedStatement::can_rewind`].
+    ///
+    /// # Errors
+    /// The error that ended the transaction.
+    pub fn rewind(self) -> Result<(), Error> {
+        let conflict = self.transaction.state.lock().must_rewind.take();
+        if let Some(conflict) = conflict {
+            *self.transaction.gateway.counts.lock().statement_retries.entry(conflict.reason.word()).or_default() += 1;
+        }
+        self.undo()
     }
 }
 
@@ -77,9 +173,39 @@ impl State {
     /// Ends nested statements until so many are left.
     pub(super) fn unnest(&mut self, depth: usize) {
         self.buffer.unnest(depth);
-        if let Some(sequence) = self.enclosing_sequences.get(depth) {
-            self.statement_sequence = *sequence;
+        while self.enclosing.len() > depth
+            && let Some(caller) = self.enclosing.pop()
+        {
+            self.restore(caller);
         }
-        self.enclosing_sequences.truncate(depth);
+    }
+
+    /// The buffered writes that a read consults.
+    pub(super) fn visible_buffer(&self, before_statement: bool) -> &WriteBuffer {
+        self.frozen_writes.as_deref().filter(|_| before_statement).unwrap_or(&self.buffer)
+    }
+
+    fn has_statement_snapshots(&self) -> bool {
+        self.meta.isolation() == Isolation::ReadCommitted && self.reading_on == 0
+    }
+
+    fn restore(&mut self, view: StatementView) {
+        self.statement_sequence = view.sequence;
+        self.frozen_writes = view.frozen_writes;
+        let Some(snapshot) = view.snapshot else { return };
+
+        if self.has_statement_snapshots() {
+            self.meta.read_timestamp = snapshot.read_timestamp;
+            self.meta.uncertainty_limit = snapshot.uncertainty_limit;
+            self.statement_reads = snapshot.reads;
+            self.moves += 1;
+            return;
+        }
+
+        // DDL has made the transaction serializable, so its snapshot cannot go back. The statement continues at the newer one, and
+        // the commit verifies that its earlier reads are valid there too.
+        for span in snapshot.reads.to_sorted() {
+            self.checks.insert(span, snapshot.read_timestamp, false, snapshot.cap_bytes);
+        }
     }
 }

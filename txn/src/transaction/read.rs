@@ -152,7 +152,7 @@ impl Transaction {
                 lock = lock.max(LockStrength::KeyShare);
             }
             for (index, key) in keys.iter().enumerate() {
-                match state.buffer.get_as_seen(key, before_statement) {
+                match state.visible_buffer(before_statement).get_as_seen(key, before_statement) {
                     Some(own) => values[index] = own,
                     None => wanted.push(index),
                 }
@@ -265,7 +265,7 @@ impl Transaction {
                 continue;
             }
             let own_span = (&read.start[..], &read.end[..]);
-            let has_own = wants_validator && state.buffer.has_any(own_span);
+            let has_own = wants_validator && state.visible_buffer(before_statement).has_any(own_span);
             match (rows.is_unchanged, has_own) {
                 (false, _) => {}
                 (true, false) => return Ok(Revalidated::Unchanged),
@@ -275,7 +275,8 @@ impl Transaction {
                 }
             }
             let validator = rows.validator.filter(|_| !has_own).map(|validator| *validator);
-            let merged = state.buffer.overlay(rows.rows, own_span, request.reverse, before_statement);
+            let merged =
+                state.visible_buffer(before_statement).overlay(rows.rows, own_span, request.reverse, before_statement);
             return Ok(Revalidated::Read(cut(merged, rows.resume, request), validator));
         }
     }
