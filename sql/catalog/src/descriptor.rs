@@ -15,6 +15,7 @@ mod routine;
 mod sequence;
 mod statistics;
 mod trigger;
+mod tuning;
 mod user_type;
 mod view;
 
@@ -33,6 +34,7 @@ pub use routine::{
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use trigger::{Command, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
+pub use tuning::ColumnTuning;
 pub use user_type::{DomainDefinition, EnumLabel, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
 
@@ -180,7 +182,10 @@ pub struct TableDescriptor {
     /// What becomes of a temporary table when a transaction commits; nothing if there is none.
     #[serde(rename = "on_commit", default, skip_serializing_if = "Option::is_none")]
     pub on_commit: Option<OnCommit>,
-    /// Storage parameters, kept and shown, without effect; or the options of a view.
+    /// It was declared UNLOGGED. Its writes are logged and replicated all the same.
+    #[serde(rename = "is_unlogged", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unlogged: bool,
+    /// Storage parameters, or the options of a view.
     #[serde(rename = "options", default)]
     pub options: Vec<(String, String)>,
     /// What its zone sets.
@@ -288,6 +293,9 @@ pub struct ColumnDescriptor {
     /// Not named by `*`, not shown: the hidden row ID, or a virtual column.
     #[serde(rename = "hidden", default)]
     pub hidden: bool,
+    /// Its tuning hints.
+    #[serde(rename = "tuning", default, skip_serializing_if = "ColumnTuning::is_default")]
+    pub tuning: ColumnTuning,
     /// What was granted on it alone.
     #[serde(rename = "acl", default, skip_serializing_if = "Acl::is_default")]
     pub acl: Acl,
@@ -508,6 +516,7 @@ impl ColumnDescriptor {
             sequence_id: None,
             generated: None,
             hidden: false,
+            tuning: ColumnTuning::default(),
             acl: Acl::default(),
         }
     }

@@ -59,9 +59,9 @@ mod write_path;
 mod zones;
 
 pub use descriptor::{
-    Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, Counter, DatabaseDescriptor, Deferrability,
-    Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity, IndexColumn,
-    IndexDescriptor, IndexMethod, OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor,
+    Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
+    Deferrability, Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity,
+    IndexColumn, IndexDescriptor, IndexMethod, OnCommit, PartitionDescriptor, ReferentialAction, SchemaDescriptor,
     SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition,
     TypeDescriptor, Updatability, ViewDefinition,
 };

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     AccessExpr, Expr, ForeignKeyConstraint, FunctionArg, FunctionArgExpr, Ident, IndexColumn, Insert, ObjectName,
-    ObjectNamePart, Select, Spanned,
+    ObjectNamePart, Select, Spanned, SqlOption,
 };
 use sqlparser::tokenizer::Location;
 
@@ -48,6 +48,8 @@ pub struct Annotations {
     pub(crate) key_locks: BTreeSet<(Location, usize)>,
     /// By the first column of the key.
     pub(crate) included: BTreeMap<Location, Vec<Ident>>,
+    /// `WITH (…)` of a key, by its first column.
+    pub(crate) key_options: BTreeMap<Location, Vec<SqlOption>>,
     /// The columns behind ON DELETE SET NULL or SET DEFAULT, by the name of the referenced table.
     pub(crate) set_on_delete: BTreeMap<Location, Vec<Ident>>,
     /// By the name of the WITH query.
@@ -132,6 +134,7 @@ impl Annotations {
         exclusions: BTreeMap::new(),
         key_locks: BTreeSet::new(),
         included: BTreeMap::new(),
+        key_options: BTreeMap::new(),
         set_on_delete: BTreeMap::new(),
         traversals: BTreeMap::new(),
         copy: CopyClauses { matches_header: false, quotes_all: false, condition: None },
@@ -156,6 +159,11 @@ impl Annotations {
     /// The names behind the INCLUDE that follows the columns of a key.
     pub fn included(&self, columns: &[IndexColumn]) -> &[Ident] {
         place_of_key(columns).and_then(|place| self.included.get(&place)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The storage parameters that follow the columns of a key.
+    pub fn key_options(&self, columns: &[IndexColumn]) -> &[SqlOption] {
+        place_of_key(columns).and_then(|place| self.key_options.get(&place)).map_or(&[], Vec::as_slice)
     }
 
     /// The columns that a foreign key names behind ON DELETE SET NULL or SET DEFAULT.

@@ -66,7 +66,7 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
         TableStatement::CreateView { query, .. } | TableStatement::CreateMaterialized { query, .. } => {
             return measured(&query.tree);
         }
-        TableStatement::Refresh { .. } => return Ok(KEPT_LEVELS_MAX),
+        TableStatement::Refresh { .. } | TableStatement::Reindex { .. } => return Ok(KEPT_LEVELS_MAX),
     };
     parts.into_iter().try_fold(0, |most, levels| Ok(most.max(levels?)))
 }

@@ -70,5 +70,7 @@ pub use routine_statement::{
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, ZoneChange, ZoneTarget,
 };
-pub use table_statement::{ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement};
+pub use table_statement::{
+    ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement, TuningChange,
+};
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};

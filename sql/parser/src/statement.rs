@@ -101,7 +101,7 @@ pub enum StatementKind {
     SetTransactionTime,
     /// ANALYZE or VACUUM ANALYZE: its tag, and the tables that it names; none for all of the database.
     Analyze { tag: &'static str, tables: Vec<Maintained> },
-    /// VACUUM, REINDEX, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
+    /// VACUUM, REINDEX SYSTEM, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.
     Maintenance { tag: &'static str, why: &'static str, objects: Vec<Maintained> },
 }
 
@@ -136,8 +136,8 @@ pub enum SessionsStatement {
 pub enum Maintained {
     /// A table or an index, and some of its columns.
     Relation(ObjectName, Vec<Ident>),
-    /// A schema.
-    Schema(Ident),
+    /// A table and one of its indexes.
+    Index(ObjectName, Ident),
     /// A database.
     Database(Ident),
 }

@@ -21,6 +21,8 @@ pub enum TableStatement {
     Refresh { name: ObjectName, concurrently: bool, with_data: bool },
     /// `ALTER kind [IF EXISTS] name changes`.
     Alter { kind: ObjectType, if_exists: bool, name: ObjectName, changes: Vec<TableChange> },
+    /// `REINDEX kind name`, of an index, a table, a schema or a database.
+    Reindex { kind: ObjectType, name: ObjectName },
 }
 
 /// What all statements say that make a table or a view.
@@ -34,6 +36,8 @@ pub struct NewRelation {
     pub if_not_exists: bool,
     /// TEMPORARY.
     pub is_temporary: bool,
+    /// UNLOGGED.
+    pub is_unlogged: bool,
     /// ON COMMIT.
     pub on_commit: Option<OnCommit>,
     /// `WITH (…)` and TABLESPACE.
@@ -65,7 +69,7 @@ pub enum TableElement {
     Like(ObjectName, Vec<&'static str>),
 }
 
-/// `[CONSTRAINT name] EXCLUDE [USING method] (element WITH operator, …) [WHERE (predicate)]`.
+/// `[CONSTRAINT name] EXCLUDE [USING method] (element WITH operator, …) [WITH (options)] [WHERE (predicate)]`.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
 pub struct ExclusionConstraint {
@@ -73,6 +77,7 @@ pub struct ExclusionConstraint {
     pub method: Option<Ident>,
     pub elements: Vec<IndexColumn>,
     pub operators: Vec<String>,
+    pub options: Vec<SqlOption>,
     pub predicate: Option<Expr>,
     pub characteristics: Option<ConstraintCharacteristics>,
 }
@@ -97,15 +102,27 @@ pub enum TableChange {
     AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident },
     /// `ALTER CONSTRAINT name`, and when it is to be checked.
     Deferrability(Ident, Option<ConstraintCharacteristics>),
-    /// What cannot make a difference here, such as SET UNLOGGED and SET STATISTICS.
-    Needless {
-        /// The column that it is about, if any.
-        column: Option<Ident>,
-        /// Why not, for the client.
-        reason: &'static str,
-    },
+    /// SET WITHOUT OIDS or SET WITHOUT CLUSTER, with the reason why every table is like that already.
+    Needless(&'static str),
+    /// `SET UNLOGGED` if true, else `SET LOGGED`.
+    Unlogged(bool),
+    /// `ALTER COLUMN name` with a change of its tuning hints.
+    Tune(Ident, TuningChange),
     /// `SET SCHEMA name`.
     SetSchema(Ident),
+    /// `RESET (option, …)`.
+    ResetOptions(Vec<Ident>),
+}
+
+/// A change of a column's tuning hints.
+#[derive(Clone, Debug)]
+pub enum TuningChange {
+    /// `SET STATISTICS target`.
+    Statistics(i32),
+    /// `SET STORAGE mode`.
+    Storage(Ident),
+    /// `SET (option = value, …)`.
+    SetOptions(Vec<SqlOption>),
     /// `RESET (option, …)`.
     ResetOptions(Vec<Ident>),
 }

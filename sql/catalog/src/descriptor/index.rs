@@ -55,6 +55,9 @@ pub struct IndexDescriptor {
     /// Over how many buckets it is hash-sharded, if it is.
     #[serde(rename = "bucket_count", default, skip_serializing_if = "Option::is_none")]
     pub bucket_count: Option<u32>,
+    /// Storage parameters. They are shown, and have no effect.
+    #[serde(rename = "options", default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<(String, String)>,
     /// Parts of it that can have zones of their own.
     #[serde(rename = "partitions", default, skip_serializing_if = "Vec::is_empty")]
     pub partitions: Vec<PartitionDescriptor>,
@@ -118,6 +121,11 @@ impl IndexDescriptor {
     /// The operator class that was declared for the column of this ID, unless that is the default one.
     pub fn operator_class(&self, column_id: u32) -> Option<&str> {
         self.operator_classes.iter().find(|(id, _)| *id == column_id).map(|(_, name)| name.as_str())
+    }
+
+    /// The access method that it or its exclusion constraint was declared with.
+    pub fn declared_method(&self) -> &str {
+        self.exclusion.as_ref().map_or(self.method.name(), |exclusion| &exclusion.method)
     }
 
     /// Whether it cannot do without the column of this ID.

@@ -63,6 +63,10 @@ pub struct EnumLabel {
     /// What rows and indexes hold: the digits of a fraction in base 256. None ends in 0, so that there is another between any two.
     #[serde(rename = "key")]
     pub key: Vec<u8>,
+    /// `pg_enum.enumsortorder`. Either all labels of an enum have one, or they are numbered from 1. Older nodes drop the
+    /// field, which only renumbers the labels.
+    #[serde(rename = "sort_order", default, skip_serializing_if = "Option::is_none")]
+    pub sort_order: Option<f32>,
 }
 
 /// A domain.

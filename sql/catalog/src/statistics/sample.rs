@@ -51,24 +51,33 @@ impl Sample {
         }
     }
 
-    /// The statistics of the table, all of whose rows at that time were offered.
+    /// The statistics of the table, all of whose rows at that time were offered. `target` applies to the columns that have
+    /// no statistics target of their own.
     ///
     /// # Errors
     /// XX001 when a row does not decode; 57014 when the work is cancelled.
-    pub fn statistics(&self, table: &Table, taken_ns: u64) -> Result<TableStatistics, SqlError> {
+    pub fn statistics(&self, table: &Table, taken_ns: u64, target: Option<usize>) -> Result<TableStatistics, SqlError> {
         let index_id = table.primary.index_id;
         let mut statistics =
             TableStatistics { taken_ns, rows: self.seen, index_id, columns: [].into(), extended: [].into() };
         if self.rows.is_empty() {
             return Ok(statistics);
         }
-        let target = TARGET.min(TABLE_TARGET / table.visible_positions.len().max(1));
+        let default_target = target.unwrap_or(TARGET);
+        let share = TABLE_TARGET / table.visible_positions.len().max(1);
         for &position in &table.visible_positions {
-            let (column, values) = (&table.columns[position], self.values(table, position)?);
-            statistics.columns.insert(column.id, summarize(values, column.ty, self.seen, target));
+            let column = &table.columns[position];
+            let target = column.tuning.statistics_target.map_or(default_target, usize::from);
+            if target == 0 {
+                continue;
+            }
+            let mut summary = summarize(self.values(table, position)?, column.ty, self.seen, target.min(share));
+            summary.distinct = summary.distinct.map(|found| column.tuning.distinct_among(self.seen).unwrap_or(found));
+            statistics.columns.insert(column.id, summary);
         }
-        let target =
-            TARGET.min(TABLE_TARGET / table.statistics.iter().flat_map(|object| &object.columns).count().max(1));
+
+        let target = default_target
+            .min(TABLE_TARGET / table.statistics.iter().flat_map(|object| &object.columns).count().max(1));
         for object in &table.statistics {
             let positions = table.positions_of_ids(&object.columns);
             if positions.iter().all(|position| has_distribution(table.columns[*position].ty)) {

@@ -88,7 +88,8 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
     let domain = golden.json("Domain", Domain { oid: 3, base: PgType::Varchar });
     let ty = golden.json("Type", Type { base: PgType::Varchar, typmod: 44, fields: None, domain: Some(domain) });
     let field = golden.json("Field", Field { name: "city".into(), ty: PgType::Text.into() });
-    let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128] });
+    let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128], sort_order: None });
+    golden.json("numbered EnumLabel", EnumLabel { sort_order: Some(1.5), ..label.clone() });
     let domain =
         DomainDefinition { over: ty, not_null: true, default: Some("'x'".into()), checks: vec![tables::check()] };
     let domain = golden.json("DomainDefinition", domain);

@@ -42,12 +42,14 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         names_routines: true,
         view: Some(view),
         on_commit: Some(OnCommit::Drop),
+        is_unlogged: false,
         options: vec![("fillfactor".into(), "70".into())],
         zone: zone(),
         types: vec![user_type],
         comments: vec![(TablePart::Column(1), "net".into())],
         lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
     };
+    golden.json("unlogged TableDescriptor", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
     golden.json("TableDescriptor", table)
 }
 
@@ -71,8 +73,12 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         sequence_id: Some(5),
         generated: Some("n * 2".into()),
         hidden: true,
+        tuning: ColumnTuning::default(),
         acl: acl(),
     };
+    let options = vec![("n_distinct".into(), "-0.5".into())];
+    let tuning = golden.json("ColumnTuning", ColumnTuning { options, statistics_target: Some(7), storage: Some('e') });
+    golden.json("tuned ColumnDescriptor", ColumnDescriptor { tuning, ..column.clone() });
     golden.json("ColumnDescriptor", column)
 }
 
@@ -97,9 +103,12 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         exclusion: Some(golden.json("Exclusion", Exclusion { method: "gist".into(), operators: vec!["&&".into()] })),
         predicate: Some(5),
         bucket_count: Some(8),
+        options: Vec::new(),
         partitions: vec![golden.json("PartitionDescriptor", partition)],
         zone: zone(),
     };
+    let options = vec![("fastupdate".into(), "off".into())];
+    golden.json("tuned IndexDescriptor", IndexDescriptor { options, ..index.clone() });
     golden.json("IndexDescriptor", index)
 }
 

@@ -95,21 +95,18 @@ impl Grammar<'_, '_> {
             Ok((element, grammar.operator_name()?.pop().unwrap_or_default()))
         })?;
         let (elements, operators) = pairs.into_iter().unzip();
-        self.refuse_index_parameters()?;
+        self.refuse("include", "INCLUDE in an exclusion constraint")?;
+        let options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         let predicate = self.behind("where", |grammar| grammar.parenthesized(Self::expression))?;
         Ok(ExclusionConstraint {
             name,
             method,
             elements,
             operators,
+            options,
             predicate,
             characteristics: self.characteristics()?,
         })
-    }
-
-    fn refuse_index_parameters(&self) -> Result<()> {
-        self.refuse("include", "INCLUDE in an exclusion constraint")?;
-        self.refuse("with (", "WITH (…) for the index of a constraint")
     }
 
     /// `[[NOT] DEFERRABLE] [INITIALLY {DEFERRED | IMMEDIATE}]`.
@@ -183,7 +180,10 @@ impl Grammar<'_, '_> {
                 .included
                 .extend(place_of_key(&columns).map(|place| (place, included)));
         }
-        self.refuse_index_parameters()?;
+        if let Some(options) = self.behind("with", Self::storage_parameters)? {
+            let entry = place_of_key(&columns).map(|place| (place, options));
+            self.dialect.annotations.borrow_mut().key_options.extend(entry);
+        }
         let characteristics = self.characteristics()?;
         Ok(PrimaryKeyConstraint { name, index_name: None, index_type: None, columns, index_options, characteristics })
     }

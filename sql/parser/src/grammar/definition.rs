@@ -101,10 +101,7 @@ impl Grammar<'_, '_> {
     /// `(name[.name] [= value], …)`.
     pub(super) fn storage_parameters(&mut self) -> Result<Vec<SqlOption>> {
         self.tuple(|grammar| {
-            let mut key = grammar.label()?;
-            if let Some(part) = grammar.behind(".", Self::label)? {
-                key.value = format!("{}.{}", key.value, part.value);
-            }
+            let key = grammar.parameter_name()?;
             Ok(match grammar.behind("=", Self::option_value)? {
                 Some(value) => SqlOption::KeyValue { key, value },
                 None => SqlOption::Ident(key),
@@ -112,7 +109,16 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// `INDEX [IF EXISTS] name RENAME TO name`, or what Meridian can do with an index's ranges.
+    /// `name[.name]`, as one identifier.
+    pub(super) fn parameter_name(&mut self) -> Result<Ident> {
+        let mut name = self.folded()?;
+        if let Some(part) = self.behind(".", Self::folded)? {
+            name = format!("{name}.{part}");
+        }
+        Ok(Ident::with_quote('"', name))
+    }
+
+    /// `INDEX [IF EXISTS] name {RENAME TO name | SET (…) | RESET (…)}`, or what Meridian can do with an index's ranges.
     pub(super) fn alter_index(&mut self) -> Result<StatementKind> {
         self.advance();
         self.refuse("all in tablespace", "ALTER INDEX ALL IN TABLESPACE")?;
@@ -120,10 +126,10 @@ impl Grammar<'_, '_> {
         if !if_exists && self.at_change_of_ranges() {
             return self.change_of_ranges(name);
         }
-        self.refuse_any(
-            "ALTER INDEX … ",
-            &["alter", "attach partition", "depends on", "no depends on", "reset", "set"],
-        )?;
+        if self.at("set (") || self.at("reset") {
+            return self.changes(ObjectType::Index, if_exists, name);
+        }
+        self.refuse_any("ALTER INDEX … ", &["alter", "attach partition", "depends on", "no depends on", "set"])?;
         self.expect("rename to")?;
         Ok(StatementKind::Object(Box::new(ObjectStatement::RenameIndex { if_exists, name, new: self.name()? })))
     }
@@ -248,6 +254,7 @@ fn parameter_as_expr(parameter: SqlOption) -> Expr {
         SqlOption::KeyValue { key, value } => {
             Expr::BinaryOp { left: Box::new(Expr::Identifier(key)), op: BinaryOperator::Eq, right: Box::new(value) }
         }
+        SqlOption::Ident(key) => Expr::Identifier(key),
         other => Expr::Identifier(Ident::new(other.to_string())),
     }
 }

@@ -1,10 +1,11 @@
-//! PostgreSQL's statements of maintenance. There is nothing to do for any but ANALYZE, but a script that is wrong there must be told so.
+//! VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Their options are validated even where they have no effect.
 
-use sql_error::SqlError;
-use sqlparser::ast::{ObjectName, ObjectNamePart};
+use sql_error::{SqlError, code};
+use sqlparser::ast::ObjectType;
 
 use super::{Grammar, Result};
 use crate::statement::{Maintained, StatementKind};
+use crate::table_statement::TableStatement;
 
 const VACUUM_OPTIONS: [&str; 10] = [
     "full",
@@ -40,7 +41,7 @@ impl Grammar<'_, '_> {
                     self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?.is_some() || self.take("verbose");
                 return Ok(StatementKind::Analyze { tag: "ANALYZE", tables: self.maintained_tables()? });
             }
-            "reindex" => ("REINDEX", "indexes are kept in order as they are written", vec![self.reindexed()?]),
+            "reindex" => return self.reindex(),
             "cluster" => ("CLUSTER", "rows are always in the order of the primary key", self.clustered()?),
             _ => ("CHECKPOINT", "what is acknowledged is durable", Vec::new()),
         };
@@ -51,10 +52,11 @@ impl Grammar<'_, '_> {
     fn maintenance_options(&mut self, tag: &str, known: &[&str]) -> Result<Option<Vec<String>>> {
         let options = self.optional_tuple(|grammar| {
             let (name, token) = (grammar.peek(), grammar.parser.index());
-            let value = grammar.utility_option()?.arg.map(|value| value.to_string().replace('\'', "").to_lowercase());
+            let value =
+                grammar.utility_option()?.arg.map(|value| value.to_string().replace(['\'', '"'], "").to_lowercase());
             let option = name.replace("analyse", "analyze");
             if known.contains(&option.as_str()) {
-                return Ok((!matches!(value.as_deref(), Some("false" | "off" | "0"))).then_some(option));
+                return Ok(is_enabled(&option, value.as_deref())?.then_some(option));
             }
             Err(grammar.at_token(SqlError::syntax(format!("unrecognized {tag} option \"{name}\"")), token))
         })?;
@@ -69,18 +71,26 @@ impl Grammar<'_, '_> {
         self.list(|grammar| Ok(Maintained::Relation(grammar.qualified_name()?, grammar.optional_tuple(Self::name)?)))
     }
 
-    fn reindexed(&mut self) -> Result<Maintained> {
+    fn reindex(&mut self) -> Result<StatementKind> {
         self.maintenance_options("REINDEX", &["concurrently", "tablespace", "verbose"])?;
-        if !matches!(self.peek(), "index" | "table" | "schema" | "database" | "system") {
-            return self.unexpected();
-        }
-        let kind = self.advance();
+        let kind = self.one_of([
+            ("index", Some(ObjectType::Index)),
+            ("table", Some(ObjectType::Table)),
+            ("schema", Some(ObjectType::Schema)),
+            ("database", Some(ObjectType::Database)),
+            ("system", None),
+        ])?;
         self.take("concurrently");
-        Ok(match kind {
-            "index" | "table" => Maintained::Relation(self.qualified_name()?, Vec::new()),
-            "schema" => Maintained::Schema(self.name()?),
-            _ => Maintained::Database(self.name()?),
-        })
+
+        let Some(kind) = kind else {
+            let objects = vec![Maintained::Database(self.name()?)];
+            return Ok(StatementKind::Maintenance { tag: "REINDEX", why: "system catalogs have no indexes", objects });
+        };
+        let name = match kind {
+            ObjectType::Index | ObjectType::Table => self.qualified_name()?,
+            _ => vec![self.name()?].into(),
+        };
+        Ok(StatementKind::Table(Box::new(TableStatement::Reindex { kind, name })))
     }
 
     /// `[table [USING index]]`, or `index ON table`.
@@ -91,11 +101,28 @@ impl Grammar<'_, '_> {
         }
         let first = self.qualified_name()?;
         let (table, index) = match self.behind("on", Self::qualified_name)? {
-            Some(table) => (table, first.0.last().cloned()),
-            None => (first, self.behind("using", Self::name)?.map(ObjectNamePart::Identifier)),
+            Some(table) => (table, first.0.last().and_then(|part| part.as_ident()).cloned()),
+            None => (first, self.behind("using", Self::name)?),
         };
-        // An index is in the schema of its table.
-        let index = index.map(|index| ObjectName([&table.0[..table.0.len() - 1], &[index]].concat()));
-        Ok([Some(table), index].into_iter().flatten().map(|name| Maintained::Relation(name, Vec::new())).collect())
+        Ok(vec![match index {
+            Some(index) => Maintained::Index(table, index),
+            None => Maintained::Relation(table, Vec::new()),
+        }])
+    }
+}
+
+/// Validates the value of an option. Returns false if that switches it off.
+fn is_enabled(option: &str, value: Option<&str>) -> Result<bool> {
+    match (option, value) {
+        ("parallel", Some(workers)) if workers.parse::<u16>().is_ok_and(|workers| workers <= 1024) => Ok(true),
+        ("parallel", _) => Err(SqlError::syntax("parallel option requires a value between 0 and 1024")),
+        ("tablespace", Some("pg_default")) | ("index_cleanup", Some("auto")) => Ok(true),
+        ("tablespace", Some(name)) => {
+            Err(SqlError::new(code::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist")))
+        }
+        ("tablespace", None) => Err(SqlError::syntax("tablespace requires a parameter")),
+        (_, None | Some("true" | "on" | "1")) => Ok(true),
+        (_, Some("false" | "off" | "0")) => Ok(false),
+        _ => Err(SqlError::syntax(format!("{option} requires a Boolean value"))),
     }
 }

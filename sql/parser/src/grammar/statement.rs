@@ -109,7 +109,7 @@ impl Grammar<'_, '_> {
             }
             "trigger" if !is_temporary && !is_unlogged => return self.create_trigger(or_replace).map(routine),
             _ if or_replace => return self.absent_object("CREATE "),
-            "table" => return self.create_table(is_temporary),
+            "table" => return self.create_table(is_temporary, is_unlogged),
             "sequence" => self.create_sequence(is_temporary),
             _ if is_temporary => return self.absent_object("CREATE TEMPORARY "),
             _ if is_unlogged => return self.absent_object("CREATE UNLOGGED "),

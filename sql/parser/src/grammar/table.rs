@@ -9,7 +9,7 @@ use sqlparser::ast::{
 
 use super::{Grammar, Result};
 use crate::statement::StatementKind;
-use crate::table_statement::{NewRelation, TableChange, TableElement, TableStatement};
+use crate::table_statement::{NewRelation, TableChange, TableElement, TableStatement, TuningChange};
 
 /// What LIKE can include.
 const LIKE_OPTIONS: [&str; 9] =
@@ -34,21 +34,19 @@ const ABSENT_CHANGES: [&str; 14] = [
 ];
 
 /// The same of a column.
-const ABSENT_COLUMN_CHANGES: [&str; 5] = ["drop expression", "options", "reset", "set compression", "set storage"];
+const ABSENT_COLUMN_CHANGES: [&str; 3] = ["drop expression", "options", "set compression"];
 
 /// The changes of a table that make no difference, and why.
-const NEEDLESS_CHANGES: [(&str, &str); 4] = [
-    ("set logged", "all tables are logged"),
-    ("set unlogged", "all tables are logged"),
+const NEEDLESS_CHANGES: [(&str, &str); 2] = [
     ("set without oids", "no table has OIDs"),
     ("set without cluster", "rows are kept in the order of their primary key"),
 ];
 
 impl Grammar<'_, '_> {
     /// `TABLE [IF NOT EXISTS] name {(element, …) option … | [(column, …)] option … AS query}`.
-    pub(super) fn create_table(&mut self, is_temporary: bool) -> Result<StatementKind> {
+    pub(super) fn create_table(&mut self, is_temporary: bool, is_unlogged: bool) -> Result<StatementKind> {
         self.advance();
-        let mut new = self.new_relation(is_temporary)?;
+        let mut new = NewRelation { is_unlogged, ..self.new_relation(is_temporary)? };
         self.refuse_any("CREATE TABLE ", &["of", "partition of"])?;
         if !self.at("(") || (self.peek_nth(1) != ")" && matches!(self.peek_nth(2), "," | ")")) {
             new.columns = self.optional_tuple(Self::name)?;
@@ -63,7 +61,15 @@ impl Grammar<'_, '_> {
     /// `[IF NOT EXISTS] name`.
     pub(super) fn new_relation(&mut self, is_temporary: bool) -> Result<NewRelation> {
         let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
-        Ok(NewRelation { name, columns: Vec::new(), if_not_exists, is_temporary, on_commit: None, options: Vec::new() })
+        Ok(NewRelation {
+            name,
+            columns: Vec::new(),
+            if_not_exists,
+            is_temporary,
+            is_unlogged: false,
+            on_commit: None,
+            options: Vec::new(),
+        })
     }
 
     /// `[WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name]`.
@@ -184,15 +190,15 @@ impl Grammar<'_, '_> {
         let changes = self.list(|grammar| {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {
-                _ if let Some(reason) = grammar.choose(NEEDLESS_CHANGES) => {
-                    Ok(TableChange::Needless { column: None, reason })
-                }
+                _ if let Some(reason) = grammar.choose(NEEDLESS_CHANGES) => Ok(TableChange::Needless(reason)),
+                _ if grammar.take("set logged") => Ok(TableChange::Unlogged(false)),
+                _ if grammar.take("set unlogged") => Ok(TableChange::Unlogged(true)),
                 _ if grammar.take("add") => grammar.addition(),
                 _ if grammar.take("alter constraint") => {
                     Ok(TableChange::Deferrability(grammar.name()?, grammar.characteristics()?))
                 }
                 _ if grammar.take("alter") => grammar.change_of_column(),
-                _ if grammar.take("reset") => grammar.tuple(Self::label).map(TableChange::ResetOptions),
+                _ if grammar.take("reset") => grammar.tuple(Self::parameter_name).map(TableChange::ResetOptions),
                 "enable" | "disable" | "force" | "no" => grammar.enable_or_disable(),
                 _ => grammar.table_change().map(TableChange::Sql),
             }
@@ -291,17 +297,28 @@ impl Grammar<'_, '_> {
         Ok(Operation::RenameColumn { old_column_name, new_column_name: self.name()? })
     }
 
+    fn tuning_change(&mut self) -> Result<Option<TuningChange>> {
+        Ok(Some(if self.take("set statistics") {
+            let sign = self.choose([("-", -1), ("+", 1)]).unwrap_or(1);
+            TuningChange::Statistics(sign * i32::try_from(self.integer()?).unwrap_or(i32::MAX))
+        } else if self.take("set storage") {
+            TuningChange::Storage(self.name()?)
+        } else if self.at("set (") {
+            self.advance();
+            TuningChange::SetOptions(self.storage_parameters()?)
+        } else if self.take("reset") {
+            TuningChange::ResetOptions(self.tuple(Self::parameter_name)?)
+        } else {
+            return Ok(None);
+        }))
+    }
+
     /// `[COLUMN] name change`, behind ALTER.
     fn change_of_column(&mut self) -> Result<TableChange> {
         self.take("column");
         let column_name = self.name()?;
-        if self.take("set statistics") {
-            self.take("-");
-            self.integer()?;
-            return Ok(TableChange::Needless {
-                column: Some(column_name),
-                reason: "all columns have the same statistics target",
-            });
+        if let Some(change) = self.tuning_change()? {
+            return Ok(TableChange::Tune(column_name, change));
         }
         Ok(match self.identity_change()? {
             Some(change) => TableChange::Identity(column_name, change),
@@ -323,7 +340,6 @@ impl Grammar<'_, '_> {
                 return Ok(AlterColumnOperation::SetDefault { value: self.expression()? });
             }
             "not" if had_set => return self.expect("not null").map(|()| AlterColumnOperation::SetNotNull),
-            "(" if had_set => return Err(SqlError::unsupported("ALTER COLUMN SET of an option")),
             _ => self.expect(if had_set { "data type" } else { "type" })?,
         }
         let data_type = self.data_type()?;

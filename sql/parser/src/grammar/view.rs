@@ -98,7 +98,7 @@ impl Grammar<'_, '_> {
 /// A statement that stands by itself. If its first SELECT has an INTO, it makes a table.
 pub(super) fn select_into(statement: Statement) -> StatementKind {
     let Statement::Query(mut query) = statement else { return StatementKind::Sql(statement) };
-    let Some(SelectInto { temporary: is_temporary, name, .. }) = take_into(&mut query) else {
+    let Some(SelectInto { temporary: is_temporary, unlogged: is_unlogged, name, .. }) = take_into(&mut query) else {
         return StatementKind::Sql(Statement::Query(query));
     };
     let new = NewRelation {
@@ -106,6 +106,7 @@ pub(super) fn select_into(statement: Statement) -> StatementKind {
         columns: Vec::new(),
         if_not_exists: false,
         is_temporary,
+        is_unlogged,
         on_commit: None,
         options: Vec::new(),
     };

@@ -29,6 +29,7 @@ mod ownership;
 mod partition;
 mod policy;
 mod qualifiers;
+mod reindex;
 mod rename_schema;
 mod role;
 mod routine;
@@ -37,6 +38,7 @@ mod sequence;
 mod split;
 mod staging;
 mod statistics;
+mod storage_parameters;
 mod temporary;
 mod trigger;
 mod truncate;
@@ -48,6 +50,7 @@ mod zone;
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::{
     Catalog, CatalogPart, CatalogWriter, Descriptor, EnabledRoles, IndexDescriptor, IndexKeys, Privileges, RelationRef,
@@ -100,6 +103,7 @@ impl Session {
             }
             TableStatement::Refresh { name, concurrently: true, .. } => self.refresh_concurrently(name).await,
             TableStatement::Refresh { name, with_data, .. } => self.refresh(name, *with_data).await,
+            TableStatement::Reindex { kind, name } => reindex::reindex(self, *kind, name).await,
             TableStatement::Alter { kind, if_exists, name, changes } => {
                 self.alter_table(statement, (*kind, name), *if_exists, changes).await
             }
@@ -251,7 +255,16 @@ impl Session {
         ddl.writer.put(&handle.transaction, descriptor).await
     }
 
-    async fn put_table(&mut self, descriptor: TableDescriptor) -> Result<Arc<Table>, SqlError> {
+    async fn put_table(&mut self, mut descriptor: TableDescriptor) -> Result<Arc<Table>, SqlError> {
+        // The previous release accepts and ignores these hints, so they must not fail a statement during an upgrade. A table
+        // that has some already got them through a node whose gate opened earlier.
+        if let Err(gated) = self.shared.cluster.require(Feature::STORED_TUNING_HINTS)
+            && self.table_by_id(descriptor.id).is_none_or(|old| !old.descriptor().clone().clear_gated_hints())
+            && descriptor.clear_gated_hints()
+        {
+            self.activity.warn(gated.detail("The tuning hint was not stored."));
+        }
+
         let id = descriptor.id;
         self.put_descriptor(Descriptor::Table(Box::new(descriptor))).await?;
         let (_, catalog, _) = self.ddl();

@@ -14,8 +14,9 @@ use txn::{ScanRequest, Timestamp, TxnOptions};
 
 use super::Shared;
 
-/// A table is due when so many rows, and a tenth of those that it had, were changed.
-const MODIFIED_ROWS_MIN: u64 = 500;
+/// Defaults of `autovacuum_analyze_threshold` and `autovacuum_analyze_scale_factor`.
+const ANALYZE_THRESHOLD: f64 = 500.0;
+const ANALYZE_SCALE_FACTOR: f64 = 0.1;
 
 /// How long a table is left alone once it was analyzed, and how long open transactions are waited for.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -49,7 +50,9 @@ impl Shared {
             let table = catalog.table(id);
             let known = table.and_then(|table| catalog.statistics.of(table));
             let (rows, taken_ns) = known.map_or((0, 0), |known| (known.rows, known.taken_ns));
-            if table.is_some() && (modified < MODIFIED_ROWS_MIN + rows / 10 || now.minus(PAUSE).wall_ns < taken_ns) {
+            if table
+                .is_some_and(|table| modified < changes_until_due(table, rows) || now.minus(PAUSE).wall_ns < taken_ns)
+            {
                 continue;
             }
             let since = former.get(&id).copied().unwrap_or(now);
@@ -64,7 +67,7 @@ impl Shared {
             tokio::time::sleep(LAG).await;
         }
         for table in due {
-            if let Err(error) = self.analyze(table.clone(), self.database.now()?.minus(LAG)).await {
+            if let Err(error) = self.analyze(table.clone(), self.database.now()?.minus(LAG), None).await {
                 tracing::info!(%error, table = table.name, "a table was not analyzed");
             }
         }
@@ -72,7 +75,13 @@ impl Shared {
     }
 
     /// Reads all that was committed of a table at some time, at the priority of queries, and publishes its statistics.
-    pub(crate) async fn analyze(&self, table: Arc<Table>, at: Timestamp) -> Result<(), SqlError> {
+    /// `target` is the `default_statistics_target` of the session that asks.
+    pub(crate) async fn analyze(
+        &self,
+        table: Arc<Table>,
+        at: Timestamp,
+        target: Option<usize>,
+    ) -> Result<(), SqlError> {
         let past = self.database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
         let (id, mut sample) = (table.id, Sample::new(self.random.fork("sample")));
         let statistics = self.resources.apart.run(async move {
@@ -84,7 +93,7 @@ impl Shared {
                 page.rows.iter().for_each(|row| sample.offer(&row.value));
                 rest = page.resume.map(|span| request.resumed(span));
             }
-            sample.statistics(&table, at.wall_ns)
+            sample.statistics(&table, at.wall_ns, target)
         });
         self.manager.publish_statistics(id, statistics.await?).await
     }
@@ -93,4 +102,11 @@ impl Shared {
 /// Unless it has PostgreSQL's storage parameter `autovacuum_enabled = false`.
 fn is_automatic(table: &Table) -> bool {
     table.boolean_option("autovacuum_enabled") != Some(false)
+}
+
+/// The number of changed rows after which a table of this size is analyzed again.
+fn changes_until_due(table: &Table, rows: u64) -> u64 {
+    let threshold = table.numeric_option("autovacuum_analyze_threshold").unwrap_or(ANALYZE_THRESHOLD);
+    let factor = table.numeric_option("autovacuum_analyze_scale_factor").unwrap_or(ANALYZE_SCALE_FACTOR);
+    (threshold + factor * rows as f64) as u64
 }

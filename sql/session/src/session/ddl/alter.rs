@@ -1,12 +1,11 @@
-//! ALTER TABLE and ALTER VIEW.
-//!
-//! The changes of one statement are made in PostgreSQL's order, whichever they are written in: what is dropped, the new types (all in one
-//! rewrite, each from the old row), the new columns, and then the rest.
+//! ALTER TABLE and ALTER VIEW, and the storage parameters of ALTER INDEX.
 
 mod column;
 mod constraint;
 mod identity;
+mod order;
 mod rename;
+mod tuning;
 
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::{Descriptor, RelationRef, SequenceDescriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
-use sql_parser::{IdentityChange, SequenceChange, Statement, TableChange};
+use sql_parser::{SequenceChange, Statement, TableChange};
 use sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation as Operation, DropBehavior, ObjectName, ObjectType,
     RenameTableNameKind,
@@ -22,20 +21,11 @@ use sqlparser::ast::{
 
 pub(super) use constraint::named as constraint_named;
 
-use super::create::relation_options;
+use self::order::{Pass, in_execution_order, pass_of};
 use super::index_definition::IndexDefinition;
 use super::resolve;
+use super::storage_parameters::{self, Target};
 use crate::session::{Outcome, Session, done};
-
-/// When a change is made.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Pass {
-    Drop,
-    Type,
-    Column,
-    Key,
-    Rest,
-}
 
 impl Session {
     pub(super) async fn alter_table(
@@ -57,6 +47,17 @@ impl Session {
         {
             return self.rename_index(name, if_exists, normalize(&new)).await.and(done(tag));
         }
+        if matches!(kind, ObjectType::Table | ObjectType::Index)
+            && let Ok((Some(RelationRef::Index { table, index }), _)) = resolve(&catalog, &view, name)
+        {
+            let mut table = self.table_to_change_by_id(table).await?.descriptor().clone();
+            let found = std::iter::once(&mut table.primary).chain(&mut table.indexes).find(|own| own.id == index);
+            let index = found.ok_or_else(|| {
+                SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", parts.join(".")))
+            })?;
+            changes.iter().try_for_each(|change| tuning::tune_index(index, change))?;
+            return self.put_table(table).await.and(done(tag));
+        }
         let found = match self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await {
             Err(error) if if_exists && error.code == code::UNDEFINED_TABLE => {
                 self.notice(format!("relation \"{}\" does not exist, skipping", parts.join(".")));
@@ -65,11 +66,21 @@ impl Session {
             found => found?,
         };
         check_kind(&found, kind, changes)?;
-        let (mut table, mut changes) = (self.table_to_change_by_id(found.id).await?, Vec::from_iter(changes));
-        changes.sort_by_key(|change| pass_of(change));
+        let table = self.table_to_change_by_id(found.id).await?;
+        self.apply_changes(statement, &table, changes).await.and(done(tag))
+    }
+
+    async fn apply_changes(
+        &mut self,
+        statement: &Statement,
+        original: &Arc<Table>,
+        changes: &[TableChange],
+    ) -> Result<(), SqlError> {
+        let mut table = original.clone();
+        let changes = in_execution_order(original, changes);
         for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
-            table = match changes[0] {
-                first if pass_of(first) == Pass::Type => self.alter_types(statement, &table, changes).await?,
+            table = match &changes[0] {
+                first if pass_of(first) == Pass::Type => self.alter_types(statement, original, &table, changes).await?,
                 TableChange::AddExclusion(exclusion) => {
                     self.add_index(statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
                 }
@@ -84,10 +95,7 @@ impl Session {
                     self.put_changed(&table, |table| table.row_security.is_forced = *is_on).await?
                 }
                 TableChange::ResetOptions(names) => {
-                    self.put_changed(&table, |table| {
-                        table.options.retain(|(own, _)| names.iter().all(|name| normalize(name) != *own))
-                    })
-                    .await?
+                    self.put_changed(&table, |table| storage_parameters::reset(&mut table.options, names)).await?
                 }
                 TableChange::AddUsingIndex { name, is_primary, index } => {
                     let name = normalize(name.as_ref().unwrap_or(index));
@@ -96,8 +104,15 @@ impl Session {
                 TableChange::Deferrability(name, when) => {
                     self.set_deferrability(&table, &normalize(name), *when).await?
                 }
-                TableChange::Needless { column, reason } => {
-                    column.iter().try_for_each(|name| find_column(&table, &normalize(name)).map(drop))?;
+                TableChange::Tune(column, change) => {
+                    let changed = tuning::with_tuned_column(&table, column, change, &self.activity)?;
+                    self.put_table(changed).await?
+                }
+                TableChange::Unlogged(is_unlogged) => {
+                    let changed = tuning::with_persistence(&table, *is_unlogged, &self.catalog())?;
+                    self.put_table(changed).await?
+                }
+                TableChange::Needless(reason) => {
                     self.notice(format!("there is nothing to change: {reason}"));
                     table
                 }
@@ -105,7 +120,7 @@ impl Session {
                 TableChange::Sql(operation) => self.alter_once(statement, table, operation).await?,
             };
         }
-        done(tag)
+        Ok(())
     }
 
     async fn alter_once(
@@ -155,10 +170,9 @@ impl Session {
             }
             Operation::OwnerTo { new_owner } => self.set_owner(&table, new_owner).await,
             Operation::SetOptionsParens { options } => {
-                let new = relation_options(options, table.is_plain_view())?;
-                let kept = table.options.iter().filter(|(own, _)| new.iter().all(|(name, _)| name != own));
-                let options = kept.chain(&new).cloned().collect();
-                let changed = TableDescriptor { options, ..table.descriptor().clone() };
+                let target = if table.is_plain_view() { Target::View } else { Target::Table };
+                let mut changed = table.descriptor().clone();
+                storage_parameters::set(&mut changed.options, options, target)?;
                 super::view::check_may_have_check_option(&changed)?;
                 self.put_table(changed).await
             }
@@ -200,30 +214,12 @@ fn as_sequence_change(changes: &[TableChange]) -> Option<SequenceChange> {
     }
 }
 
-fn pass_of(change: &TableChange) -> Pass {
-    use AlterColumnOperation::{DropDefault, DropNotNull, SetDataType};
-    use ast::TableConstraint::{PrimaryKey, Unique};
-    let operation = match change {
-        TableChange::Sql(operation) => operation,
-        TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
-        TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
-        _ => return Pass::Rest,
-    };
-    match operation {
-        Operation::DropColumn { .. } | Operation::DropConstraint { .. } => Pass::Drop,
-        Operation::AlterColumn { op: DropDefault | DropNotNull, .. } => Pass::Drop,
-        Operation::AlterColumn { op: SetDataType { .. }, .. } => Pass::Type,
-        Operation::AddColumn { .. } => Pass::Column,
-        Operation::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => Pass::Key,
-        _ => Pass::Rest,
-    }
-}
-
 /// ALTER TABLE takes any relation; of a view only names, options and the owner can be changed.
 fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Result<(), SqlError> {
     let (asked, name) = (kind.to_string().to_lowercase(), &table.name);
     if kind != ObjectType::Table && asked != table.kind() {
-        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a {asked}")));
+        let article = if kind == ObjectType::Index { "an" } else { "a" };
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not {article} {asked}")));
     }
     let fits_views = |change: &TableChange| {
         use Operation::{OwnerTo, RenameColumn, RenameTable, SetOptionsParens};
@@ -232,7 +228,7 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
             TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
                 | TableChange::ResetOptions(_)
                 | TableChange::SetSchema(_)
-        )
+        ) || (matches!(change, TableChange::Tune(..)) && !table.is_plain_view())
     };
     if table.view.is_none() || changes.iter().all(fits_views) {
         return Ok(());

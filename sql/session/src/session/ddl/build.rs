@@ -126,6 +126,10 @@ impl TableBuilder<'_> {
                 format!("more than one default, identity or generation expression specified for column \"{name}\"");
             return Err(SqlError::syntax(message));
         }
+        let says = |wanted: ColumnOption| definition.options.iter().any(|one| one.option == wanted);
+        if says(ColumnOption::Null) && (says(ColumnOption::NotNull) || serial.is_some()) {
+            return Err(SqlError::syntax(format!("conflicting NULL/NOT NULL declarations for column \"{name}\"")));
+        }
         if let Some(ty) = serial {
             self.add_plain_column(&name, &ty.into())?.nullable = false;
             let sequence = self.add_sequence(&name, None, ty, &[]).await?;
@@ -300,6 +304,7 @@ impl TableBuilder<'_> {
             deferrability: definition.deferrability,
             exclusion: definition.exclusion,
             bucket_count: definition.bucket_count,
+            options: definition.options,
             ..IndexDescriptor::default()
         })
     }

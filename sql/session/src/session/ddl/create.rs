@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use sql_catalog::{Descriptor, OnCommit, Table, TableDescriptor};
-use sql_context::settings::boolean;
 use sql_error::{SqlError, code};
 use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
 use sql_parser::{NewRelation, Statement, TableElement};
 use sql_types::{Datum, Type};
-use sqlparser::ast::{self, SqlOption};
+use sqlparser::ast;
 
 use super::build::{TableBuilder, name_of_column};
 use super::exists_already;
+use super::storage_parameters::{self, Target};
 use crate::session::plan::Plan;
 use crate::session::{Outcome, Session, done};
 
@@ -68,7 +68,6 @@ impl Session {
         is_temporary: bool,
         is_view: bool,
     ) -> Result<Option<TableDescriptor>, SqlError> {
-        let options = relation_options(&new.options, is_view)?;
         let (schema_id, name) = self.place_object(&new.name, is_temporary).await?;
         let (_, catalog, _) = self.ddl();
         if new.on_commit.is_some() && !catalog.is_temporary(schema_id) {
@@ -85,13 +84,24 @@ impl Session {
             return Ok(None);
         }
         super::user_type::check_no_type(&catalog, schema_id, &name)?;
+        if new.is_unlogged && catalog.is_temporary(schema_id) {
+            let message = "only temporary relations may be created in temporary schemas";
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+        }
+        let target = if is_view { Target::View } else { Target::Table };
+        let options = storage_parameters::of_new_relation(&new.options, target)?;
         let on_commit = match new.on_commit {
             Some(ast::OnCommit::DeleteRows) => Some(OnCommit::DeleteRows),
             Some(ast::OnCommit::Drop) => Some(OnCommit::Drop),
             _ => None,
         };
         self.has_commit_actions |= on_commit.is_some();
-        Ok(Some(TableDescriptor { options, on_commit, ..self.blank_table(schema_id, name).await? }))
+        Ok(Some(TableDescriptor {
+            options,
+            on_commit,
+            is_unlogged: new.is_unlogged,
+            ..self.blank_table(schema_id, name).await?
+        }))
     }
 
     /// Writes a new table with all that belongs to it. One without a primary key gets a hidden row ID.
@@ -127,55 +137,4 @@ pub(super) fn add_columns_of_query<'c>(
         builder.add_plain_column(&name, ty)?;
     }
     Ok(())
-}
-
-/// There is one tablespace for tables, which may be named.
-fn check_tablespace(name: &str) -> Result<(), SqlError> {
-    match name {
-        "pg_default" => Ok(()),
-        _ => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))),
-    }
-}
-
-/// What PostgreSQL has storage parameters for, by how they begin.
-const PARAMETERS: [&str; 8] = [
-    "autovacuum_",
-    "fillfactor",
-    "log_autovacuum_min_duration",
-    "parallel_workers",
-    "toast.",
-    "toast_tuple_target",
-    "user_catalog_table",
-    "vacuum_",
-];
-
-/// The options of a plain view, or else storage parameters, as they are kept. The latter are without effect, but shown.
-///
-/// # Errors
-/// 22023 for those that PostgreSQL does not have either.
-pub(super) fn relation_options(options: &[SqlOption], is_view: bool) -> Result<Vec<(String, String)>, SqlError> {
-    let kept = options.iter().map(|option| {
-        let (name, value) = match option {
-            SqlOption::KeyValue { key, value } => (key.value.to_lowercase(), value.to_string()),
-            SqlOption::Ident(key) => (key.value.to_lowercase(), "true".to_owned()),
-            SqlOption::TableSpace(space) => return check_tablespace(&space.name).map(|()| None),
-            other => return Err(SqlError::unsupported(other)),
-        };
-        if is_view && matches!(&*name, "security_invoker" | "security_barrier") {
-            return boolean(&name, value.trim_matches('\'')).map(|is_on| Some((name, is_on.to_string())));
-        }
-        if is_view && name == "check_option" {
-            let reach = value.trim_matches('\'').to_lowercase();
-            if !matches!(&*reach, "local" | "cascaded") {
-                let message = format!("invalid value for enum option \"check_option\": {reach}");
-                return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
-            }
-            return Ok(Some((name, reach)));
-        }
-        if !is_view && PARAMETERS.iter().any(|known| name.starts_with(known)) {
-            return Ok(Some((name, value)));
-        }
-        Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("unrecognized parameter \"{name}\"")))
-    });
-    kept.filter_map(Result::transpose).collect()
 }

@@ -6,9 +6,10 @@ use sql_bind::normalize;
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
 use sql_parser::{Annotations, ExclusionConstraint};
-use sqlparser::ast::{self, Expr, IndexOption, IndexType};
+use sqlparser::ast::{self, Expr, IndexOption, IndexType, SqlOption};
 
 use super::qualifiers::parse_unqualified;
+use super::storage_parameters::{Parameters, Target, validated};
 
 /// How many buckets a hash-sharded index may have, and has unless it says. Each is a range at least, and a request of every scan.
 const BUCKET_COUNTS: RangeInclusive<u32> = 2..=256;
@@ -30,6 +31,7 @@ pub(super) struct IndexDefinition {
     pub deferrability: Deferrability,
     pub exclusion: Option<Exclusion>,
     pub bucket_count: Option<u32>,
+    pub options: Parameters,
 }
 
 /// A column or an expression that it is sorted by.
@@ -51,11 +53,14 @@ impl IndexDefinition {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "\"bucket_count\" must follow USING HASH")
                 .hint("Write CREATE INDEX ON t (c) USING HASH WITH (bucket_count = 8)."));
         }
+        let method = method(create)?;
+        let options: Vec<SqlOption> = create.with.iter().map(storage_parameter).collect::<Result<_, _>>()?;
         Ok(IndexDefinition {
             name,
             elements: elements(&create.columns),
             included: create.include.iter().map(normalize).collect(),
-            method: method(create)?,
+            method,
+            options: validated(&options, Target::Index(method.name()))?,
             predicate: create.predicate.clone(),
             unique: create.unique,
             nulls_not_distinct: create.nulls_distinct == Some(false),
@@ -100,6 +105,7 @@ impl IndexDefinition {
             predicate: exclusion.predicate.clone(),
             constraint: true,
             deferrability: deferrability(exclusion.characteristics)?,
+            options: validated(&exclusion.options, Target::Index(&method))?,
             exclusion: Some(Exclusion { method, operators: exclusion.operators.clone() }),
             ..IndexDefinition::default()
         })
@@ -131,6 +137,7 @@ impl IndexDefinition {
             deferrability: index.deferrability,
             exclusion: index.exclusion.clone(),
             bucket_count: index.bucket_count,
+            options: index.options.clone(),
         })
     }
 
@@ -154,6 +161,7 @@ impl IndexDefinition {
             included: annotations.included(columns).iter().map(normalize).collect(),
             unique: true,
             constraint: true,
+            options: validated(annotations.key_options(columns), Target::Index("btree"))?,
             bucket_count: bucket_count(options, annotations.bucket_count(columns))?,
             ..IndexDefinition::default()
         })
@@ -174,6 +182,17 @@ impl Element {
                 _ => return "expr".to_owned(),
             };
         }
+    }
+}
+
+/// The syntax tree of CREATE INDEX holds storage parameters as expressions.
+fn storage_parameter(parameter: &Expr) -> Result<SqlOption, SqlError> {
+    match parameter {
+        Expr::Identifier(key) => Ok(SqlOption::Ident(key.clone())),
+        Expr::BinaryOp { left, right, .. } if let Expr::Identifier(key) = &**left => {
+            Ok(SqlOption::KeyValue { key: key.clone(), value: (**right).clone() })
+        }
+        other => Err(SqlError::unsupported(other)),
     }
 }
 

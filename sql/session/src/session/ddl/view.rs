@@ -15,8 +15,9 @@ use sql_plan::QueryPlan;
 use sqlparser::ast::ObjectName;
 
 use super::build::TableBuilder;
-use super::create::{add_columns_of_query, relation_options};
+use super::create::add_columns_of_query;
 use super::kept::functions;
+use super::storage_parameters::{self, Target};
 use super::verify::Pages;
 use crate::session::{Outcome, Session, done};
 
@@ -46,7 +47,7 @@ impl Session {
             Some(old) => TableDescriptor {
                 columns: Vec::new(),
                 next_column_id: 1,
-                options: relation_options(&new.options, true)?,
+                options: storage_parameters::of_new_relation(&new.options, Target::View)?,
                 ..old.descriptor().clone()
             },
             None => self.begin_relation(new, is_temporary, true).await?.ok_or_else(|| super::exists_already(&name))?,

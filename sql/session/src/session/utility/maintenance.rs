@@ -28,6 +28,7 @@ impl Session {
             _ => named.iter().filter_map(table_of).collect(),
         };
         let roles = catalog.enabled_in(&view);
+        let target = view.settings.integer("default_statistics_target");
         for table in tables.into_iter().filter(|table| !table.is_plain_view()) {
             let name = &table.name;
             if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
@@ -40,7 +41,7 @@ impl Session {
                 if self.open.statements == 0 {
                     catalog.statistics.reset_modified(table.id);
                 }
-                self.shared.analyze(table, self.shared.database.now()?).await?;
+                self.shared.analyze(table, self.shared.database.now()?, target).await?;
             }
         }
         Ok(())
@@ -75,14 +76,20 @@ fn find(object: &Maintained, catalog: &Catalog, view: &SessionView) -> Result<()
                 Err(error) => Err(error),
             }
         }
-        Maintained::Schema(name) => {
-            let name = normalize(name);
-            if matches!(&*name, "pg_catalog" | "information_schema")
-                || catalog.schema(view.database_id, &name).is_some()
-            {
+        Maintained::Index(table, index) => {
+            let (table, name) = (find_table(catalog, view, &name_parts(table)?)?, normalize(index));
+            if table.all_indexes().any(|index| index.name == name) {
                 return Ok(());
             }
-            Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")))
+            let (code, message) = match catalog.relation(table.schema_id, &name) {
+                Some(_) => {
+                    (code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not an index for table \"{}\"", table.name))
+                }
+                None => {
+                    (code::UNDEFINED_OBJECT, format!("index \"{name}\" for table \"{}\" does not exist", table.name))
+                }
+            };
+            Err(SqlError::new(code, message))
         }
         Maintained::Database(name) => match catalog.database(&normalize(name)) {
             Some(database) if database.id == view.database_id => Ok(()),

@@ -200,11 +200,13 @@ impl Session {
     }
 
     /// All `ALTER COLUMN … TYPE` of a statement. The table is written anew, unless each stored value is one of its new type as it is.
+    /// New values are computed from the rows of `original`, which still has the columns that the statement drops.
     pub(super) async fn alter_types(
         &mut self,
         statement: &Statement,
+        original: &Arc<Table>,
         table: &Arc<Table>,
-        changes: &[&TableChange],
+        changes: &[TableChange],
     ) -> Result<Arc<Table>, SqlError> {
         let (mut builder, context) = (self.builder(table, statement), self.context());
         let (mut values, mut rewrites) = (BTreeMap::new(), false);
@@ -216,7 +218,8 @@ impl Session {
             self.refuse_if_read(table, old.id, "changing the type of a column")?;
             let Type { base, typmod, domain, .. } = find_type(&context.catalog, &context.session, data_type)?;
             (column.ty, column.typmod, column.domain) = (base, typmod, domain);
-            if values.insert(old.id, new_value(statement, table, column, using.as_ref(), &context)?).is_some() {
+            column.tuning.storage = None;
+            if values.insert(old.id, new_value(statement, original, column, using.as_ref(), &context)?).is_some() {
                 return Err(SqlError::unsupported(format!("changing the type of column \"{}\" twice", old.name)));
             }
             let is_derived_from = check_retypable(table, old, &context)?;
@@ -228,7 +231,7 @@ impl Session {
         builder.verify()?;
         let changed: Vec<u32> = values.keys().copied().collect();
         let new = match rewrites {
-            true => self.rewrite(table, builder.table, values).await?,
+            true => self.rewrite(original, builder.table, values).await?,
             false => self.put_table(builder.table).await?,
         };
         self.verify_foreign_keys_of(&new, &changed, rewrites).await.map(|()| new)

@@ -1,4 +1,4 @@
-//! `CREATE TABLE … (LIKE other INCLUDING …)`. There are no kinds of storage to include.
+//! `CREATE TABLE … (LIKE other INCLUDING …)`.
 
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::{Privileges, SequenceDescriptor, StatisticsDescriptor, Table, TablePart};
@@ -21,6 +21,7 @@ impl TableBuilder<'_> {
             let column = self.add_plain_column(&of_model.name, &of_model.full_type())?;
             copies.push([of_model.id, column.id].map(TablePart::Column));
             column.nullable = of_model.nullable;
+            column.tuning.storage = of_model.tuning.storage.filter(|_| included.contains(&"storage"));
             column.default = of_model.default.clone().filter(|_| included.contains(&"defaults"));
             column.generated = of_model.generated.clone().filter(|_| included.contains(&"generated"));
             column.identity = of_model.identity.filter(|_| included.contains(&"identity"));

@@ -33,6 +33,7 @@ impl Session {
             id,
             label: label.clone(),
             key: EnumLabel::initial_key(place, labels.len()),
+            sort_order: None,
         };
         Ok(TypeDefinition::Enum(labels.iter().zip(ids).enumerate().map(label).collect()))
     }
@@ -50,7 +51,8 @@ impl Alteration {
         };
         let low = labels[..place].last().map_or(&[][..], |low| &low.key);
         let key = EnumLabel::key_between(low, labels.get(place).map(|high| &high.key[..]));
-        labels.insert(place, EnumLabel { id, label: label.to_owned(), key });
+        let sort_order = Some(sort_order_at(labels, place));
+        labels.insert(place, EnumLabel { id, label: label.to_owned(), key, sort_order });
         Ok(())
     }
 
@@ -92,6 +94,22 @@ fn respell_label(
         }
     }
     Ok(())
+}
+
+/// The sort order for a new label at this position. The others keep theirs, unless no number fits between two.
+fn sort_order_at(labels: &mut [EnumLabel], place: usize) -> f32 {
+    let numbered = (1_u16..).zip(labels.iter_mut());
+    let orders: Vec<f32> = numbered.map(|(number, label)| *label.sort_order.get_or_insert(f32::from(number))).collect();
+
+    match (orders[..place].last().copied(), orders.get(place).copied()) {
+        (low, None) => low.unwrap_or(0.0) + 1.0,
+        (None, Some(high)) => high - 1.0,
+        (Some(low), Some(high)) if low < low.midpoint(high) && low.midpoint(high) < high => low.midpoint(high),
+        _ => {
+            labels.iter_mut().for_each(|label| label.sort_order = None);
+            sort_order_at(labels, place)
+        }
+    }
 }
 
 fn labels_of(ty: &mut TypeDescriptor) -> Result<&mut Vec<EnumLabel>, SqlError> {

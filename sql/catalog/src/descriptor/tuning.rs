@@ -1,0 +1,60 @@
+//! Tuning hints of tables, columns and indexes. No query result depends on them.
+
+use serde::{Deserialize, Serialize};
+
+use super::TableDescriptor;
+
+/// The hints that ALTER COLUMN has set.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ColumnTuning {
+    /// `SET (name = value)`, with the values as written.
+    #[serde(rename = "options", default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<(String, String)>,
+    /// SET STATISTICS: the most common values and histogram buckets to collect. With 0, ANALYZE skips the column.
+    #[serde(rename = "statistics_target", default, skip_serializing_if = "Option::is_none")]
+    pub statistics_target: Option<u16>,
+    /// SET STORAGE, as the letter of `pg_attribute.attstorage`. It has no effect.
+    #[serde(rename = "storage", default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<char>,
+}
+
+impl ColumnTuning {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The option `n_distinct`: a number of values, or if negative a fraction of the rows.
+    pub(crate) fn n_distinct(&self) -> Option<f64> {
+        number(&self.options, "n_distinct").filter(|count| *count != 0.0)
+    }
+
+    /// The number of distinct values that `n_distinct` declares for a table of this size.
+    pub(crate) fn distinct_among(&self, rows: u64) -> Option<f64> {
+        self.n_distinct().map(|count| if count < 0.0 { -count * rows as f64 } else { count }.max(1.0))
+    }
+}
+
+impl TableDescriptor {
+    /// The value of a numeric storage parameter, if it is set.
+    pub fn numeric_option(&self, name: &str) -> Option<f64> {
+        number(&self.options, name)
+    }
+
+    /// Removes the hints that cluster version 4 cannot store. Returns whether there were any.
+    pub fn clear_gated_hints(&mut self) -> bool {
+        let mut had_any = std::mem::take(&mut self.is_unlogged);
+        for column in &mut self.columns {
+            had_any |= !std::mem::take(&mut column.tuning).is_default();
+        }
+        for index in std::iter::once(&mut self.primary).chain(&mut self.indexes) {
+            had_any |= !std::mem::take(&mut index.options).is_empty();
+        }
+        had_any
+    }
+}
+
+/// Earlier releases stored a quoted value with its quotes.
+fn number(options: &[(String, String)], name: &str) -> Option<f64> {
+    let (_, value) = options.iter().rfind(|(own, _)| own == name)?;
+    value.trim_matches('\'').trim().parse().ok()
+}

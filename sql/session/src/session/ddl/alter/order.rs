@@ -1,0 +1,85 @@
+//! The order in which the subcommands of one ALTER TABLE run. It is PostgreSQL's, however they are written.
+
+use sql_bind::normalize;
+use sql_catalog::Table;
+use sql_parser::{IdentityChange, TableChange};
+use sqlparser::ast::{
+    AlterColumnOperation, AlterTableOperation as Operation, CheckConstraint, ColumnDef, ColumnOption,
+    ForeignKeyConstraint, TableConstraint,
+};
+
+/// The passes, in order. Within one, subcommands run as written.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Pass {
+    Drop,
+    /// All type changes share one rewrite, and are computed from the row as it was before the statement.
+    Type,
+    Column,
+    NotNull,
+    Key,
+    /// Checks, foreign keys, defaults and identities.
+    Constraint,
+    Rest,
+}
+
+/// Sorts the subcommands. The checks and foreign keys of a new column become subcommands of their own, because they may
+/// use a column or a key that is added later.
+pub(super) fn in_execution_order(table: &Table, changes: &[TableChange]) -> Vec<TableChange> {
+    let mut ordered = Vec::new();
+    let mut added = Vec::new();
+    for mut change in changes.iter().cloned() {
+        if let TableChange::Sql(Operation::AddColumn { if_not_exists, column_def, .. }) = &mut change {
+            let name = normalize(&column_def.name);
+            let may_be_skipped = *if_not_exists && (table.column(&name).is_some() || added.contains(&name));
+            if changes.len() > 1 && !may_be_skipped {
+                ordered.extend(take_constraints(column_def));
+            }
+            added.push(name);
+        }
+        ordered.push(change);
+    }
+
+    ordered.sort_by_key(pass_of);
+    ordered
+}
+
+pub(super) fn pass_of(change: &TableChange) -> Pass {
+    use AlterColumnOperation::{DropDefault, DropNotNull, SetDataType, SetDefault, SetNotNull};
+    use TableConstraint::{PrimaryKey, Unique};
+
+    let operation = match change {
+        TableChange::Sql(operation) => operation,
+        TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
+        TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
+        TableChange::Identity(_, IdentityChange::Add(..)) => return Pass::Constraint,
+        _ => return Pass::Rest,
+    };
+    match operation {
+        Operation::DropColumn { .. } | Operation::DropConstraint { .. } => Pass::Drop,
+        Operation::AlterColumn { op: DropDefault | DropNotNull, .. } => Pass::Drop,
+        Operation::AlterColumn { op: SetDataType { .. }, .. } => Pass::Type,
+        Operation::AddColumn { .. } => Pass::Column,
+        Operation::AlterColumn { op: SetNotNull, .. } => Pass::NotNull,
+        Operation::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => Pass::Key,
+        Operation::AddConstraint { .. } | Operation::AlterColumn { op: SetDefault { .. }, .. } => Pass::Constraint,
+        _ => Pass::Rest,
+    }
+}
+
+fn take_constraints(column: &mut ColumnDef) -> Vec<TableChange> {
+    let mut taken = Vec::new();
+    for option in std::mem::take(&mut column.options) {
+        let constraint = match option.option {
+            ColumnOption::Check(check) => TableConstraint::Check(CheckConstraint { name: option.name, ..check }),
+            ColumnOption::ForeignKey(key) => {
+                TableConstraint::ForeignKey(ForeignKeyConstraint { name: option.name, ..key })
+            }
+            _ => {
+                column.options.push(option);
+                continue;
+            }
+        };
+        taken.push(TableChange::Sql(Operation::AddConstraint { constraint, not_valid: false }));
+    }
+    taken
+}
