@@ -165,6 +165,11 @@ impl<'p> Execution<'p> {
     }
 }
 
+/// Whether an error comes from the values of one row, so that it counts only if that row is asked for.
+pub fn is_row_error(error: &SqlError) -> bool {
+    error.code.starts_with("22") || error.code == code::CARDINALITY_VIOLATION
+}
+
 /// Tells an operator from the others of its plan.
 fn identity(rel: &Rel) -> usize {
     std::ptr::from_ref(rel).addr()

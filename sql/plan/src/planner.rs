@@ -6,6 +6,7 @@ mod index_only;
 mod joins;
 mod leakproof;
 mod order;
+mod postpone;
 mod prune;
 mod pushdown;
 mod selectivity;
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_bind::ColumnInfo;
-use sql_bind::tree::{Columns, Cte, Expr, Node, Op, Rel, SetKind, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{ColumnId, Columns, Cte, Expr, Node, Op, Rel, SetKind, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
 /// A planned query.
@@ -47,12 +48,10 @@ impl QueryPlan {
 
     fn plan(rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>, locks_rows: bool) -> Arc<QueryPlan> {
         let mut planner = Planner { columns: &columns, subqueries: BTreeMap::new(), ctes: BTreeMap::new() };
-        let mut needed = Columns::new();
-        outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
-        let mut rel = planner.plan(rel, &needed, false);
+        let mut rel = planner.plan(rel, &mut outputs, false);
         outputs.iter_mut().for_each(|output| planner.plan_subqueries(output));
         if unnest::join_scalars(&mut rel, &mut outputs) {
-            prune::prune(&mut rel, &outputs.iter().flat_map(Expr::columns).collect());
+            prune::prune(&mut rel, &columns_of(&outputs));
             joins::batch_lookups(&mut rel);
         }
         index_only::mark(&mut rel, locks_rows);
@@ -70,20 +69,27 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn plan(&mut self, mut rel: Rel, needed: &Columns, is_correlated: bool) -> Rel {
+    fn plan(&mut self, mut rel: Rel, outputs: &mut [Expr], is_correlated: bool) -> Rel {
         self.inline(&mut rel);
-        prune::prune(&mut rel, needed);
+        prune::prune(&mut rel, &columns_of(outputs));
         self.plan_nested(&mut rel);
         let mut rel = pushdown::push(rel, Vec::new());
         pushdown::remove_barriers(&mut rel);
         order::use_indexes(&mut rel);
         unnest::join_tests(&mut rel);
         unordered::prefer_bulk(&mut rel, false);
-        prune::prune(&mut rel, needed);
+        postpone::postpone_columns(&mut rel, outputs);
+        prune::prune(&mut rel, &columns_of(outputs));
         index_only::mark(&mut rel, false);
         choose_engine(&mut rel, is_correlated);
         joins::batch_lookups(&mut rel);
         rel
+    }
+
+    /// Plans a subquery or a WITH query that selects these columns.
+    fn plan_inner(&mut self, rel: Rel, selected: &[ColumnId], is_correlated: bool) -> Rel {
+        let mut outputs = Vec::from_iter(selected.iter().map(|id| Expr::column(*id, self.columns[*id].ty.clone())));
+        level(|| self.plan(rel, &mut outputs, is_correlated))
     }
 
     /// Puts a WITH query in the place of its only reader.
@@ -113,8 +119,7 @@ impl Planner<'_> {
         let Node::Cte(cte, _) = &mut rel.node else { return };
         if !self.ctes.contains_key(&cte.id) {
             let mut planned = Cte::clone(cte);
-            planned.rel =
-                level(|| self.plan(planned.rel, &cte.columns.iter().copied().collect(), !cte.outer.is_empty()));
+            planned.rel = self.plan_inner(planned.rel, &cte.columns, !cte.outer.is_empty());
             self.ctes.insert(cte.id, [cte.clone(), Arc::new(planned)]);
         }
         *cte = self.ctes[&cte.id][1].clone();
@@ -131,8 +136,8 @@ impl Planner<'_> {
                 return;
             }
             let subquery = Arc::make_mut(shared);
-            let (rel, needed) = (std::mem::take(&mut subquery.rel), subquery.columns.iter().copied().collect());
-            subquery.rel = level(|| self.plan(rel, &needed, !subquery.outer.is_empty()));
+            let rel = std::mem::take(&mut subquery.rel);
+            subquery.rel = self.plan_inner(rel, &subquery.columns, !subquery.outer.is_empty());
             if subquery.kind == SubqueryKind::Exists {
                 order::expect_few(&mut subquery.rel, &[order::count(1)]);
                 joins::batch_lookups(&mut subquery.rel);
@@ -140,6 +145,12 @@ impl Planner<'_> {
             self.subqueries.insert(shared.id, shared.clone());
         });
     }
+}
+
+fn columns_of(outputs: &[Expr]) -> Columns {
+    let mut columns = Columns::new();
+    outputs.iter().for_each(|output| output.for_each_column(|id| _ = columns.insert(id)));
+    columns
 }
 
 /// Whether conditions from above could change which rows are locked. Those of a WITH query's reader must not, as in PostgreSQL.

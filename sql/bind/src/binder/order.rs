@@ -174,9 +174,27 @@ impl Binder<'_> {
         }
         rel = before_limit(rel);
         if let Some(query) = around {
+            if matches!(query.limit_clause, Some(ast::LimitClause::LimitOffset { offset: Some(_), .. })) {
+                rel = self.compute_effects(rel, &mut outputs);
+            }
             rel = self.limit(rel, query, written)?;
         }
         Ok(Query { rel, outputs })
+    }
+
+    /// Computes a select list that has effects below OFFSET: as in PostgreSQL, they also happen for the skipped rows.
+    fn compute_effects(&mut self, rel: Rel, outputs: &mut [Output]) -> Rel {
+        let mut computed = Computed::default();
+        if outputs
+            .iter()
+            .any(|output| output.expr.is_volatile() && output.expr.traits.has(crate::tree::Traits::EFFECTS))
+        {
+            for output in outputs.iter_mut().filter(|output| !output.expr.is_leaf()) {
+                let id = self.compute_apart(&mut computed, output.expr.clone());
+                output.expr = self.column(id);
+            }
+        }
+        computed.over(rel)
     }
 
     fn limit(&mut self, rel: Rel, query: &ast::Query, order: Vec<ColumnId>) -> Result<Rel> {

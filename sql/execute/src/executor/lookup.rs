@@ -13,11 +13,12 @@ use std::collections::VecDeque;
 
 use sql_bind::tree::{Node, Rel, Scan};
 use sql_context::memory::PIECE_BYTES;
+use sql_error::SqlError;
 use sql_types::{Datum, row_bytes};
 
 use super::cursor::Cursor;
 use super::scan::{self, TableScan};
-use super::{Execution, Result, identity};
+use super::{Execution, Result, identity, is_row_error};
 
 /// A range evaluates no more requests than these at once where they arrive.
 const BATCH_ROWS_MAX: usize = 128;
@@ -32,6 +33,8 @@ pub(super) struct ReadAhead<'p> {
     /// Of the next batch.
     rows: usize,
     waiting: VecDeque<(Vec<Datum>, Box<TableScan<'p>>)>,
+    /// The error of the row after those, which may never be asked for.
+    error: Option<SqlError>,
 }
 
 impl<'p> ReadAhead<'p> {
@@ -44,31 +47,52 @@ impl<'p> ReadAhead<'p> {
             probe: path().find(|rel| matches!(rel.node, Node::Probe(_))),
             rows,
             waiting: VecDeque::new(),
+            error: None,
         })
     }
 
     /// As [`Cursor::next`] of the left side.
     pub async fn next(&mut self, left: &mut Cursor<'p>, run: &mut Execution<'p>) -> Result<bool> {
-        if self.waiting.is_empty() {
+        if self.waiting.is_empty() && self.error.is_none() {
             if self.probe.is_some_and(|probe| run.is_hashed(probe)) {
                 return left.next(run).await;
             }
             Box::pin(self.read_batch(left, run)).await?;
         }
-        let Some((values, scan)) = self.waiting.pop_front() else { return Ok(false) };
+        let Some((values, scan)) = self.waiting.pop_front() else { return self.error.take().map_or(Ok(false), Err) };
         // After the last row of a batch, the left side finds its columns as it left them.
         left.rel.columns.iter().zip(values).for_each(|(id, value)| run.row[*id] = value);
         run.looked_up = Some((identity(self.table.0), scan));
         Ok(true)
     }
 
+    /// Advances the left side, and prepares the scan for its row.
+    async fn next_scan(
+        &mut self,
+        left: &mut Cursor<'p>,
+        run: &mut Execution<'p>,
+    ) -> Result<Option<Box<TableScan<'p>>>> {
+        if !left.next(run).await? {
+            return Ok(None);
+        }
+        Ok(Some(Box::new(TableScan::new(self.table.0, self.table.1, run).await?)))
+    }
+
     async fn read_batch(&mut self, left: &mut Cursor<'p>, run: &mut Execution<'p>) -> Result<()> {
         let (mut rows, mut scans, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while rows.len() < self.rows && bytes < PIECE_BYTES && left.next(run).await? {
+        while rows.len() < self.rows && bytes < PIECE_BYTES {
+            match self.next_scan(left, run).await {
+                Ok(Some(scan)) => scans.push(scan),
+                Ok(None) => break,
+                Err(error) if is_row_error(&error) => {
+                    self.error = Some(error);
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
             let values: Vec<Datum> = run.values(&left.rel.columns).cloned().collect();
             bytes += row_bytes(&values);
             rows.push(values);
-            scans.push(Box::new(TableScan::new(self.table.0, self.table.1, run).await?));
         }
         let read = TableScan::begin_all(&mut scans, run.account.as_deref()).await?;
         self.rows =

@@ -1,7 +1,7 @@
 //! The operators that look at one row at a time and keep none.
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Expr, Rel};
+use sql_bind::tree::{ColumnId, Expr, Rel, Traits};
 use sql_error::{SqlError, code};
 
 use super::buffer::key_of;
@@ -9,18 +9,46 @@ use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 
 pub(super) fn filter<'p>(rel: &'p Rel, conditions: &'p [Expr]) -> Opened<'p> {
-    Box::new(Filter(Cursor::below(rel), conditions))
+    Box::new(Filter { input: Cursor::below(rel), conditions, per_row: None })
 }
 
-struct Filter<'p>(Cursor<'p>, &'p [Expr]);
+struct Filter<'p> {
+    input: Cursor<'p>,
+    conditions: &'p [Expr],
+    /// Those left after the one-time conditions have been tested.
+    per_row: Option<Vec<&'p Expr>>,
+}
+
+/// Whether a condition is tested once, before the input starts: PostgreSQL's one-time filter. A condition on outer columns may be
+/// part of a join, and fail for rows that have no partner. So it is tested early only to prevent effects.
+fn is_one_time(condition: &Expr, input: &Rel) -> bool {
+    if condition.is_volatile() || condition.uses(|id| input.columns.contains(&id)) {
+        return false;
+    }
+    !condition.uses(|_| true) || input.traits().has(Traits::EFFECTS)
+}
 
 impl<'p> Operator<'p> for Filter<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            while self.0.next(run).await? {
-                if run.all_hold(self.1).await? {
-                    return Ok(true);
+            if self.per_row.is_none() {
+                let per_row = self.per_row.insert(Vec::new());
+                for condition in self.conditions {
+                    if !is_one_time(condition, self.input.rel) {
+                        per_row.push(condition);
+                    } else if run.eval(condition).await?.as_bool() != Some(true) {
+                        return Ok(false);
+                    }
                 }
+            }
+
+            'rows: while self.input.next(run).await? {
+                for &condition in self.per_row.as_deref().unwrap_or_default() {
+                    if run.eval(condition).await?.as_bool() != Some(true) {
+                        continue 'rows;
+                    }
+                }
+                return Ok(true);
             }
             Ok(false)
         })

@@ -129,6 +129,8 @@ pub(super) struct Spool<'p> {
     outer: Vec<u8>,
     rows: RowBuffer,
     rest: Cursor<'p>,
+    /// What computing the next row met. A reader that was reading ahead may not report it.
+    error: Option<sql_error::SqlError>,
     /// It goes on whenever a reader needs more, whatever row that one has by then.
     row: Vec<Datum>,
 }
@@ -138,7 +140,7 @@ pub(super) fn cte<'p>(cte: &'p Cte, ids: &'p [ColumnId], run: &mut Execution<'p>
     if run.spools.get(&cte.id).is_none_or(|spool| spool.outer != outer) {
         run.spools.insert(
             cte.id,
-            Spool { outer, rows: RowBuffer::default(), rest: Cursor::new(&cte.rel), row: run.row.clone() },
+            Spool { outer, rows: RowBuffer::default(), rest: Cursor::new(&cte.rel), error: None, row: run.row.clone() },
         );
     }
     Box::new(CteReader { cte, ids, at: 0 })
@@ -154,10 +156,11 @@ impl<'p> Operator<'p> for CteReader<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let mut spool = run.spools.remove(&self.cte.id).expect("no WITH query reads itself by its name");
-            if self.at == spool.rows.len() {
+            if self.at == spool.rows.len() && spool.error.is_none() {
                 std::mem::swap(&mut run.row, &mut spool.row);
-                if spool.rest.next(run).await? {
-                    run.keep(&self.cte.columns, &mut spool.rows)?;
+                match spool.rest.next(run).await {
+                    Ok(true) => run.keep(&self.cte.columns, &mut spool.rows)?,
+                    ended => spool.error = ended.err(),
                 }
                 std::mem::swap(&mut run.row, &mut spool.row);
             }
@@ -166,8 +169,9 @@ impl<'p> Operator<'p> for CteReader<'p> {
                 spool.rows.load(self.at, self.ids, &mut run.row)?;
             }
             self.at += 1;
+            let error = spool.error.clone().filter(|_| !has_row);
             run.spools.insert(self.cte.id, spool);
-            Ok(has_row)
+            error.map_or(Ok(has_row), Err)
         })
     }
 }

@@ -161,6 +161,8 @@ impl Graph<'_> {
         while !left.is_empty() {
             let candidates =
                 left.iter().take(CANDIDATES_MAX).filter(|place| first.is_none_or(|first| first == **place));
+            // The right side of a LEFT JOIN needs a left side, even one that has no columns.
+            let candidates = candidates.filter(|place| !chain.is_empty() || self.items[**place].on.is_none());
             let links = candidates.filter_map(|place| self.link(*place, &waiting, &missing));
             let link = links
                 .min_by(|one, other| one.is_product.cmp(&other.is_product).then(one.rows.total_cmp(&other.rows)))?;
@@ -191,13 +193,10 @@ impl Graph<'_> {
 
     /// An item as the next one, if it can be that while those that define `missing` are not joined.
     fn link(&self, place: usize, waiting: &[(&Expr, Columns)], missing: &Columns) -> Option<Link> {
-        let (item, is_first) = (&self.items[place], missing.len() == self.all.len());
+        let item = &self.items[place];
         let is_missing = |id: ColumnId| missing.contains(&id) && !item.defined.contains(&id);
         let on = item.on.iter().flatten();
-        if item.outer.iter().any(|id| is_missing(*id))
-            || on.clone().any(|on| on.uses(is_missing))
-            || (item.on.is_some() && is_first && place > 0)
-        {
+        if item.outer.iter().any(|id| is_missing(*id)) || on.clone().any(|on| on.uses(is_missing)) {
             return None;
         }
         let ready = waiting.iter().filter(|(_, needed)| item.on.is_none() && needed.is_subset(&item.defined));

@@ -1,13 +1,15 @@
 //! Which columns each operator must give. What nobody uses is not computed, not decoded and not kept.
 
-use sql_bind::tree::{Columns, Node, Rel};
+use sql_bind::tree::{Columns, Expr, Node, Rel};
 use sql_error::stack::level;
 
 /// `needed` may name columns of other operators too.
 pub(super) fn prune(rel: &mut Rel, needed: &Columns) {
     match &mut rel.node {
         Node::Map(list) => list.retain(|(id, expr)| needed.contains(id) || expr.is_volatile()),
-        Node::Aggregate(aggregate) => aggregate.calls.retain(|(id, _)| needed.contains(id)),
+        Node::Aggregate(aggregate) => aggregate
+            .calls
+            .retain(|(id, call)| needed.contains(id) || call.args.iter().chain(&call.filter).any(Expr::is_volatile)),
         _ => {}
     }
     if matches!(&rel.node, Node::Map(list) if list.is_empty()) {

@@ -183,9 +183,9 @@ fn direct(mut rel: Rel, mut conditions: Vec<Expr>) -> Rel {
     filtered(rel, conditions)
 }
 
-/// Conditions are tested as they are written, but for subqueries, which come last.
+/// Conditions are tested as they are written, except that those without columns come first, and subqueries last.
 pub(super) fn filtered(rel: Rel, mut conditions: Vec<Expr>) -> Rel {
-    conditions.sort_by_key(|condition| condition.traits.has(Traits::SUBQUERY));
+    conditions.sort_by_key(|condition| (condition.traits.has(Traits::SUBQUERY), condition.uses(|_| true)));
     rel.filter(conditions)
 }
 
