@@ -13,7 +13,7 @@
 
 use clock::Timestamp;
 
-use crate::api::{FrozenRange, KvError, Span};
+use crate::api::{CarriedLocks, FrozenRange, KvError, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::WriteBatch;
 use crate::lease::LeaseChange;
@@ -44,6 +44,9 @@ pub struct Command {
     /// More effects: the rows of a bulk load. The batch has none of their keys.
     #[prost(message, optional, boxed, tag = "14")]
     pub ingested: Option<Box<Ingested>>,
+    /// With a lease transfer: the range's unreplicated locks.
+    #[prost(message, repeated, tag = "15")]
+    pub locks: Vec<CarriedLocks>,
 }
 
 impl Command {
@@ -134,6 +137,9 @@ pub struct Split {
     /// The right range's statistics; the left keeps the rest.
     #[prost(message, required, tag = "3")]
     pub right_stats: MvccStats,
+    /// The unreplicated locks on the right range's keys.
+    #[prost(message, repeated, tag = "4")]
+    pub right_locks: Vec<CarriedLocks>,
 }
 
 /// A new descriptor with the same bounds.

@@ -41,7 +41,7 @@ pub(crate) use records::{OldRecord, TxnRecordStore, find_old_records};
 use crate::api::*;
 use crate::command::{Command, Trigger};
 use crate::concurrency::committed::{Commit, CommittedIntents};
-use crate::concurrency::lock_table::Holding;
+use crate::concurrency::lock_table::{Holding, LockTable};
 use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
@@ -59,6 +59,7 @@ pub(crate) struct Input<'a> {
     pub descriptor: &'a RangeDescriptor,
     pub gc_threshold: Timestamp,
     pub cache: &'a TimestampCache,
+    pub locks: &'a LockTable,
     pub waits: &'a WaitForGraph,
     pub committed: &'a CommittedIntents,
     pub history: &'a WriteHistory,
@@ -247,6 +248,7 @@ struct Evaluation<'a> {
     ingested: Ingested,
     stats: MvccStats,
     observed: Timestamp,
+    observed_strict: Timestamp,
     out: Evaluated,
     trigger: Option<Trigger>,
     /// The record of the batch's transaction, when the batch ends it.
@@ -267,6 +269,7 @@ impl<'a> Evaluation<'a> {
             ingested: Ingested::at(stand.write),
             stats: MvccStats::default(),
             observed: Timestamp::MIN,
+            observed_strict: Timestamp::MIN,
             out: Evaluated::default(),
             trigger: None,
             record: None,
@@ -298,6 +301,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::PutRun(put) => self.put_run(put),
             RequestKind::Put(put) => self.put(put).map(|()| done()),
             RequestKind::Delete(delete) => {
+                self.check_lock_held(&delete.key, LockStrength::of_write(true), delete.locked_at)?;
                 self.write(&delete.key, None, delete.sequence, delete.read_at).map(|_| done())
             }
             RequestKind::AcquireLock(lock) => self.acquire_lock(lock).map(|()| done()),
@@ -362,6 +366,14 @@ impl<'a> Evaluation<'a> {
         self.out.final_timestamp = self.out.final_timestamp.max(timestamp);
     }
 
+    /// Notes a version that the batch has seen, for its transaction's commit wait.
+    fn observe(&mut self, version: Timestamp, is_relaxed: bool) {
+        self.observed = self.observed.max(version);
+        if !is_relaxed {
+            self.observed_strict = self.observed_strict.max(version);
+        }
+    }
+
     fn txn_id(&self) -> Option<TxnId> {
         self.txn.map(|txn| txn.id)
     }
@@ -380,6 +392,7 @@ impl<'a> Evaluation<'a> {
             responses,
             write_timestamp,
             observed_timestamp: self.observed,
+            observed_strict: (self.observed_strict < self.observed).then_some(self.observed_strict),
             ranges: vec![self.input.descriptor.range_id],
             read_timestamp: self.stand.read,
             cost: Cost::default(),

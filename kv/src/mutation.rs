@@ -90,6 +90,10 @@ clock::mutants! {
     AcknowledgedUnseen = "acknowledged-unseen",
     /// A write that no refresh vouches for does not look whether its key was written since it was read.
     OverwriteUnchecked = "overwrite-unchecked",
+    /// A write does not check that its transaction still holds the unreplicated lock that it took.
+    LostLockUnchecked = "lost-lock-unchecked",
+    /// Splits, merges and lease transfers drop unreplicated locks.
+    LocksNotCarried = "locks-not-carried",
     /// A timestamp is closed while writes below it are still on their way.
     ClosedAboveWrites = "closed-above-writes",
     /// A leaseholder closes timestamps that its lease does not cover.

@@ -31,6 +31,7 @@ mod log;
 mod merge;
 mod sending;
 mod snapshot;
+mod split_locks;
 
 #[cfg(test)]
 mod tests;
@@ -108,6 +109,7 @@ pub struct Store {
     limits: Arc<CheckLimits>,
     sending: sending::Sending,
     newborn: hibernation::Newborn,
+    split_locks: split_locks::SplitLocks,
     follower_reads: follower_reads::FollowerReads,
     counts: Mutex<RequestCounts>,
     /// Where what is cleared is cleared.

@@ -160,7 +160,7 @@ impl Conflict {
             RetryReason::CommitPushed => "its commit was pushed to a later time",
             RetryReason::Aborted => "it was aborted",
             RetryReason::Deadlock => "it waited in a circle",
-            RetryReason::LockLost => "another took a lock that it had held until the range's lease or bounds changed",
+            RetryReason::LockLost => "it lost a lock that it held",
             RetryReason::LeaseExpired => "its node's lease ran out, and a definition that it used has changed",
             RetryReason::CheckOutdated => "another has written what it had checked a constraint by",
             RetryReason::NotClosed => "the nearest replica has only an older snapshot",

@@ -21,7 +21,7 @@ pub(crate) trait KeptAlive: Send + Sync {
     fn begin_heartbeat(&self) -> Option<TxnMeta>;
 
     /// Takes in what the record said.
-    fn heartbeat_answered(&self, write_timestamp: Timestamp, aborted: bool);
+    fn heartbeat_answered(&self, write_timestamp: Timestamp, heard: Timestamp, aborted: bool);
 }
 
 /// The transactions that hold something.
@@ -80,7 +80,7 @@ impl Heartbeats {
             })
             .collect()
         };
-        let beats = join_all(due.iter().map(|transaction| beat_once(transaction, sender, hlc)));
+        let beats = join_all(due.iter().map(|transaction| beat_once(&**transaction, sender, hlc)));
         // One range without a quorum must not keep the others' records from being kept alive.
         let _ = tokio::time::timeout(interval, beats).await;
     }
@@ -103,7 +103,8 @@ async fn wait_for_work(registry: &Weak<Heartbeats>, tick: Duration) -> bool {
     true
 }
 
-async fn beat_once(transaction: &Arc<dyn KeptAlive>, sender: &Arc<dyn Sender>, hlc: &Arc<Hlc>) {
+/// Sends one heartbeat, and tells the transaction the answer if there is one.
+pub(crate) async fn beat_once(transaction: &dyn KeptAlive, sender: &Arc<dyn Sender>, hlc: &Arc<Hlc>) {
     let Some(meta) = transaction.begin_heartbeat() else { return };
     let Ok(now) = hlc.now() else { return };
     let header = BatchHeader { txn: Some(meta), ..BatchHeader::default() };
@@ -111,11 +112,15 @@ async fn beat_once(transaction: &Arc<dyn KeptAlive>, sender: &Arc<dyn Sender>, h
     match sender.send(BatchRequest { header, requests }).await {
         Ok(response) => {
             if let Some(ResponseKind::Record(record)) = response.responses.into_iter().next().and_then(|r| r.kind) {
-                transaction.heartbeat_answered(record.txn.write_timestamp, record.status() == TxnStatus::Aborted);
+                transaction.heartbeat_answered(
+                    record.txn.write_timestamp,
+                    record.heartbeat,
+                    record.status() == TxnStatus::Aborted,
+                );
             }
         }
         Err(kv_types::api::KvError::TxnAborted(_) | kv_types::api::KvError::Forgotten(_)) => {
-            transaction.heartbeat_answered(Timestamp::MIN, true)
+            transaction.heartbeat_answered(Timestamp::MIN, Timestamp::MIN, true)
         }
         Err(error) => tracing::debug!(%error, "a heartbeat failed"),
     }

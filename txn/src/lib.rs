@@ -21,6 +21,7 @@ mod counts;
 mod database;
 mod error;
 mod gateway;
+mod granted_locks;
 mod heartbeat;
 mod locks;
 pub mod mutation;

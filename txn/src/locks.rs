@@ -9,10 +9,7 @@
 //!
 //! What was released stays known until the end: a request that was under way, or its copy, may have locked there since.
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
-use kv_types::api::{LockStrength, Request, RequestKind, Span};
+use kv_types::api::Span;
 
 use crate::spans::{SpanSet, subtract};
 
@@ -67,43 +64,5 @@ impl LockSpans {
     /// Forgets everything.
     pub fn clear(&mut self) {
         *self = LockSpans::default();
-    }
-}
-
-/// Of how many locks it is remembered that they were granted. Should one of the others be lost, its write waits like any.
-const GRANTED_MAX: usize = 256;
-
-/// Keys whose locks were granted for certain, where [`LockSpans`] has all that may have been.
-#[derive(Debug, Default)]
-pub(crate) struct GrantedLocks(BTreeMap<Bytes, LockStrength>);
-
-impl GrantedLocks {
-    /// Locking reads of these keys were answered.
-    pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>, strength: LockStrength) {
-        for key in keys.into_iter().take(GRANTED_MAX - self.0.len()) {
-            // Copied: a key of an answer would keep all of the answer.
-            let granted = self.0.entry(Bytes::copy_from_slice(key)).or_default();
-            *granted = strength.max(*granted);
-        }
-    }
-
-    fn allow(&self, key: &Bytes, deletes: bool) -> bool {
-        self.0.get(key).is_some_and(|granted| *granted >= LockStrength::of_write(deletes))
-    }
-
-    /// Says of each write whether it is to find its key locked by its own transaction.
-    pub fn mark(&self, requests: &mut [Request]) {
-        for request in requests {
-            match &mut request.kind {
-                Some(RequestKind::Put(put)) => put.expects_lock = self.allow(&put.key, false),
-                Some(RequestKind::Delete(delete)) => delete.expects_lock = self.allow(&delete.key, true),
-                _ => {}
-            }
-        }
-    }
-
-    /// Some are being released.
-    pub fn clear(&mut self) {
-        self.0.clear();
     }
 }

@@ -3,6 +3,10 @@
 clock::mutants! {
     /// A transaction is acknowledged without commit wait.
     NoCommitWait = "no-commit-wait",
+    /// A relaxed transaction that saw a strict writer's version is acknowledged before that version is in the past.
+    RelaxedReaderSkipsWait = "relaxed-reader-skips-wait",
+    /// A transaction commits without confirming that its session still holds its advisory locks.
+    CommitNotFenced = "commit-not-fenced",
     /// A commit whose answer was lost is reported as failed.
     LostAnswerIsFailure = "lost-answer-is-failure",
     /// A snapshot moves forward without its reads being verified.

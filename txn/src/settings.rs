@@ -28,7 +28,8 @@ pub struct Settings {
     pub intent_span_bytes: usize,
     /// How long one batch waits for locks and quorums.
     pub request_timeout: Duration,
-    /// How often the record of a transaction that holds anything is kept alive.
+    /// How often the record of a transaction that holds anything is kept alive. At most the ranges' `txn_heartbeat_ms`:
+    /// fenced commits derive from it how long a lock is safe.
     pub heartbeat_interval: Duration,
     /// How long after a commit was sent its outcome is reported as unknown, if no answer came and nobody could be asked.
     pub ambiguous_commit_bound: Duration,

@@ -17,7 +17,7 @@
 //! - What was written above a savepoint that was rolled back to does not count, in the buffer or in intents (`meta.ignored`). What
 //!   was read there does: it stays among the spans. Its locks go.
 //! - It is answered only after commit wait for the effect timestamp: the newest of its commit timestamp and of every version
-//!   observed (`external_consistency`), unless it is relaxed.
+//!   observed (`external_consistency`). A relaxed one waits only for the versions of strict writers.
 //!
 //! Locks: `state` is never held over an await. `moving` (held while the snapshot moves) is taken before `state`.
 //!
@@ -25,6 +25,7 @@
 
 mod bulk;
 mod commit;
+mod fence;
 mod insert;
 mod isolation;
 mod leaf;
@@ -59,8 +60,9 @@ pub use savepoint::{Savepoint, StillHeld};
 use crate::buffer::WriteBuffer;
 use crate::checks::Checks;
 use crate::gateway::Gateway;
+use crate::granted_locks::GrantedLocks;
 use crate::heartbeat::KeptAlive;
-use crate::locks::{GrantedLocks, LockSpans};
+use crate::locks::LockSpans;
 use crate::spans::SpanSet;
 use crate::{Conflict, Error};
 use bulk::Bulk;
@@ -126,6 +128,10 @@ struct State {
     checks: Checks,
     /// See [`Transaction::set_companion`].
     companion: Option<Box<TxnMeta>>,
+    /// See [`Transaction::fence_by`].
+    fence: Option<Arc<Transaction>>,
+    /// The newest heartbeat that its record is known to have.
+    heard: Timestamp,
     /// What it took from a cache.
     leased: Option<LeasedReads>,
     /// Earlier statements that may still read; see [`ReadOn`].
@@ -163,6 +169,8 @@ struct State {
     loaded: bool,
     /// The newest version observed.
     observed: Timestamp,
+    /// The newest of those that a strict transaction may have written.
+    observed_strict: Timestamp,
     /// The ranges that took part, in order.
     ranges: Vec<u64>,
 }
@@ -216,6 +224,8 @@ impl Transaction {
             statement_reads: SpanSet::default(),
             checks: Checks::default(),
             companion: None,
+            fence: None,
+            heard: Timestamp::MIN,
             leased: None,
             reading_on: 0,
             statement: 0,
@@ -236,6 +246,7 @@ impl Transaction {
             release: None,
             loaded: false,
             observed: Timestamp::MIN,
+            observed_strict: Timestamp::MIN,
             ranges: Vec::new(),
         };
         Arc::new_cyclic(|this| Transaction {
@@ -339,6 +350,7 @@ impl Transaction {
     pub fn observe(&self, version_timestamp: Timestamp) {
         let mut state = self.state.lock();
         state.observed = state.observed.max(version_timestamp);
+        state.observed_strict = state.observed_strict.max(version_timestamp);
     }
 
     /// Starts a statement, at READ COMMITTED with a snapshot of its own. What was written before stays when the statement is executed again.
@@ -454,13 +466,14 @@ impl KeptAlive for Transaction {
         Some(state.meta.clone())
     }
 
-    fn heartbeat_answered(&self, write_timestamp: Timestamp, aborted: bool) {
+    fn heartbeat_answered(&self, write_timestamp: Timestamp, heard: Timestamp, aborted: bool) {
         let mut state = self.state.lock();
         if aborted && state.phase == Phase::Active {
             let detail =
                 kv_types::api::error_detail::Ended { message: "another transaction ended it".into(), other: None };
             state.failure.get_or_insert(Error::Retry(Box::new(Conflict::aborted(detail))));
         } else if !aborted {
+            state.heard = state.heard.max(heard);
             state.meta.write_timestamp = state.meta.write_timestamp.max(write_timestamp);
         }
     }
@@ -508,6 +521,7 @@ impl State {
     fn absorb(&mut self, response: &BatchResponse) {
         self.meta.write_timestamp = self.meta.write_timestamp.max(response.write_timestamp);
         self.observed = self.observed.max(response.observed_timestamp);
+        self.observed_strict = self.observed_strict.max(response.strict_bound());
         merge_ranges(&mut self.ranges, &response.ranges);
     }
 

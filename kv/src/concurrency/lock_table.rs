@@ -17,6 +17,7 @@
 //! that it conflicts with only if it arrived earlier, or its transaction holds the key). Reads that do not lock heed intents only, and
 //! are in nobody's way. The module knows nothing of latches, timeouts or pushes.
 
+mod carry;
 mod lock_state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,14 +31,11 @@ use tokio::sync::Notify;
 
 pub use lock_state::{Blocked, Holding, LockAccess, LockHolder};
 
-use crate::api::{LockInfo, LockStrength, TxnId, TxnMeta};
+use crate::api::{LockInfo, LockStrength, TxnId, TxnMeta, UNREPLICATED_LOCKS_MAX};
 use lock_state::{LockState, Turn, Waiter};
 
 /// A transaction that holds more keys gives up the unreplicated lock of each that it writes: the intent stands for it.
 const KEPT_BESIDE_INTENTS: usize = 1 << 10;
-
-/// One that holds so many is not noted for more unreplicated locks, as if they were lost at once: its writes find out what came between.
-const HELD_MAX: usize = 1 << 17;
 
 /// A span a request wants: `[start, end)`, or the one key `start` when `end` is `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,8 +112,11 @@ impl LockTable {
     pub fn discover(&self, key: &Bytes, txn: &TxnMeta, holding: Holding, now: Timestamp) {
         let mut inner = self.inner.lock();
         // Where it cannot stand beside a holder, the table has lost sight of a release. The engine is right, the table only advises.
+        // An unreplicated lock stays: the previous leaseholder granted it over an intent that it knew to have committed.
         for rival in inner.rivals(key, txn.id, holding) {
-            inner.change(key, rival, |holder| holder.holding = Holding::default());
+            inner.change(key, rival, |holder| {
+                holder.holding = Holding { unreplicated: holder.holding.unreplicated, ..Holding::default() }
+            });
         }
         inner.hold(key, txn, holding, now);
     }
@@ -125,9 +126,17 @@ impl LockTable {
         let mut inner = self.inner.lock();
         let rivals = inner.rivals(key, txn.id, holding);
         assert!(rivals.is_empty(), "lock_exclusive: {} holds the key that {} locks", rivals[0], txn.id);
-        if holding.is_replicated() || inner.count_held(txn.id) < HELD_MAX || inner.locks.contains_key(key) {
+        if holding.is_replicated() || inner.count_held(txn.id) < UNREPLICATED_LOCKS_MAX || inner.locks.contains_key(key)
+        {
             inner.hold(key, txn, holding, now);
         }
+    }
+
+    /// Whether the transaction has an unreplicated lock of this strength, which it took no later than at `sequence`.
+    pub fn is_held_since(&self, key: &[u8], txn: TxnId, strength: LockStrength, sequence: u32) -> bool {
+        let inner = self.inner.lock();
+        let holder = inner.locks.get(key).and_then(|state| state.holder(txn));
+        holder.is_some_and(|holder| holder.holding.unreplicated >= strength && holder.locked_at <= sequence)
     }
 
     /// The transaction has an intent on the key now. The table of a large one stays as small as its write buffer so.
@@ -258,7 +267,10 @@ impl Inner {
     fn hold(&mut self, key: &Bytes, txn: &TxnMeta, more: Holding, now: Timestamp) {
         let state = self.locks.entry(key.clone()).or_default();
         match state.holders.iter_mut().find(|holder| holder.txn.id == txn.id) {
-            Some(LockHolder { txn: known, holding, .. }) => {
+            Some(LockHolder { txn: known, holding, locked_at, .. }) => {
+                if holding.unreplicated < LockStrength::NoKeyUpdate {
+                    *locked_at = txn.sequence;
+                }
                 // Readers go by where the intent stands, which a lock does not tell.
                 if txn.epoch >= known.epoch && (more.intent || !holding.intent) {
                     *known = txn.clone();
@@ -270,7 +282,12 @@ impl Inner {
             None => {
                 // Most keys never have a second one.
                 state.holders.reserve_exact(usize::from(state.holders.is_empty()));
-                state.holders.push(LockHolder { txn: txn.clone(), holding: more, last_active: now });
+                state.holders.push(LockHolder {
+                    txn: txn.clone(),
+                    holding: more,
+                    locked_at: txn.sequence,
+                    last_active: now,
+                });
             }
         }
         self.held.entry(txn.id).or_default().insert(key.clone());

@@ -9,7 +9,7 @@
 //!                                       └ a cycle, twice the same, and we are its victim ─▶ Deadlock
 //! ```
 //!
-//! Nobody waits for a lock that it was granted before. A lease that moves takes the locks along that are not in the log; whoever queued for
+//! Nobody waits for a lock that it was granted before. A leaseholder that fails loses the locks that are not in the log; whoever queued for
 //! one then gets it, and goes on to wait for the former holder's next. Clients that all lock in one order would meet in one deadlock after
 //! the other. The former holder yields at once instead: the row is about to change, so it could hardly commit anyway.
 //!

@@ -195,6 +195,11 @@ impl ConcurrencyManager {
         &self.timestamp_cache
     }
 
+    /// The locks, for checking that one is still held and for carrying them to another leaseholder.
+    pub fn lock_table(&self) -> &LockTable {
+        &self.locks
+    }
+
     /// The intents that evaluation takes for versions.
     pub fn committed_intents(&self) -> &CommittedIntents {
         &self.committed

@@ -178,12 +178,12 @@ pub(crate) fn declare(
                 let end = (!span.end.is_empty()).then(|| span.end.clone());
                 out.latch(&span.start, end, LatchAccess::Write(Timestamp::MIN));
             }
+            RequestKind::ReleaseLocks(_) => out.wait_for_moves(),
             // They latch what they need by themselves, or nothing.
             RequestKind::CollectGarbage(_)
             | RequestKind::SplitRange(_)
             | RequestKind::UnsplitRange(_)
             | RequestKind::DecideMerge(_)
-            | RequestKind::ReleaseLocks(_)
             | RequestKind::TransferLease(_) => {}
         }
     }
@@ -217,6 +217,14 @@ impl Declared {
     fn write(&mut self, key: &Bytes, write: Timestamp, lock: LockStrength) {
         self.latch(key, None, LatchAccess::Write(write));
         self.locks.push(LockSpan { start: key.clone(), end: None, access: LockAccess::Lock(lock) });
+    }
+
+    /// Conflicts only with a latch on the whole range, under which a split or lease transfer exports locks.
+    fn wait_for_moves(&mut self) {
+        let latch = LatchSpan::key(Bytes::new(), LatchAccess::Read(Timestamp::MAX));
+        if self.latches.last() != Some(&latch) {
+            self.latches.push(latch);
+        }
     }
 
     /// Locks between its keys are not in its way.

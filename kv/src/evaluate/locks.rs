@@ -58,6 +58,33 @@ impl Evaluation<'_> {
         Ok(())
     }
 
+    /// Refuses a write whose transaction locked the key at sequence number `locked_at`, and has not held it ever since
+    /// (`locks_hold`). A rival may have taken and released the lock in between without leaving a version.
+    pub(super) fn check_lock_held(
+        &self,
+        key: &Bytes,
+        strength: LockStrength,
+        locked_at: Option<u32>,
+    ) -> Result<(), Refusal> {
+        let (Some(txn), Some(locked_at)) = (self.txn_id(), locked_at) else { return Ok(()) };
+        // This check would mask the other two mutants.
+        if [Mutant::LostLockUnchecked, Mutant::LocksNotTaken, Mutant::OverwriteUnchecked].into_iter().any(mutation::is)
+        {
+            return Ok(());
+        }
+
+        let covers = |lock: &mvcc::ReplicatedLock| {
+            lock.txn.id == txn && lock.strength() >= strength && lock.txn.sequence <= locked_at
+        };
+        if self.input.locks.is_held_since(key, txn, strength, locked_at)
+            || mvcc::find_intent(&self.overlay, key)?.is_some_and(|intent| intent.txn.id == txn)
+            || mvcc::locks_on(&self.overlay, key)?.iter().any(covers)
+        {
+            return Ok(());
+        }
+        Err(KvError::LockLost(error_detail::Conflict { key: key.clone(), actual: Timestamp::MIN, other: None }).into())
+    }
+
     /// The newest version above a snapshot that such a lock would have kept away.
     fn changed_after(&self, key: &[u8], after: Timestamp, lock: LockStrength) -> Result<Option<Timestamp>, Refusal> {
         let newest = mvcc::newest_version(&self.overlay, key)?.filter(|newest| *newest > after);

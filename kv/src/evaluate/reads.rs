@@ -45,7 +45,7 @@ impl Evaluation<'_> {
             return Err(Refusal::Later { key: get.key.clone(), at, cause: LaterCause::Uncertain });
         }
         self.lock(&get.key, get.lock())?;
-        self.observed = self.observed.max(found.observed);
+        self.observe(found.observed, found.is_relaxed);
         self.rows += u64::from(found.value.is_some());
         self.bytes += found.value.as_ref().map_or(0, |value| (get.key.len() + value.len()) as u64);
         if self.bytes > ANSWER_BYTES && self.input.batch.header.max_bytes == 0 && self.input.batch.requests.len() > 1 {
@@ -83,7 +83,8 @@ impl Evaluation<'_> {
             self.prefetch_rows(&found.rows)?;
             found.rows.iter().try_for_each(|row| self.lock(&row.key, scan.lock()))?;
         }
-        self.observed = self.observed.max(found.observed);
+        self.observe(found.observed, true);
+        self.observe(found.observed_strict, false);
         self.rows += found.rows.len() as u64;
         self.bytes += found.bytes;
         // Only what was looked at is protected.
@@ -108,7 +109,7 @@ impl Evaluation<'_> {
             let is_marked = !found.blocked.is_empty();
             assert!(!found.has_met_newer || is_marked, "validator_holds: from {} on", start.escape_ascii());
         }
-        self.observed = self.observed.max(cached.newest);
+        self.observe(cached.newest, false);
         self.served(start.clone(), Some(end.clone()));
         Ok(ResponseKind::Rows(Rows { is_unchanged: true, ..Rows::default() }))
     }

@@ -47,9 +47,6 @@ use crate::engine::{EngineError, Reader};
 use crate::keys;
 use crate::mutation::{self, Mutant};
 
-/// Heartbeats that a coordinator may miss before its transaction may be aborted.
-const MISSED_HEARTBEATS: u64 = 5;
-
 /// A transaction record as it stands in the engine, under the anchor and the transaction's ID.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct StoredRecord {
@@ -206,7 +203,7 @@ impl Evaluation<'_> {
         }
         let heard = found.as_ref().and_then(|record| record.heartbeat).unwrap_or(Timestamp::MIN);
         let heard = heard.max(pushee.begin_timestamp).max(push.last_active);
-        let patience = Duration::from_millis(self.input.settings.txn_heartbeat_ms * MISSED_HEARTBEATS);
+        let patience = Duration::from_millis(self.input.settings.txn_heartbeat_ms) * MISSED_HEARTBEATS;
         let silent = heard.plus(patience) < self.input.now;
         if let Some(record) = found.as_ref().filter(|record| record.status() == TxnStatus::Staging) {
             return Ok(ResponseKind::Record(TxnRecord { needs_recovery: silent, ..told(pushee, record, true) }));

@@ -14,6 +14,7 @@ use crate::mvcc::{self, Ingested, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 impl Evaluation<'_> {
     /// A condition is judged last: only a write that meets neither a lock nor a newer version knows that its snapshot has what it found.
     pub(super) fn put(&mut self, put: &Put) -> Result<(), Refusal> {
+        self.check_lock_held(&put.key, LockStrength::of_write(false), put.locked_at)?;
         match self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at)? {
             Some(actual) if put.expects_absent && !mutation::is(Mutant::ConditionUnchecked) => {
                 Err(KvError::KeyExists(error_detail::Conflict { key: put.key.clone(), actual, other: None }).into())
@@ -228,7 +229,7 @@ impl Evaluation<'_> {
         if let Some(at) = found.uncertain {
             return Err(Refusal::Later { key: key.clone(), at, cause: LaterCause::Uncertain });
         }
-        self.observed = self.observed.max(found.observed);
+        self.observe(found.observed, found.is_relaxed);
         Ok(found.value)
     }
 

@@ -16,6 +16,8 @@ pub struct GetOutcome {
     pub value: Option<Bytes>,
     /// The timestamp of the committed version that was seen, a tombstone's too; `MIN` for none.
     pub observed: Timestamp,
+    /// Whether a relaxed transaction wrote that version.
+    pub is_relaxed: bool,
     /// Another transaction's intent at or below the read timestamp.
     pub blocked: Option<FoundIntent>,
     /// The newest uncertain version or intent. To be sure, read again at or above it.
@@ -37,13 +39,16 @@ pub fn get(reader: &dyn Reader, key: &[u8], at: &ReadAt<'_>) -> Result<GetOutcom
                 outcome.blocked = Some(FoundIntent { key: Bytes::copy_from_slice(key), txn });
             }
             Verdict::Uncertain(timestamp) => outcome.uncertain = Some(timestamp),
-            Verdict::Visible { value, observed } => return Ok(GetOutcome { value, observed, ..outcome }),
+            Verdict::Visible { value, observed, is_relaxed } => {
+                return Ok(GetOutcome { value, observed, is_relaxed, ..outcome });
+            }
         }
     }
     let Some((suffix, encoded)) = newest else { return Ok(outcome) };
     let timestamp = key::timestamp_of(&suffix)?;
     if timestamp <= at.read_timestamp {
-        return Ok(GetOutcome { observed: timestamp, value: value_of(encoded)?, ..outcome });
+        let is_relaxed = VersionRef::decode(&encoded)?.is_relaxed();
+        return Ok(GetOutcome { observed: timestamp, is_relaxed, value: value_of(encoded)?, ..outcome });
     }
     let (start, end) = key::versions_of_prefix(&prefix, at.read_timestamp.max(at.uncertainty_limit));
     let mut cursor = reader.cursor(&start, &end, false);
@@ -51,6 +56,7 @@ pub fn get(reader: &dyn Reader, key: &[u8], at: &ReadAt<'_>) -> Result<GetOutcom
         let timestamp = key::version_timestamp(cursor.key(), prefix.len())?;
         if timestamp <= at.read_timestamp {
             outcome.observed = timestamp;
+            outcome.is_relaxed = VersionRef::decode(cursor.value())?.is_relaxed();
             outcome.value = value_of(cursor.value_bytes())?;
             break;
         }
@@ -75,7 +81,7 @@ pub(super) enum Verdict {
     /// Nothing: it lies above the reader, or belongs to an epoch or sequence of its own that does not count.
     Pass,
     /// It stands above all versions: the reader's own write, or one that has committed at `observed`.
-    Visible { value: Option<Bytes>, observed: Timestamp },
+    Visible { value: Option<Bytes>, observed: Timestamp, is_relaxed: bool },
     /// In the way.
     Blocked(crate::api::TxnMeta),
     /// Possibly committed before the reader began.
@@ -87,7 +93,7 @@ pub(super) fn judge(encoded: &[u8], at: &ReadAt<'_>) -> Result<Verdict, EngineEr
     let intent = Intent::decode_from(encoded)?;
     if let Some(own) = at.txn.filter(|txn| txn.id == intent.txn.id) {
         return Ok(match intent.own_value(own) {
-            Some(value) => Verdict::Visible { value: value.cloned(), observed: Timestamp::MIN },
+            Some(value) => Verdict::Visible { value: value.cloned(), observed: Timestamp::MIN, is_relaxed: false },
             None => Verdict::Pass,
         });
     }
@@ -95,7 +101,11 @@ pub(super) fn judge(encoded: &[u8], at: &ReadAt<'_>) -> Result<Verdict, EngineEr
         Some(known) => match known.committed_value(&intent) {
             None => return Ok(Verdict::Pass),
             Some(value) if known.timestamp <= at.read_timestamp => {
-                return Ok(Verdict::Visible { value: value.cloned(), observed: known.timestamp });
+                return Ok(Verdict::Visible {
+                    value: value.cloned(),
+                    observed: known.timestamp,
+                    is_relaxed: intent.txn.relaxed,
+                });
             }
             Some(_) => known.timestamp,
         },

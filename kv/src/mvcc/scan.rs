@@ -42,6 +42,8 @@ pub struct ScanOutcome {
     pub resume: Option<Span>,
     /// The newest version that was seen, tombstones included; `MIN` for none.
     pub observed: Timestamp,
+    /// The newest of those that a strict transaction wrote.
+    pub observed_strict: Timestamp,
     /// Other transactions' intents at or below the read timestamp. Their keys are not among the rows.
     pub blocked: Vec<FoundIntent>,
     /// The newest uncertain version or intent, and its key. To be sure, read again at or above it.
@@ -166,6 +168,7 @@ struct Gatherer<'a> {
     /// Where the candidate's key ends, if the present key has one.
     candidate: Option<usize>,
     observed_here: Timestamp,
+    is_relaxed_here: bool,
     blocked_here: bool,
     outcome: ScanOutcome,
 }
@@ -179,6 +182,7 @@ impl<'a> Gatherer<'a> {
             ends: Vec::new(),
             candidate: None,
             observed_here: Timestamp::MIN,
+            is_relaxed_here: false,
             blocked_here: false,
             outcome: ScanOutcome::default(),
         }
@@ -220,7 +224,7 @@ impl<'a> Gatherer<'a> {
     fn version(&mut self, prefix: &[u8], timestamp: Timestamp, encoded: &[u8]) -> Result<bool, EngineError> {
         let version = VersionRef::decode(encoded)?;
         if timestamp <= self.at.read_timestamp {
-            self.observed_here = timestamp;
+            (self.observed_here, self.is_relaxed_here) = (timestamp, version.is_relaxed());
             self.set_candidate(prefix, version.value());
             return Ok(true);
         }
@@ -240,9 +244,9 @@ impl<'a> Gatherer<'a> {
                 self.uncertain(prefix, timestamp);
                 return Ok(false);
             }
-            Verdict::Visible { value, observed } => {
+            Verdict::Visible { value, observed, is_relaxed } => {
                 self.set_candidate(prefix, value.as_deref());
-                self.observed_here = observed;
+                (self.observed_here, self.is_relaxed_here) = (observed, is_relaxed);
             }
             Verdict::Blocked(txn) => {
                 self.set_candidate(prefix, None);
@@ -256,6 +260,9 @@ impl<'a> Gatherer<'a> {
     /// The present key is decided. True when a limit is reached by it.
     fn finish_key(&mut self) -> bool {
         self.outcome.observed = self.outcome.observed.max(self.observed_here);
+        if !self.is_relaxed_here {
+            self.outcome.observed_strict = self.outcome.observed_strict.max(self.observed_here);
+        }
         self.observed_here = Timestamp::MIN;
         let taken = self.candidate.take();
         if let Some(key_end) = taken {

@@ -83,7 +83,8 @@ impl Shared {
         let Some(freeze) = &descriptor.freeze else { return Ok(()) };
         let prepared = descriptor.replicas.iter().map(|copy| self.prepare_merge_on(copy.node_id, &descriptor));
         let commit = mutation::is(Mutant::MergeWithoutCatchUp) || futures::future::try_join_all(prepared).await.is_ok();
-        let right = FrozenRange { descriptor: descriptor.clone(), stats, gc_threshold };
+        let right =
+            FrozenRange { descriptor: descriptor.clone(), stats, gc_threshold, locks: replica.export_locks(&[]) };
         let request = DecideMerge { key: freeze.left_start.clone(), right, commit };
         let response = self.send_one(RequestKind::DecideMerge(Box::new(request))).await?;
         match response.responses.into_iter().next().and_then(|response| response.kind) {

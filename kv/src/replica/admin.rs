@@ -68,7 +68,8 @@ impl Replica {
         }
         let right_stats = counted.now(&*reader).map_err(|error| self.engine_failed(&error))?;
         drop((reader, counted));
-        let trigger = Some(Trigger::Split(Split { left, right, right_stats }));
+        let right_locks = self.export_locks(key);
+        let trigger = Some(Trigger::Split(Split { left, right, right_stats, right_locks }));
         let command = Command { trigger, ..Command::default() };
         match self.propose(command, held, latches, Vec::new()).await? {
             ProposalOutcome::Applied => Ok(right_range_id),
@@ -156,10 +157,14 @@ impl Replica {
         next.generation += 1;
         let now = self.clock_now()?;
         self.lease_for(now).await?;
-        let latches = self
-            .concurrency
-            .latch(vec![LatchSpan::key(keys::range_descriptor(&next.start), LatchAccess::Write(clock::Timestamp::MIN))])
-            .await;
+        let spans = match next.freeze {
+            // The locks of a frozen range are exported, so none may be granted while it freezes.
+            Some(_) => whole(),
+            None => {
+                vec![LatchSpan::key(keys::range_descriptor(&next.start), LatchAccess::Write(clock::Timestamp::MIN))]
+            }
+        };
+        let latches = self.concurrency.latch(spans).await;
         let held = self.lease_to_write(now).await?;
         let current = self.descriptor();
         let same_bounds = (&current.start, &current.end) == (&next.start, &next.end);
@@ -174,6 +179,18 @@ impl Replica {
             ProposalOutcome::Unknown => {
                 Err(self.ambiguous("the descriptor change was proposed, and its fate is not known"))
             }
+        }
+    }
+
+    /// The unreplicated locks at or above `start`, for the next leaseholder of those keys.
+    pub(crate) fn export_locks(&self, start: &[u8]) -> Vec<CarriedLocks> {
+        self.concurrency.lock_table().export(start)
+    }
+
+    /// Takes over the locks that the previous leaseholder exported.
+    pub(crate) fn import_locks(&self, locks: &[CarriedLocks]) {
+        if !locks.is_empty() {
+            self.concurrency.lock_table().import(locks, clock::Timestamp::new(self.hlc.interval().latest_ns, 0));
         }
     }
 

@@ -29,7 +29,7 @@ use raft_groups::{
 use super::propose::ProposalOutcome;
 use super::state::RangeState;
 use super::{RangeView, Replica, merge};
-use crate::api::FrozenRange;
+use crate::api::{CarriedLocks, FrozenRange};
 use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, WriteBatch};
@@ -52,9 +52,9 @@ const INGESTED_BYTES_MIN: usize = 3 << 19;
 /// What applying a command means for this process, once the engine has the effects.
 enum After {
     FinishProposal(u64, ProposalOutcome),
-    Lease(u64, LeaseChange),
+    Lease(u64, LeaseChange, Vec<CarriedLocks>),
     Split(Box<Split>),
-    Merge(Box<RangeDescriptor>),
+    Merge(Box<FrozenRange>),
     Descriptor,
     Check(Check),
     Condemn(String),
@@ -197,7 +197,7 @@ impl Replica {
                 Ok(lease) => {
                     staged.state.lease = lease;
                     staged.state.write_lease(&mut staged.batch);
-                    staged.after.push(After::Lease(proposal, change));
+                    staged.after.push(After::Lease(proposal, change, command.locks));
                 }
                 Err(refusal) => {
                     tracing::debug!(range = self.range_id, %refusal, "a lease change was rejected");
@@ -328,7 +328,7 @@ impl Replica {
         left.write_descriptor(self.replica_id, &mut staged.batch);
         left.write_gc_threshold(&mut staged.batch);
         staged.view_changes = true;
-        staged.after.push(After::Merge(Box::new(right.descriptor)));
+        staged.after.push(After::Merge(Box::new(right)));
         Ok(())
     }
 
@@ -386,7 +386,7 @@ impl Replica {
     fn after(&self, after: After) {
         match after {
             After::FinishProposal(proposal, outcome) => self.finish_proposal(proposal, outcome),
-            After::Lease(proposal, change) => self.after_lease(proposal, &change),
+            After::Lease(proposal, change, locks) => self.after_lease(proposal, &change, &locks),
             After::Split(split) => {
                 let leaseholder = self.lease.lock().held().is_some();
                 self.concurrency.clear_locks_from(&split.right.start);
@@ -396,7 +396,11 @@ impl Replica {
             }
             After::Merge(right) => {
                 self.upkeep.start_over();
-                self.events.merge_applied(&self.handle(), &right);
+                let leaseholder = self.lease.lock().held().is_some();
+                if leaseholder {
+                    self.import_locks(&right.locks);
+                }
+                self.events.merge_applied(&self.handle(), &right.descriptor);
             }
             After::Descriptor => {
                 let descriptor = self.descriptor();
@@ -413,24 +417,26 @@ impl Replica {
         }
     }
 
-    fn after_lease(&self, proposal: u64, change: &LeaseChange) {
+    fn after_lease(&self, proposal: u64, change: &LeaseChange, carried: &[CarriedLocks]) {
         let ours = self.is_open(proposal);
         let mut state = self.lease.lock();
         let moved = change.lease.sequence != state.applied.sequence;
-        let was_held = state.held().is_some();
+        // Nobody serves under a lease of term 0, which came from a transfer or a split.
+        let has_current_locks = state.applied.holder == self.replica_id || state.applied.term == 0;
         state.apply(change, ours, self.replica_id);
         let held = state.held().is_some();
         if moved && held && !mutation::is(Mutant::ReadsForgottenWithLease) {
             // Everything served by former holders lies below the start. No other thread may find the lease before this is known.
             self.concurrency.assume_read_until(change.lease.start);
         }
+        if moved && !(held && has_current_locks) {
+            self.concurrency.clear_locks();
+            self.import_locks(carried);
+        }
         drop(state);
         // Before those of earlier sequences are rejected, of which this change was one.
         self.finish_proposal(proposal, ProposalOutcome::Applied);
         if moved {
-            if was_held && !held {
-                self.concurrency.clear_locks();
-            }
             // Whatever was evaluated under an earlier sequence is rejected from here on.
             self.reject_proposals_below(change.lease.sequence);
             self.events.lease_changed(&self.handle(), &change.lease, held);

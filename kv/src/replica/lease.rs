@@ -26,9 +26,10 @@ use std::time::Duration;
 
 use clock::Timestamp;
 
+use super::admin::whole;
 use super::propose::ProposalOutcome;
 use super::{Proposer, Replica};
-use crate::api::{KvError, error_detail};
+use crate::api::{CarriedLocks, KvError, error_detail};
 use crate::command::{Command, Trigger};
 use crate::keys;
 use crate::lease::{Lease, LeaseChange};
@@ -40,6 +41,9 @@ const LEADER_PATIENCE: Duration = Duration::from_millis(300);
 const REFUSED_PAUSE: Duration = Duration::from_millis(5);
 /// How long waiting for a change goes on before the state is looked at again, should a bell be missed.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
+
+/// How long a transfer waits for writes in flight. After that it goes ahead without the unreplicated locks.
+const TRANSFER_LATCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For how long a lease that has run out counts towards what its node carries.
 const LATELY: Duration = Duration::from_secs(15);
@@ -415,7 +419,7 @@ impl Replica {
         let replica = self.handle();
         self.tasks.spawn("lease change", async move {
             let LeaseChange { expected_sequence, lease, .. } = change;
-            let outcome = replica.propose_lease_change(change, lease.term).await;
+            let outcome = replica.propose_lease_change(change, lease.term, Vec::new()).await;
             tracing::debug!(range = replica.range_id, ?outcome, sequence = lease.sequence, "lease change proposed");
             if outcome == ProposalOutcome::Rejected && replica.lease().sequence == expected_sequence {
                 // Refused at the door: a new leader takes nothing before a quorum has answered it.
@@ -452,6 +456,9 @@ impl Replica {
         else {
             return Err(KvError::invalid(format!("node {target_node} holds no voting replica of the range")));
         };
+        // Waiting would mask this mutant, which needs writes in flight.
+        let patience = if mutation::is(Mutant::LeaseSequenceIgnored) { Duration::ZERO } else { TRANSFER_LATCH_TIMEOUT };
+        let latches = tokio::time::timeout(patience, self.concurrency.latch(whole())).await;
         let (change, term) = {
             let mut state = self.lease.lock();
             let Some(held) = state.held().filter(|_| state.transferred_to.is_none()) else {
@@ -474,7 +481,8 @@ impl Replica {
             };
             (self.lease_change(state.applied, lease), held.term)
         };
-        let outcome = self.propose_lease_change(change, term).await;
+        let locks = latches.map(|_latches| self.export_locks(&[])).unwrap_or_default();
+        let outcome = self.propose_lease_change(change, term, locks).await;
         if outcome != ProposalOutcome::Applied {
             // The sequence is dead for this process. As its holder it takes a new one, should it still lead.
             let mut state = self.lease.lock();
@@ -492,10 +500,11 @@ impl Replica {
         Ok(())
     }
 
-    async fn propose_lease_change(&self, change: LeaseChange, term: u64) -> ProposalOutcome {
+    async fn propose_lease_change(&self, change: LeaseChange, term: u64, locks: Vec<CarriedLocks>) -> ProposalOutcome {
         let proposal = self.random.next_u64();
         let trigger = Some(Trigger::Lease(change));
-        let command = Command { proposal, lease_sequence: change.expected_sequence, trigger, ..Command::default() };
+        let command =
+            Command { proposal, lease_sequence: change.expected_sequence, trigger, locks, ..Command::default() };
         let Some(proposer) = self.proposer.get().cloned() else { return ProposalOutcome::Rejected };
         let outcome = self.propose_at_once(proposer, &command, term).await;
         // Unknown: decided by the log, at the latest by the next change that applies.

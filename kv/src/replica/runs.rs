@@ -88,7 +88,7 @@ impl Replica {
         let begun = whole.cost;
         for part in try_join_all(batches.iter().map(|batch| self.run_rounds(batch, phase))).await? {
             whole.write_timestamp = whole.write_timestamp.max(part.write_timestamp);
-            whole.observed_timestamp = whole.observed_timestamp.max(part.observed_timestamp);
+            whole.merge_observed(&part);
             whole.cost.add(begun, part.cost);
         }
         Ok(BatchResponse { responses: vec![ResponseKind::Done(Done {}).into()], ..whole })

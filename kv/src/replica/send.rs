@@ -377,6 +377,7 @@ impl Replica {
             descriptor: &view.descriptor,
             gc_threshold: view.gc_threshold,
             cache: self.concurrency.timestamp_cache(),
+            locks: self.concurrency.lock_table(),
             waits: self.concurrency.wait_for_graph(),
             committed: self.concurrency.committed_intents(),
             history: &self.history,

@@ -191,7 +191,7 @@ impl<'b> Merge<'b> {
 fn note(whole: &mut BatchResponse, begun: Cost, answer: &BatchResponse) {
     whole.cost.add(begun, answer.cost);
     whole.write_timestamp = whole.write_timestamp.max(answer.write_timestamp);
-    whole.observed_timestamp = whole.observed_timestamp.max(answer.observed_timestamp);
+    whole.merge_observed(answer);
     for range in &answer.ranges {
         if !whole.ranges.contains(range) {
             whole.ranges.push(*range);

@@ -107,6 +107,7 @@ pub(super) fn committed_before(
         responses,
         write_timestamp: commit_timestamp,
         observed_timestamp: commit_timestamp,
+        observed_strict: Some(Timestamp::MIN),
         ranges,
         read_timestamp: batch.header.txn.as_ref().map_or(batch.header.read_timestamp, |txn| txn.read_timestamp),
         ..BatchResponse::default()

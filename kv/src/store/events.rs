@@ -41,6 +41,7 @@ impl ReplicaEvents for Store {
         self.parts.router.learn(&split.right);
         let right = split.right.clone();
         if self.claims.split(&split.left, &right, self.own_replica_id(&right)) {
+            self.split_locks.keep(left, split);
             self.ask(Work::StartRight { range_id: right.range_id, campaign: leaseholder });
         } else {
             self.begin_cleanup(Cleanup::Leftover { range_id: right.range_id });

@@ -80,6 +80,7 @@ impl Store {
             limits: Arc::new(CheckLimits::new(parts.cluster.clone())),
             sending: Sending::new(),
             newborn: Newborn::default(),
+            split_locks: Default::default(),
             follower_reads: Default::default(),
             counts: Default::default(),
             parts,
@@ -207,6 +208,7 @@ impl Store {
             events: store,
             limits: self.limits.clone(),
         })?;
+        self.split_locks.hand_to(&replica);
         let held = Held { replica, log: Arc::new(Log::new(range_id, self.work.clone())) };
         if !is_newborn && !self.was_hibernating(&held.replica)? {
             held.log.set_used(true);

@@ -27,9 +27,11 @@ fn requests() {
         }
         Put {
             key: blob(), value: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP),
-            expects_absent: true,
+            expects_absent: true, locked_at: Some(U32),
         }
-        Delete { key: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP) }
+        Delete { key: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP), locked_at: Some(U32) }
+        CarriedLocks { txn: TxnMeta { anchor: blob(), ..Default::default() }, locks: vec![CarriedLock::default()] }
+        CarriedLock { key: blob(), strength: LockStrength::KeyShare.into(), locked_at: U32 }
         EndTxn {
             commit: true, intents: vec![Span::default()], can_forward_timestamp: true, one_phase: true,
             all_written: true, deadline: Some(TIMESTAMP), locks: vec![Span::default()], stage: true,
@@ -61,6 +63,7 @@ fn requests() {
         FrozenRange {
             descriptor: RangeDescriptor { range_id: U64, ..Default::default() },
             stats: MvccStats { key_count: I64, ..Default::default() }, gc_threshold: TIMESTAMP,
+            locks: vec![CarriedLocks::default()],
         }
         TransferLease { key: blob(), target_node: U64 }
         Increment { key: blob(), by: I64 }
@@ -97,6 +100,7 @@ fn responses() {
         BatchResponse {
             responses: vec![Response::default()], write_timestamp: TIMESTAMP, observed_timestamp: TIMESTAMP,
             ranges: vec![U64], read_timestamp: TIMESTAMP, cost: Cost { network_rounds: U32, ..Default::default() },
+            observed_strict: Some(TIMESTAMP),
         }
         Response { kind: Some(ResponseKind::Done(Done {})) }
         Value { value: Some(blob()) }

@@ -17,11 +17,12 @@ fn commands() {
             proposal: U64, lease_sequence: U64, batch: WriteBatch { ops: vec![WriteOp::default()] },
             stats_delta: Some(MvccStats::default()), trigger: Some(Trigger::Lease(LeaseChange::default())),
             closed_timestamp: Some(TIMESTAMP), ingested: Some(Box::<Ingested>::default()),
+            locks: vec![Default::default()],
         }
         Split {
             left: RangeDescriptor { range_id: U64, ..Default::default() },
             right: RangeDescriptor { range_id: U64, ..Default::default() },
-            right_stats: MvccStats { key_count: I64, ..Default::default() },
+            right_stats: MvccStats { key_count: I64, ..Default::default() }, right_locks: vec![Default::default()],
         }
         DescriptorChange {
             expected_generation: U64, descriptor: RangeDescriptor { range_id: U64, ..Default::default() },

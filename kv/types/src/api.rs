@@ -27,7 +27,7 @@ mod validator;
 pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
 pub use ingest::{Ingest, PutRun};
-pub use locking::{AcquireLock, LockInfo, LockStrength};
+pub use locking::{AcquireLock, CarriedLock, CarriedLocks, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;
 pub use requests::*;
 pub use responses::*;
@@ -40,6 +40,12 @@ use async_trait::async_trait;
 
 /// How far closed timestamps trail true time, where the settings say nothing else.
 pub const CLOSED_TIMESTAMP_LAG: Duration = Duration::from_secs(3);
+
+/// Heartbeats that a coordinator may miss before its transaction may be aborted.
+pub const MISSED_HEARTBEATS: u32 = 5;
+
+/// The most unreplicated locks that a range keeps for one transaction.
+pub const UNREPLICATED_LOCKS_MAX: usize = 1 << 17;
 
 /// Sends batches to wherever their keys live.
 #[async_trait]

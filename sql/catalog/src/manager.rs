@@ -105,6 +105,11 @@ impl Pin {
         self.first_read_at..=self.read_at
     }
 
+    /// Whether the lease that it was taken under reaches a snapshot.
+    pub fn covers(&self, snapshot: Timestamp) -> bool {
+        snapshot <= self.expiration.get()
+    }
+
     /// Whether the transaction has used a table.
     pub fn has_used(&self, table: u32) -> bool {
         self.noted.contains(&(table, LockMode::AccessShare))

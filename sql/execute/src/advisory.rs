@@ -216,6 +216,14 @@ impl AdvisoryLocks {
         self.0.lock().holder.iter().for_each(|holder| transaction.set_companion(holder));
     }
 
+    /// Makes a transaction's commit depend on the locks that the session holds now.
+    pub fn fence(&self, transaction: &Transaction) {
+        let state = self.0.lock();
+        if let Some(holder) = state.holder.clone().filter(|_| !state.held.is_empty()) {
+            transaction.fence_by(holder);
+        }
+    }
+
     /// # Errors
     /// 55000 for as long as the session believes that it holds locks which others may have by now.
     pub fn check_still_held(&self) -> Result<(), SqlError> {

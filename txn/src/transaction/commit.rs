@@ -137,6 +137,7 @@ impl Transaction {
         };
         if !wrote {
             self.deadline().await?;
+            self.confirm_locks().await?;
             return Ok(self.commit_reads());
         }
         Box::pin(self.commit_writes(spilled)).await
@@ -150,6 +151,7 @@ impl Transaction {
             Some(committed) => committed,
             None => Box::pin(self.two_phases()).await?,
         };
+        self.assert_fenced(committed.timestamp);
         let ranges = {
             let mut state = self.state.lock();
             assert!(
@@ -242,7 +244,7 @@ impl Transaction {
     /// Shows what must hold at the snapshot for a commit there, beside the reads. Answers what every request to commit says.
     async fn prepare_commit(&self) -> Result<EndTxn, Error> {
         self.verify_checks().await?;
-        let deadline = self.deadline().await?;
+        let deadline = [self.deadline().await?, self.fence_deadline().await?].into_iter().flatten().min();
         let state = self.state.lock();
         let (can_forward_timestamp, locks) = (state.has_read_nothing(), state.replicated_locks.to_sorted());
         Ok(EndTxn { commit: true, can_forward_timestamp, deadline, locks, ..EndTxn::default() })
@@ -375,9 +377,10 @@ impl Transaction {
     pub(super) async fn wait_for_effect(&self) -> Result<Duration, HlcError> {
         let (effect, relaxed) = {
             let state = self.state.lock();
-            (state.observed, state.meta.relaxed)
+            // A strict writer's version is not uncertain to a later reader with a slower clock, who would miss it.
+            (if state.meta.relaxed { state.observed_strict } else { state.observed }, state.meta.relaxed)
         };
-        if relaxed || mutation::is(Mutant::NoCommitWait) {
+        if (relaxed && mutation::is(Mutant::RelaxedReaderSkipsWait)) || mutation::is(Mutant::NoCommitWait) {
             return Ok(Duration::ZERO);
         }
         let left = self.gateway.hlc.commit_wait(effect).await?;

@@ -7,11 +7,8 @@
 //! | READ COMMITTED | a new one for each statement, which moves likewise | the same, since the statement that wrote it |
 //!
 //! A statement of READ COMMITTED locks what it is to write. If that was written since its snapshot, it keeps the lock and is executed
-//! again at a later one, so that its client sees no conflict. Those locks are unreplicated, and nothing relies on them:
-//!
-//! ```text
-//!   T1 locks k and reads 1 ─▶ the lease moves ─▶ T2 writes k = 2 ─▶ T1 commits k = 1 + 1: refused, k was written since it was read
-//! ```
+//! again at a later one, so that its client sees no conflict. Those locks are unreplicated, so each write verifies its own: see
+//! [`crate::granted_locks`].
 //!
 //! Source: CockroachDB's READ COMMITTED, save that there a write is an intent at once, and constraints rely on replicated locks.
 

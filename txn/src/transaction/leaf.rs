@@ -114,6 +114,7 @@ impl Transaction {
         for LeafOutput { reads, read_timestamp, observed, ranges, .. } in outputs {
             assert!(read_timestamp == state.meta.read_timestamp, "leaf_reads_count: a leaf has left the snapshot");
             state.observed = state.observed.max(observed);
+            state.observed_strict = state.observed_strict.max(observed);
             merge_ranges(&mut state.ranges, &ranges);
             for read in reads.into_iter().filter(|_| !mutation::is(Mutant::LeafReadsForgotten)) {
                 state.statement_reads.insert(read, self.gateway.settings.read_span_bytes);

@@ -65,6 +65,15 @@ impl Transaction {
         self.state.lock().leased = counts.then_some(reads);
     }
 
+    /// Checks now, rather than at the commit, that the cached values still hold at the snapshot.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if their lease has run out and one has changed.
+    pub async fn verify_leased(&self, reads: LeasedReads) -> Result<(), Error> {
+        self.rely_on(reads);
+        self.deadline().await.map(drop)
+    }
+
     /// The highest timestamp, from the snapshot on, at which the leased reads are known to hold; `None` if there are none.
     pub(super) async fn deadline(&self) -> Result<Option<Timestamp>, Error> {
         let (meta, from, spans) = {

@@ -1,5 +1,7 @@
 //! Reads: what the ranges hold at the snapshot, with the transaction's own buffered writes over it.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{
@@ -146,6 +148,7 @@ impl Transaction {
         let statement_sequence = before_statement.then(|| self.state.lock().statement_sequence);
         let mut values: Vec<Option<Bytes>> = vec![None; keys.len()];
         let mut wanted: Vec<usize> = Vec::with_capacity(keys.len());
+        let mut upgraded = BTreeMap::new();
         {
             let state = self.state.lock();
             if kind == ReadKind::Existence && !state.is_serializable() {
@@ -153,6 +156,11 @@ impl Transaction {
             }
             for (index, key) in keys.iter().enumerate() {
                 match state.visible_buffer(before_statement).get_as_seen(key, before_statement) {
+                    // A row that was updated and is now deleted needs a stronger lock.
+                    Some(own) if state.granted.is_weaker_than(key, lock) => {
+                        upgraded.insert(index, own);
+                        wanted.push(index);
+                    }
                     Some(own) => values[index] = own,
                     None => wanted.push(index),
                 }
@@ -194,7 +202,7 @@ impl Transaction {
             }
             self.note_granted(lock, batch.iter().map(|index| &keys[*index]));
             for (index, answer) in batch.iter().zip(response.responses) {
-                values[*index] = into_value(answer)?;
+                values[*index] = upgraded.remove(index).map_or_else(|| into_value(answer), Ok)?;
                 bytes += values[*index].as_ref().map_or(0, Bytes::len);
             }
             read += batch.len();
@@ -283,7 +291,8 @@ impl Transaction {
 
     fn note_granted<'a>(&self, lock: LockStrength, keys: impl IntoIterator<Item = &'a Bytes>) {
         if lock != LockStrength::None {
-            self.state.lock().granted.extend(keys, lock);
+            let state = &mut *self.state.lock();
+            state.granted.extend(keys, lock, state.meta.sequence);
         }
     }
 

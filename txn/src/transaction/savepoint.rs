@@ -98,7 +98,7 @@ impl Transaction {
         let locked = state.locks.roll_back_to(savepoint.depth, cap_bytes);
         let mut written = state.intents.roll_back_to(savepoint.depth, cap_bytes);
         written.extend(state.replicated_locks.roll_back_to(savepoint.depth, cap_bytes));
-        state.granted.clear();
+        locked.iter().for_each(|span| state.granted.forget_span(span));
         state.all_written &= written.is_empty();
         let meta = &state.meta;
         let release = |span: Span| RequestKind::ReleaseLocks(ReleaseLocks { txn: meta.id, span }).into();

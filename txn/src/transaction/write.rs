@@ -43,6 +43,12 @@ impl Transaction {
         self.write_intents(true).await
     }
 
+    /// Whether it has more unreplicated locks than its commit can verify. If so, [spill](Transaction::spill) after each
+    /// statement: intents are not lost with a leaseholder.
+    pub fn has_unverifiable_locks(&self) -> bool {
+        self.state.lock().granted.has_overflowed()
+    }
+
     pub(super) async fn write(&self, key: Bytes, value: Option<Bytes>, condition: Condition) -> Result<(), Error> {
         let is_full = self.buffer(key, value, condition)? > self.gateway.settings.write_buffer_bytes;
         if is_full { Box::pin(self.spill()).await } else { Ok(()) }
@@ -86,6 +92,8 @@ impl Transaction {
         }
         try_join_all(batches.into_iter().map(|batch| self.send_writes(batch))).await?;
         let mut state = self.state.lock();
+        let state = &mut *state;
+        state.buffer.keys().for_each(|key| state.granted.forget(key));
         state.buffer.forget_through(through);
         state.spills += 1;
         state.all_written = all_written;

@@ -67,6 +67,8 @@ pub struct LockHolder {
     pub txn: TxnMeta,
     /// In which ways.
     pub holding: Holding,
+    /// The transaction's sequence number when its unreplicated lock became strong enough for a write.
+    pub locked_at: u32,
     /// When the lock was taken or met, by this node's clock.
     pub last_active: Timestamp,
 }

@@ -85,6 +85,7 @@ fn a_removal_spares_the_range_split_off_before_it_stopped() {
         let mut removal = Box::pin(store.work(destroy()));
         until!(removal, store.held(2).is_none());
         let split = Split {
+            right_locks: Vec::new(),
             left: descriptor(2, 0, Some(MIDDLE), 4),
             right: descriptor(5, MIDDLE, None, 4),
             right_stats: Default::default(),
@@ -164,6 +165,7 @@ fn what_a_split_leaves_over_is_cleared_after_a_crash_too() {
             // A later replica of the right side is here already, without data.
             store.work(Work::Wanted { range_id: 5, replica_id: 7 }).await.expect("it starts");
             let split = Split {
+                right_locks: Vec::new(),
                 left: descriptor(2, 0, Some(MIDDLE), 4),
                 right: descriptor(5, MIDDLE, None, 4),
                 right_stats: Default::default(),

@@ -40,7 +40,7 @@ impl PutRun {
         let PutRun { ref run, sequence, read_at, expects_absent } = *self;
         run.entries().map(move |(key, value)| {
             let [key, value] = [key, value].map(|part| run.packed.slice_ref(part));
-            Put { key, value, sequence, read_at, expects_absent, expects_lock: false }
+            Put { key, value, sequence, read_at, expects_absent, ..Put::default() }
         })
     }
 }

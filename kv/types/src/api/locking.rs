@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::TxnId;
+use super::{TxnId, TxnMeta};
 
 /// What a lock keeps others from. Each includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
@@ -64,6 +64,31 @@ pub struct AcquireLock {
     /// For a sender that passes over what it cannot have: a key that was written after this is `LockUnavailable`.
     #[prost(message, optional, tag = "4")]
     pub skip_if_written_after: Option<Timestamp>,
+}
+
+/// One transaction's unreplicated locks, on their way to the next leaseholder of their keys.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CarriedLocks {
+    /// The holder.
+    #[prost(message, required, tag = "1")]
+    pub txn: TxnMeta,
+    /// Its locks.
+    #[prost(message, repeated, tag = "2")]
+    pub locks: Vec<CarriedLock>,
+}
+
+/// One of [`CarriedLocks`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CarriedLock {
+    /// The locked key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    /// The lock's strength.
+    #[prost(enumeration = "LockStrength", tag = "2")]
+    pub strength: i32,
+    /// The holder's sequence number when it took the lock.
+    #[prost(uint32, tag = "3")]
+    pub locked_at: u32,
 }
 
 /// A lock that is held or waited for at a leaseholder.

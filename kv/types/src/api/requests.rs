@@ -3,7 +3,10 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::{AcquireLock, Ingest, LockStrength, MvccStats, PutRun, SequenceSpan, TxnId, TxnMeta, TxnStatus, Validator};
+use super::{
+    AcquireLock, CarriedLocks, Ingest, LockStrength, MvccStats, PutRun, SequenceSpan, TxnId, TxnMeta, TxnStatus,
+    Validator,
+};
 use crate::descriptor::RangeDescriptor;
 
 /// Several requests, evaluated in order at one timestamp.
@@ -266,6 +269,9 @@ pub struct Put {
     /// A conditional put: `KvError` `KeyExists` if the key has a value, be it by an earlier write of the same transaction.
     #[prost(bool, tag = "7")]
     pub expects_absent: bool,
+    /// The transaction's sequence number when it locked the key: `KvError` `LockLost` unless it has held the lock ever since.
+    #[prost(uint32, optional, tag = "8")]
+    pub locked_at: Option<u32>,
 }
 
 /// See [`RequestKind::Delete`].
@@ -283,6 +289,9 @@ pub struct Delete {
     /// As [`Put::read_at`].
     #[prost(message, optional, tag = "4")]
     pub read_at: Option<Timestamp>,
+    /// As [`Put::locked_at`].
+    #[prost(uint32, optional, tag = "5")]
+    pub locked_at: Option<u32>,
 }
 
 /// See [`RequestKind::EndTxn`]. The last request of its batch.
@@ -545,6 +554,9 @@ pub struct FrozenRange {
     /// Nothing of it can be read below.
     #[prost(message, required, tag = "3")]
     pub gc_threshold: Timestamp,
+    /// Its unreplicated locks.
+    #[prost(message, repeated, tag = "4")]
+    pub locks: Vec<CarriedLocks>,
 }
 
 /// See [`RequestKind::TransferLease`].

@@ -26,6 +26,23 @@ pub struct BatchResponse {
     /// What it has cost.
     #[prost(message, required, tag = "6")]
     pub cost: Cost,
+    /// The newest observed version that a strict transaction wrote, if that is known to be below `observed_timestamp`.
+    #[prost(message, optional, tag = "7")]
+    pub observed_strict: Option<Timestamp>,
+}
+
+impl BatchResponse {
+    /// An upper bound of the observed versions that strict transactions wrote.
+    pub fn strict_bound(&self) -> Timestamp {
+        self.observed_strict.unwrap_or(self.observed_timestamp)
+    }
+
+    /// Adds what another part of the same batch observed.
+    pub fn merge_observed(&mut self, part: &BatchResponse) {
+        let strict = self.strict_bound().max(part.strict_bound());
+        self.observed_timestamp = self.observed_timestamp.max(part.observed_timestamp);
+        self.observed_strict = (strict < self.observed_timestamp).then_some(strict);
+    }
 }
 
 /// One response.

@@ -167,10 +167,19 @@ impl Session {
         Ok(handle)
     }
 
-    /// Counts what the transaction's writes hold. Where there is no room for them here, the ranges take them.
+    /// Checks that a statement's tables were current, and counts what the transaction's writes hold.
+    /// Where there is no room for them here, the ranges take them.
     pub(super) async fn hold_writes(&mut self) -> Result<(), SqlError> {
         let Some(handle) = &mut self.open.handle else { return Ok(()) };
-        if handle.buffered.resize(handle.transaction.buffered_bytes()).is_ok() {
+        if !handle.pin.covers(handle.transaction.read_timestamp()) {
+            // Nobody waited for this node, so the statement may have read a table that was truncated or altered meanwhile.
+            let reads = handle.pin.leased_reads(|table| self.open.locked.contains(table));
+            Box::pin(handle.transaction.verify_leased(reads)).await?;
+        }
+
+        if !handle.transaction.has_unverifiable_locks()
+            && handle.buffered.resize(handle.transaction.buffered_bytes()).is_ok()
+        {
             return Ok(());
         }
         Box::pin(handle.transaction.spill()).await?;
@@ -221,6 +230,7 @@ impl Session {
     pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         let Open { handle: Some(handle), locked, abandoned, .. } = self.end_open() else { return Ok(None) };
         handle.transaction.rely_on(handle.pin.leased_reads(|table| locked.contains(table)));
+        self.advisory_locks.fence(&handle.transaction);
         if handle.ddl.is_some() || !locked.is_empty() {
             return Box::pin(self.commit_and_publish(handle, locked, abandoned)).await.map(|()| None);
         }

@@ -1,0 +1,87 @@
+//! The unreplicated locks that a transaction was granted, and has not yet replaced by intents.
+//!
+//! They live in a leaseholder's memory and are lost if it fails. Each write therefore tells its range since when it expects
+//! to hold the key, and the range refuses the write otherwise (`locks_hold`). Taking a lost lock again does not hide the
+//! loss, because the new lock has a later sequence number.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kv_types::api::{LockStrength, Request, RequestKind, Span, UNREPLICATED_LOCKS_MAX};
+
+use crate::spans::successor;
+
+/// The most locks that are tracked. Well below what a range keeps, so every tracked lock was really taken.
+const TRACKED_MAX: usize = UNREPLICATED_LOCKS_MAX / 2;
+
+#[derive(Debug, Default)]
+struct Grant {
+    strength: LockStrength,
+    /// The transaction's sequence number when the lock became strong enough for a write.
+    locked_at: u32,
+}
+
+/// Granted locks by key.
+#[derive(Debug, Default)]
+pub(crate) struct GrantedLocks {
+    grants: BTreeMap<Bytes, Grant>,
+    has_overflowed: bool,
+}
+
+impl GrantedLocks {
+    /// Records locking reads that were answered while the transaction was at `sequence`.
+    pub fn extend<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>, strength: LockStrength, sequence: u32) {
+        for key in keys {
+            self.has_overflowed |= self.grants.len() >= TRACKED_MAX;
+            if self.has_overflowed {
+                return;
+            }
+
+            // Copied, because a key of a response would keep the whole response alive.
+            let grant = self.grants.entry(Bytes::copy_from_slice(key)).or_default();
+            if grant.strength < LockStrength::NoKeyUpdate {
+                grant.locked_at = sequence;
+            }
+            grant.strength = grant.strength.max(strength);
+        }
+    }
+
+    /// Whether some locks are not tracked, so that their loss would go unnoticed.
+    pub fn has_overflowed(&self) -> bool {
+        self.has_overflowed
+    }
+
+    /// Whether the key is locked, but less strongly than this.
+    pub fn is_weaker_than(&self, key: &[u8], strength: LockStrength) -> bool {
+        self.grants.get(key).is_some_and(|grant| grant.strength < strength)
+    }
+
+    /// Makes each write conditional on the lock that was granted for it, if any.
+    pub fn mark(&self, requests: &mut [Request]) {
+        for request in requests {
+            match &mut request.kind {
+                Some(RequestKind::Put(put)) => (put.expects_lock, put.locked_at) = self.condition(&put.key, false),
+                Some(RequestKind::Delete(delete)) => {
+                    (delete.expects_lock, delete.locked_at) = self.condition(&delete.key, true)
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn condition(&self, key: &[u8], deletes: bool) -> (bool, Option<u32>) {
+        let grant = self.grants.get(key).filter(|grant| grant.strength >= LockStrength::of_write(deletes));
+        (grant.is_some(), grant.map(|grant| grant.locked_at))
+    }
+
+    /// Forgets the lock on a key that now has an intent.
+    pub fn forget(&mut self, key: &[u8]) {
+        self.grants.remove(key);
+    }
+
+    /// Forgets the locks in a span that is being released.
+    pub fn forget_span(&mut self, span: &Span) {
+        let end = if span.end.is_empty() { successor(&span.start) } else { span.end.clone() };
+        self.grants.extract_if(span.start.clone()..end, |_, _| true).for_each(drop);
+    }
+}
