@@ -72,6 +72,6 @@ pub use settings::{Names, TypeSettings};
 pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
 pub use style::{DateOrder, DateStyle, IntervalStyle, TextStyle};
 pub use text::{char_text, format_text, parse_text, to_text};
-pub use time_zone::{TimeZone, parse_offset};
+pub use time_zone::{TimeZone, TimeZoneRules, parse_offset};
 pub use tsvector::TsVector;
 pub use user::{UserType, UserTypes};

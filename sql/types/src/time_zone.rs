@@ -10,14 +10,17 @@
 //!
 //! Sources: PostgreSQL 15 manual, 8.5.3 and appendices B.4 and B.5.
 
+mod rules;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use chrono::{NaiveDateTime, Offset, TimeZone as _};
-use chrono_tz::{OffsetComponents, TZ_VARIANTS, Tz};
 use sql_error::{SqlError, code};
 
+pub use rules::TimeZoneRules;
+
 use super::Interval;
+use rules::NamedZone;
 
 const DAY_MICROS: i64 = 86_400_000_000;
 /// An offset is less than a week.
@@ -31,7 +34,8 @@ pub struct TimeZone(Rule);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
-    Named(Tz),
+    Utc,
+    Named(&'static NamedZone),
     /// Seconds east of UTC, and what that time is called, padded with zeros.
     Fixed(i32, [u8; ABBREVIATION_BYTES_MAX]),
     /// Moscow's standard time, the one abbreviation in use whose offset has changed.
@@ -44,7 +48,7 @@ static ABBREVIATIONS: LazyLock<BTreeMap<&str, TimeZone>> = LazyLock::new(|| {
         let zone = match meaning.parse() {
             Ok(east) => TimeZone::fixed(east),
             Err(_) if name == "msk" => TimeZone(Rule::Moscow),
-            Err(_) => TimeZone(Rule::Named(meaning.parse().ok()?)),
+            Err(_) => TimeZone::named(TimeZoneRules::current().zone(meaning)?),
         };
         Some((name, zone))
     };
@@ -53,7 +57,7 @@ static ABBREVIATIONS: LazyLock<BTreeMap<&str, TimeZone>> = LazyLock::new(|| {
 
 impl TimeZone {
     /// UTC.
-    pub const UTC: TimeZone = TimeZone(Rule::Named(Tz::UTC));
+    pub const UTC: TimeZone = TimeZone(Rule::Utc);
 
     /// So many seconds east of UTC, all year.
     pub const fn fixed(east_seconds: i32) -> TimeZone {
@@ -78,8 +82,8 @@ impl TimeZone {
     /// # Errors
     /// 22023 for anything else; 0A000 for a POSIX specification with summer time.
     pub fn parse(name: &str) -> Result<TimeZone, SqlError> {
-        if let Some(zone) = chrono_tz::TZ_VARIANTS.iter().find(|zone| zone.name().eq_ignore_ascii_case(name)) {
-            return Ok(TimeZone(Rule::Named(*zone)));
+        if let Some(zone) = TimeZoneRules::current().zone(name) {
+            return Ok(TimeZone::named(zone));
         }
         match posix(name) {
             Some((abbreviation, west, "")) if abbreviation.len() <= ABBREVIATION_BYTES_MAX => {
@@ -118,7 +122,7 @@ impl TimeZone {
             (hours * 3600.0) as i32
         } else {
             return match TimeZone::parse(value) {
-                Ok(zone @ TimeZone(Rule::Named(named))) => Ok((zone, named.name().to_owned())),
+                Ok(zone @ TimeZone(Rule::Named(named))) => Ok((zone, named.name.clone())),
                 Ok(zone) if zone.offset_at_utc(0) % 60 == 0 => Ok((zone, value.to_ascii_uppercase())),
                 Err(error) if error.code == code::FEATURE_NOT_SUPPORTED => Err(error),
                 _ => Err(invalid()),
@@ -131,6 +135,10 @@ impl TimeZone {
         Ok((TimeZone::called(&offset, east), format!("<{offset}>{westward}{}", &offset[1..])))
     }
 
+    fn named(zone: &'static NamedZone) -> TimeZone {
+        if zone.name == "UTC" { TimeZone::UTC } else { TimeZone(Rule::Named(zone)) }
+    }
+
     fn called(abbreviation: &str, east_seconds: i32) -> TimeZone {
         let mut bytes = [0; ABBREVIATION_BYTES_MAX];
         bytes.iter_mut().zip(abbreviation.bytes()).for_each(|(place, byte)| *place = byte);
@@ -139,7 +147,7 @@ impl TimeZone {
 
     /// Those of the tz database.
     pub fn all_named() -> impl Iterator<Item = (&'static str, TimeZone)> {
-        TZ_VARIANTS.iter().map(|zone| (zone.name(), TimeZone(Rule::Named(*zone))))
+        TimeZoneRules::current().zones().map(|zone| (zone.name.as_str(), TimeZone::named(zone)))
     }
 
     /// Those that abbreviations stand for, which are in lower case.
@@ -149,7 +157,7 @@ impl TimeZone {
 
     /// Whether daylight saving time is in force at an instant.
     pub fn is_dst_at_utc(&self, micros: i64) -> bool {
-        matches!(self.0, Rule::Named(zone) if !zone.offset_from_utc_datetime(&tabulated(micros)).dst_offset().is_zero())
+        matches!(self.0, Rule::Named(zone) if zone.info_at(micros).dst().is_dst())
     }
 
     /// Seconds east of UTC in force at an instant.
@@ -158,8 +166,8 @@ impl TimeZone {
         const MOSCOW_AHEAD: std::ops::Range<i64> = 1_301_180_400..1_414_274_400;
         match self.0 {
             Rule::Fixed(seconds, _) => seconds,
-            Rule::Named(Tz::UTC) => 0,
-            Rule::Named(zone) => zone.offset_from_utc_datetime(&tabulated(micros)).fix().local_minus_utc(),
+            Rule::Utc => 0,
+            Rule::Named(zone) => zone.offset_at(micros),
             Rule::Moscow => 3600 * (3 + i32::from(MOSCOW_AHEAD.contains(&(micros / 1_000_000)))),
         }
     }
@@ -167,7 +175,8 @@ impl TimeZone {
     /// What the time in force at an instant is called: `EST`, `EDT`, `+03`.
     pub fn abbreviation_at_utc(&self, micros: i64) -> String {
         match self.0 {
-            Rule::Named(zone) => zone.offset_from_utc_datetime(&tabulated(micros)).to_string(),
+            Rule::Utc => "UTC".to_owned(),
+            Rule::Named(zone) => zone.info_at(micros).abbreviation().to_owned(),
             Rule::Fixed(_, name) => String::from_utf8_lossy(&name).trim_end_matches('\0').to_owned(),
             Rule::Moscow => "MSK".to_owned(),
         }
@@ -181,25 +190,6 @@ impl TimeZone {
             before == after || self.offset_at_utc(micros.saturating_sub(i64::from(after) * 1_000_000)) == after;
         if is_after { after } else { before }
     }
-}
-
-/// A moment within the tables of the zones, which end with 2099, at which the clocks are as at this one. Later years follow the last
-/// rule, which names days by their month and weekday: so any year will do whose March begins on the same weekday.
-fn tabulated(micros: i64) -> NaiveDateTime {
-    /// 2099-01-01.
-    const END_DAYS: i64 = 47_117;
-    /// Long before any zone left its local mean time.
-    const START_DAYS: i64 = -200_000;
-    let mut days = micros.div_euclid(DAY_MICROS).max(START_DAYS);
-    if days >= END_DAYS {
-        // The calendar repeats itself after 400 years, and within a century after 28.
-        days = END_DAYS + (days - END_DAYS) % 146_097;
-        let march = |year| chrono::NaiveDate::from_ymd_opt(year, 3, 1).map_or(0, |day| i64::from(day.to_epoch_days()));
-        let year = chrono::NaiveDate::from_epoch_days(days as i32).map_or(0, |day| chrono::Datelike::year(&day));
-        days -= (2088..2099).map(|twin| march(year) - march(twin)).find(|apart| apart % 7 == 0).unwrap_or(0);
-    }
-    let micros = days * DAY_MICROS + micros.rem_euclid(DAY_MICROS);
-    chrono::DateTime::from_timestamp_micros(micros).unwrap_or_default().naive_utc()
 }
 
 /// The abbreviation, the seconds west of UTC, and what follows them in a POSIX specification.
