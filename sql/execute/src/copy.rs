@@ -16,6 +16,7 @@ mod fields;
 mod input;
 mod options;
 mod output;
+mod preamble;
 #[cfg(test)]
 mod tests;
 

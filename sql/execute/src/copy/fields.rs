@@ -1,4 +1,7 @@
 //! Bytes cut into lines and fields.
+//!
+//! The first line end decides whether lines end in CR, or in LF with or without a CR before it. Any other line break must be quoted
+//! or escaped.
 
 use memchr::{memchr2, memchr3};
 use sql_error::{SqlError, code};
@@ -20,6 +23,8 @@ pub(super) struct Cutter {
     /// How far `kept` was looked through, and whether inside quotes there (CSV).
     seen: usize,
     quoted: bool,
+    /// Whether lines end in a bare CR; `None` until the first line ends.
+    ends_in_return: Option<bool>,
     header_due: bool,
     /// What a header must say that has to match.
     names: Vec<String>,
@@ -30,7 +35,17 @@ pub(super) struct Cutter {
 impl Cutter {
     pub fn new(options: CopyOptions, names: Vec<String>) -> Self {
         let header_due = options.header;
-        Cutter { options, kept: Vec::new(), start: 0, seen: 0, quoted: false, header_due, names, ended: false }
+        Cutter {
+            options,
+            kept: Vec::new(),
+            start: 0,
+            seen: 0,
+            quoted: false,
+            ends_in_return: None,
+            header_due,
+            names,
+            ended: false,
+        }
     }
 
     /// Takes a chunk.
@@ -49,11 +64,16 @@ impl Cutter {
         self.kept.capacity()
     }
 
+    /// Whether the current line is the header.
+    pub fn is_at_header(&self) -> bool {
+        self.header_due
+    }
+
     /// The next row that is complete.
     pub fn next_row(&mut self) -> Result<Option<Vec<Field>>, SqlError> {
         while !self.ended {
-            let Some(end) = self.line_end() else { break };
-            let start = std::mem::replace(&mut self.start, end + 1);
+            let Some(end) = self.line_end(false)? else { break };
+            let start = std::mem::replace(&mut self.start, self.seen);
             if let Some(row) = self.line(start, end)? {
                 return Ok(Some(row));
             }
@@ -66,52 +86,84 @@ impl Cutter {
 
     /// The data is over: the last line may lack its end.
     pub fn finish(&mut self) -> Result<Option<Vec<Field>>, SqlError> {
+        if self.ended || self.start == self.kept.len() {
+            return Ok(None);
+        }
+        let end = self.line_end(true)?.unwrap_or(self.kept.len());
         if self.quoted {
             return Err(malformed("unterminated CSV quoted field"));
         }
-        let (start, end) = (self.start, self.kept.len());
-        if start == end || self.ended { Ok(None) } else { self.line(start, end) }
+        self.line(self.start, end)
     }
 
-    /// The next end of a line at or after `seen`.
-    fn line_end(&mut self) -> Option<usize> {
+    /// Finds the next line end at or after `seen`, and moves `seen` past it. `is_final`: no more data follows.
+    fn line_end(&mut self, is_final: bool) -> Result<Option<usize>, SqlError> {
         let CopyOptions { format, quote, escape, .. } = self.options;
         let csv = format == CopyFormat::Csv;
-        while let Some(skipped) = self.kept.get(self.seen..).and_then(|rest| memchr3(b'\n', quote, escape, rest)) {
-            let at = self.seen + skipped;
-            let byte = self.kept[at];
+        loop {
+            let rest = &self.kept[self.seen..];
+            let found = match self.quoted {
+                true => memchr2(quote, escape, rest),
+                false => memchr3(b'\n', b'\r', if csv { quote } else { b'\\' }, rest),
+            };
+            let Some(at) = found.map(|skipped| self.seen + skipped) else {
+                self.seen = self.kept.len();
+                return Ok(None);
+            };
+
+            let next = self.kept.get(at + 1).copied();
             self.seen = at + 1;
-            if csv && byte == quote {
-                // A doubled quote opens and closes in turn, which comes to the same.
-                self.quoted = !self.quoted;
-            } else if csv && self.quoted && byte == escape {
-                if self.seen == self.kept.len() {
-                    // What it escapes comes with the next chunk.
+            match self.kept[at] {
+                // A doubled quote closes and opens in turn, which comes to the same.
+                byte if csv && byte == quote => self.quoted = !self.quoted,
+                b'\n' if !self.quoted => return self.check_line_end(false).map(|()| Some(at)),
+                // The meaning of a CR or an escape depends on the next byte, which comes with the next chunk.
+                _ if next.is_none() && !is_final => {
                     self.seen = at;
-                    return None;
+                    return Ok(None);
                 }
-                self.seen += 1;
-            } else if byte == b'\n' && !self.quoted {
-                return Some(at);
+                b'\r' if !self.quoted => {
+                    let is_bare = next != Some(b'\n');
+                    self.seen += usize::from(!is_bare);
+                    return if next.is_none() { Ok(Some(at)) } else { self.check_line_end(is_bare).map(|()| Some(at)) };
+                }
+                _ => self.seen += usize::from(next.is_some()),
             }
         }
-        self.seen = self.kept.len();
-        None
+    }
+
+    /// Rejects a line end of another kind than the first one.
+    fn check_line_end(&mut self, is_return: bool) -> Result<(), SqlError> {
+        if *self.ends_in_return.get_or_insert(is_return) == is_return {
+            return Ok(());
+        }
+        let (name, escaped) = if is_return { ("carriage return", "\\r") } else { ("newline", "\\n") };
+        let (kind, remedy) = match self.options.format {
+            CopyFormat::Csv => ("unquoted", "quoted CSV field".to_owned()),
+            _ => ("literal", format!("\"{escaped}\"")),
+        };
+        Err(malformed(&format!("{kind} {name} found in data")).hint(format!("Use {remedy} to represent {name}.")))
     }
 
     /// A line of `kept`, unless it is a header or the end.
     fn line(&mut self, start: usize, end: usize) -> Result<Option<Vec<Field>>, SqlError> {
-        let line = trim_return(&self.kept[start..end]);
+        let line = &self.kept[start..end];
         if line == b"\\." {
             self.ended = true;
             return Ok(None);
         }
-        let is_header = std::mem::take(&mut self.header_due);
-        if is_header && !self.options.matches_header {
-            return Ok(None);
+        let fields = || if self.options.format == CopyFormat::Csv { self.csv(line) } else { self.text(line) };
+        if !self.header_due {
+            return fields().map(Some);
         }
-        let fields = if self.options.format == CopyFormat::Csv { self.csv(line) } else { self.text(line) }?;
-        if is_header { self.check_header(&fields).map(|()| None) } else { Ok(Some(fields)) }
+
+        // A file that is not text must not pass for one long header.
+        sql_types::utf8(line)?;
+        if self.options.matches_header {
+            self.check_header(&fields()?)?;
+        }
+        self.header_due = false;
+        Ok(None)
     }
 
     fn check_header(&self, fields: &[Field]) -> Result<(), SqlError> {
@@ -193,10 +245,6 @@ impl Cutter {
             }
         }
     }
-}
-
-fn trim_return(line: &[u8]) -> &[u8] {
-    line.strip_suffix(b"\r").unwrap_or(line)
 }
 
 fn unescape(raw: &[u8]) -> Result<String, SqlError> {

@@ -18,6 +18,7 @@ use sql_types::{Datum, Encoding, decode_binary, parse_text};
 use super::binary::{BinaryCutter, Tuple};
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
+use super::preamble::Preamble;
 use crate::Running;
 use crate::dml::bulk_load::BulkLoad;
 use crate::dml::constraints::end_statement;
@@ -50,6 +51,8 @@ pub struct CopyIn {
     unchecked: Pending,
     /// What the data is converted from before it is cut.
     encoding: Option<Encoding>,
+    /// `None` for the binary format.
+    preamble: Option<Preamble>,
     cutter: AnyCutter,
     /// The first line names columns.
     header: bool,
@@ -142,13 +145,16 @@ impl CopyIn {
         let new_rows = NewRows::bind(&table, &targets, running.functions())?;
         let mut binder = Binder::new(running.functions(), "", &[]);
         let constraints = targets.iter().map(|at| binder.constraints_of(table.columns[*at].full_type().declared()));
+        let encoding = options.encoding.unwrap_or(running.view.types.style.encoding);
+        let is_text = options.format != CopyFormat::Binary;
+
         Ok(CopyIn {
             constraints: constraints.collect::<Result<_, _>>()?,
             columns: targets.len(),
             format: options.format,
             header: options.header,
-            encoding: Some(options.encoding.unwrap_or(running.view.types.style.encoding))
-                .filter(|encoding| !encoding.is_verbatim() && options.format != CopyFormat::Binary),
+            encoding: (is_text && !encoding.is_verbatim()).then_some(encoding),
+            preamble: is_text.then(|| Preamble::new(encoding.is_verbatim())),
             condition: None,
             cutter: match options.format {
                 CopyFormat::Binary => AnyCutter::Binary(BinaryCutter::new(targets.len())),
@@ -257,15 +263,26 @@ impl CopyIn {
     ///
     /// # Errors
     /// What parsing or writing the rows meets.
-    pub async fn write(&mut self, mut data: Bytes) -> Result<(), SqlError> {
+    pub async fn write(&mut self, data: Bytes) -> Result<(), SqlError> {
+        let parts = match &mut self.preamble {
+            Some(preamble) => preamble.push(data)?,
+            None => [Bytes::new(), data],
+        };
+        for part in parts.into_iter().filter(|part| !part.is_empty()) {
+            self.buffer(part)?;
+        }
+        self.take_rows().await
+    }
+
+    /// Converts data to UTF-8 and gives it to the cutter.
+    fn buffer(&mut self, mut data: Bytes) -> Result<(), SqlError> {
         if let Some(encoding) = self.encoding {
             data = encoding.decode(&data)?.into_owned().into();
         }
         // The buffer doubles when it grows.
         self.held.resize(2 * (self.cutter.kept_bytes() + data.len()))?;
         self.cutter.push(&data);
-        drop(data);
-        self.take_rows().await
+        Ok(())
     }
 
     async fn take_rows(&mut self) -> Result<(), SqlError> {
@@ -293,6 +310,11 @@ impl CopyIn {
     /// # Errors
     /// As [`CopyIn::write`].
     pub async fn finish(mut self) -> Result<String, SqlError> {
+        if let Some(start) = self.preamble.as_mut().map(Preamble::finish).transpose()? {
+            self.buffer(start)?;
+            Box::pin(self.take_rows()).await?;
+        }
+
         let last = self.cutter.finish().map_err(|error| self.at_next_line(error))?;
         self.pending.extend(last);
         self.flush().await?;
@@ -381,7 +403,10 @@ impl CopyIn {
 
     /// An error of the line after all that were cut.
     fn at_next_line(&self, error: SqlError) -> SqlError {
-        let line = self.line_number(self.lines + self.pending.len() as u64 + 1);
+        let line = match &self.cutter {
+            AnyCutter::Text(cutter) if cutter.is_at_header() => 1,
+            _ => self.line_number(self.lines + self.pending.len() as u64 + 1),
+        };
         error.context(format!("COPY {}, line {line}", self.table.name))
     }
 

@@ -77,10 +77,10 @@ impl CopyOptions {
                 CopyOption::Header(value) => header = *value,
                 CopyOption::Quote(value) => quote = Some(*value),
                 CopyOption::Escape(value) => escape = Some(*value),
-                CopyOption::Freeze(_)
-                | CopyOption::ForceQuote(_)
-                | CopyOption::ForceNotNull(_)
-                | CopyOption::ForceNull(_) => {}
+                // A tuning hint: there are no transaction IDs to freeze.
+                CopyOption::Freeze(_) => {}
+                // Applied by `for_columns`.
+                CopyOption::ForceQuote(_) | CopyOption::ForceNotNull(_) | CopyOption::ForceNull(_) => {}
                 CopyOption::Encoding(name) => encoding = Some(Encoding::supported(name)?),
             }
         }
@@ -92,7 +92,7 @@ impl CopyOptions {
         let csv = format == CopyFormat::Csv;
         check_use(options, clauses, csv, is_output)?;
         let quote = one_byte(quote, '"', "quote")?;
-        Ok(CopyOptions {
+        let options = CopyOptions {
             format,
             encoding,
             delimiter: one_byte(delimiter, if csv { ',' } else { '\t' }, "delimiter")?,
@@ -102,7 +102,35 @@ impl CopyOptions {
             escape: one_byte(escape, char::from(quote), "escape")?,
             matches_header: clauses.matches_header,
             forced: Vec::new(),
-        })
+        };
+        options.check_unambiguous()?;
+        Ok(options)
+    }
+
+    /// Rejects a delimiter, quote or NULL string with which the data could not be read back.
+    fn check_unambiguous(&self) -> Result<(), SqlError> {
+        let csv = self.format == CopyFormat::Csv;
+        let delimiter = char::from(self.delimiter);
+        let invalid = |message: &str| Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+        let in_null = |what: &str| {
+            Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("{what} must not appear in the NULL specification")))
+        };
+
+        if matches!(delimiter, '\r' | '\n') {
+            invalid("COPY delimiter cannot be newline or carriage return")
+        } else if self.null.contains(['\r', '\n']) {
+            invalid("COPY null representation cannot use newline or carriage return")
+        } else if !csv && matches!(delimiter, '\\' | '.' | 'a'..='z' | '0'..='9') {
+            invalid(&format!("COPY delimiter cannot be \"{delimiter}\""))
+        } else if csv && self.delimiter == self.quote {
+            invalid("COPY delimiter and quote must be different")
+        } else if self.null.contains(delimiter) {
+            in_null("COPY delimiter")
+        } else if csv && self.null.contains(char::from(self.quote)) {
+            in_null("CSV quote character")
+        } else {
+            Ok(())
+        }
     }
 
     /// The same with what these options force on the columns of these names.
@@ -137,6 +165,11 @@ impl CopyOptions {
 fn check_use(options: &[CopyOption], clauses: &CopyClauses, csv: bool, is_output: bool) -> Result<(), SqlError> {
     for option in options {
         let (name, needs_output) = match option {
+            CopyOption::Quote(_) | CopyOption::Escape(_) if !csv => {
+                let name = if matches!(option, CopyOption::Quote(_)) { "quote" } else { "escape" };
+                let message = format!("COPY {name} available only in CSV mode");
+                return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+            }
             CopyOption::ForceQuote(_) => ("force quote", true),
             CopyOption::ForceNotNull(_) => ("force not null", false),
             CopyOption::ForceNull(_) => ("force null", false),

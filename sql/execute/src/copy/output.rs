@@ -159,10 +159,15 @@ fn put_line(fields: impl Iterator<Item = Option<String>>, options: &CopyOptions,
         if at > 0 {
             out.push(delimiter);
         }
+        // Unless it is escaped or quoted, COPY FROM would skip this character as a byte order mark.
+        let resembles_mark = at == 0 && field.as_ref().is_some_and(|text| text.starts_with('\u{feff}'));
         match field {
             None => out.push_str(&options.null),
-            Some(text) if options.format == CopyFormat::Text => put_text(&text, delimiter, out),
-            Some(text) => put_csv(&text, options, options.forced_on(at).quote, out),
+            Some(text) if options.format == CopyFormat::Text => {
+                out.extend(resembles_mark.then_some('\\'));
+                put_text(&text, delimiter, out);
+            }
+            Some(text) => put_csv(&text, options, options.forced_on(at).quote || resembles_mark, out),
         }
     }
     out.push('\n');

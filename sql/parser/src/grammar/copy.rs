@@ -53,12 +53,12 @@ impl Grammar<'_, '_> {
         let name = self.label()?.value.to_ascii_lowercase();
         Ok(match &*name {
             "format" => format(&self.option_text()?),
-            "freeze" => CopyOption::Freeze(self.switch(&name)?),
-            "header" if self.take("match") => {
-                self.dialect.annotations.borrow_mut().copy.matches_header = true;
-                CopyOption::Header(true)
+            "freeze" => CopyOption::Freeze(switch(&name, &self.switch_value()?)?),
+            "header" => {
+                let value = self.switch_value()?;
+                self.dialect.annotations.borrow_mut().copy.matches_header = value == "match";
+                CopyOption::Header(value == "match" || switch(&name, &value)?)
             }
-            "header" => CopyOption::Header(self.switch(&name)?),
             "force_quote" => CopyOption::ForceQuote(self.forced_columns(Self::tuple)?),
             "force_not_null" => CopyOption::ForceNotNull(self.tuple(Self::name)?),
             "force_null" => CopyOption::ForceNull(self.tuple(Self::name)?),
@@ -94,15 +94,20 @@ impl Grammar<'_, '_> {
     }
 
     /// The value of an option that is on unless it says otherwise.
-    fn switch(&mut self, name: &str) -> Result<bool> {
+    fn switch_value(&mut self) -> Result<String> {
         if matches!(self.peek(), "," | ")") {
-            return Ok(true);
+            Ok("on".to_owned())
+        } else {
+            Ok(self.option_text()?.to_ascii_lowercase())
         }
-        match &*self.option_text()?.to_ascii_lowercase() {
-            "true" | "on" | "1" => Ok(true),
-            "false" | "off" | "0" => Ok(false),
-            _ => Err(SqlError::syntax(format!("{name} requires a Boolean value"))),
-        }
+    }
+}
+
+fn switch(name: &str, value: &str) -> Result<bool> {
+    match value {
+        "true" | "on" | "1" => Ok(true),
+        "false" | "off" | "0" => Ok(false),
+        _ => Err(SqlError::syntax(format!("{name} requires a Boolean value"))),
     }
 }
 
