@@ -149,6 +149,7 @@ pub async fn serve(socket: impl startup::Socket, address: IpAddr, shared: Arc<Sh
     }
     connection.portals.clear();
     connection.session.close().await;
+    connection.framed.close().await;
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
@@ -287,7 +288,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Ends a batch of extended-query messages: commits what no statement committed, and says that we are ready.
     async fn sync(&mut self) -> Result<(), Failure> {
         self.skipping = false;
-        self.portals.remove_if(Portal::is_of_implicit_transaction);
+        self.portals.remove_unnamed_if(Portal::is_finished);
         let result = self.session.sync().await;
         if let Err(error) = result {
             Box::pin(self.send_error(&error)).await;
@@ -308,8 +309,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     async fn send_error(&mut self, error: &SqlError) {
         let error = &self.session.in_words(error.clone()).await;
-        self.portals.clear();
+        self.portals.remove("");
         self.session.fail().await;
+        self.drop_closed_portals();
         self.shared.metrics.statement_failed(error.code);
         self.send_notices();
         self.framed.send(&backend::error("ERROR", error));

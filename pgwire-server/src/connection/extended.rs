@@ -1,5 +1,7 @@
 //! The extended query protocol: prepared statements and portals.
 
+mod cursors;
+
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -8,10 +10,10 @@ use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete, PortalSuspended};
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use sql::types::{self, Datum, PgType, TypeSettings};
-use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement};
+use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::rows::{Formats, append_rows, canceled, next_batch};
+use super::rows::{Formats, append_rows, next_batch};
 use super::{Connection, Failure, PROTOCOL_VIOLATION, watched};
 use crate::wire::{Bind, Parse, Target};
 
@@ -33,7 +35,9 @@ enum Progress {
     Bound,
     /// It returns rows, and some may be left.
     Running(Running),
-    /// There is nothing more to come.
+    /// The session has its rows, as a cursor.
+    Adopted(RowsTag),
+    /// It was executed, and returns no rows.
     Done,
 }
 
@@ -44,13 +48,23 @@ struct Running {
     /// The batch that was taken from the stream last, and how many of its rows are sent.
     held: Rows,
     sent: usize,
+    /// How many rows were sent in all.
+    returned: u64,
+    is_exhausted: bool,
     tag: RowsTag,
 }
 
+impl Running {
+    fn new(columns: Arc<[Column]>, formats: &[i16], rows: RowStream, tag: RowsTag) -> Result<Self, SqlError> {
+        let formats = Formats::of(formats, columns.len())?;
+        Ok(Running { columns, formats, rows, held: Rows::default(), sent: 0, returned: 0, is_exhausted: false, tag })
+    }
+}
+
 impl Portal {
-    /// A portal that runs outside a transaction block ends with its implicit transaction.
-    pub fn is_of_implicit_transaction(&self) -> bool {
-        matches!(self.progress, Progress::Done)
+    /// Whether it has run to its end.
+    pub fn is_finished(&self) -> bool {
+        matches!(self.progress, Progress::Done | Progress::Running(Running { is_exhausted: true, .. }))
     }
 }
 
@@ -93,11 +107,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     pub(super) async fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
         let prepared = self.session.prepared(&bind.statement)?;
-        if !bind.portal.is_empty()
-            && (self.portals.get(&bind.portal).is_some() || self.session.cursor_columns(&bind.portal).is_some())
-        {
-            return Err(SqlError::new("42P03", format!("portal \"{}\" already exists", bind.portal)).into());
-        }
         let given: usize = bind.parameters.iter().flatten().map(Bytes::len).sum();
         let params_bytes = 2 * given + bind.parameters.len() * size_of::<Datum>();
         let hold = self.session.memory().hold(PORTAL_BYTES + bind.portal.len() + params_bytes)?;
@@ -110,6 +119,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let portal = Portal { prepared, params, formats: bind.result_formats, progress: Progress::Bound, _hold: hold };
         if let Some(columns) = &portal.prepared.columns {
             Formats::of(&portal.formats, columns.len())?;
+        }
+        if !bind.portal.is_empty() {
+            self.session.register_portal(&bind.portal, &portal.prepared)?;
         }
         self.portals.insert(bind.portal, portal);
         self.framed.send(&BindComplete::new());
@@ -142,15 +154,33 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     pub(super) async fn execute_portal(&mut self, name: &str, max_rows: u32) -> Result<(), Failure> {
         // The portal is taken out while it runs: an error must not leave it half run.
-        let mut portal = self.portals.remove(name).ok_or_else(|| match self.session.cursor_columns(name) {
-            Some(_) => SqlError::unsupported("an Execute message for a cursor").hint("Use FETCH."),
-            None => no_portal(name),
-        })?;
+        let mut portal = self.portals.remove(name);
+        if portal.is_none() && self.session.cursor_columns(name).is_none() {
+            return Err(no_portal(name).into());
+        }
+
         let cancel = self.begin_cancellable();
-        let result = self.run_portal(&mut portal, max_rows, &cancel).await;
+        let is_failed = self.session.transaction_status() == TransactionStatus::Failed;
+        let is_refused =
+            is_failed && !portal.as_ref().is_some_and(|portal| portal.prepared.statement.ends_transaction());
+        let result = match &mut portal {
+            _ if is_refused => Err(SqlError::in_failed_transaction().into()),
+            None => Box::pin(self.run_cursor(name, &[], &RowsTag::Counted("SELECT"), max_rows, &cancel)).await,
+            Some(Portal { progress: Progress::Adopted(tag), formats, .. }) => {
+                Box::pin(self.run_cursor(name, formats, tag, max_rows, &cancel)).await
+            }
+            Some(Portal { progress: Progress::Done, .. }) => {
+                Err(SqlError::new("55000", format!("portal \"{name}\" cannot be run")).into())
+            }
+            Some(portal) => self.run_portal(portal, max_rows, &cancel).await,
+        };
         self.end_cancellable();
+
+        if let Some(portal) = portal.filter(|_| result.is_ok() || is_refused) {
+            self.portals.insert(name.to_owned(), portal);
+        }
+        self.drop_closed_portals();
         result?;
-        self.portals.insert(name.to_owned(), portal);
         Ok(self.framed.flush_if_full().await?)
     }
 
@@ -163,8 +193,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // A statement that is directly followed by Sync may commit with its own work, in one round.
         let end_of_implicit = self.framed.peek_kind() == Some(b'S');
         if matches!(portal.progress, Progress::Bound) {
-            if !self.portals.is_empty() && portal.prepared.may_change_rows() {
-                Box::pin(self.materialize_portals(cancel)).await?;
+            if !self.portals.is_empty() {
+                Box::pin(self.ready_portals_for(&portal.prepared, cancel)).await?;
             }
             let params = std::mem::take(&mut portal.params);
             let options = self.options(end_of_implicit, cancel);
@@ -173,12 +203,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 watched(&mut self.framed, cancel, pin!(self.session.execute(&portal.prepared, params, options))).await;
             let tag = match outcome? {
                 Outcome::Rows { columns, rows, tag } => {
-                    let formats = Formats::of(&portal.formats, columns.len())?;
-                    let held = Rows::default();
-                    portal.progress = Progress::Running(Running { columns, formats, rows, held, sent: 0, tag });
+                    portal.progress = Progress::Running(Running::new(columns, &portal.formats, rows, tag)?);
                     return self.run_rows(portal, max_rows, end_of_implicit, cancel).await;
                 }
                 Outcome::Empty => {
+                    portal.progress = Progress::Bound;
                     self.framed.send(&EmptyQueryResponse::new());
                     return Ok(());
                 }
@@ -192,20 +221,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.run_rows(portal, max_rows, end_of_implicit, cancel).await
     }
 
-    /// Has portals that were left half-way compute the rest of their rows, before a statement changes what they read.
-    pub(super) async fn materialize_portals(&mut self, cancel: &sql::CancelToken) -> Result<(), Failure> {
-        for portal in self.portals.values_mut() {
-            let Progress::Running(running) = &mut portal.progress else { continue };
-            tokio::select! {
-                biased;
-                materialized = running.rows.materialize(self.session.memory()) => materialized?,
-                () = cancel.cancelled() => return Err(canceled().into()),
-                () = self.framed.closed() => return Err(canceled().into()),
-            }
-        }
-        Ok(())
-    }
-
     /// Sends up to `max_rows` rows of a portal (0: all), then says whether more are left.
     async fn run_rows(
         &mut self,
@@ -215,9 +230,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         cancel: &sql::CancelToken,
     ) -> Result<(), Failure> {
         let Progress::Running(running) = &mut portal.progress else {
-            // Executing a portal that has ended is no error: it returns no rows.
-            self.complete("SELECT 0".to_owned());
-            return Ok(());
+            return Err(SqlError::internal("the portal has no rows to send").into());
         };
         let view = self.session.timeless_view();
         let (mut left, mut count) = (if max_rows == 0 { u64::MAX } else { u64::from(max_rows) }, 0);
@@ -238,12 +251,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             count += sent;
             left -= sent;
         }
+        running.returned += count;
         if left == 0 {
             self.framed.send(&PortalSuspended::new());
             return Ok(());
         }
         let tag = running.tag.render(count);
-        portal.progress = Progress::Done;
+        running.rows = RowStream::empty();
+        running.is_exhausted = true;
         if end_of_implicit && self.session.has_implicit_transaction() {
             self.session.sync().await?;
         }
@@ -261,9 +276,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match target {
             Target::Statement(name) => self.session.close_prepared(&name),
             Target::Portal(name) => {
-                if self.portals.remove(&name).is_none() {
-                    self.session.close_cursor(&name);
-                }
+                self.portals.remove(&name);
+                self.session.close_cursor(&name);
             }
         }
         self.framed.send(&CloseComplete::new());

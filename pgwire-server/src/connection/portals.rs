@@ -1,15 +1,15 @@
 //! The portals of a connection, by name. Nearly all are the unnamed one, which is kept apart.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 pub(super) struct Portals<P> {
     unnamed: Option<P>,
-    named: HashMap<String, P>,
+    named: BTreeMap<String, P>,
 }
 
 impl<P> Portals<P> {
     pub fn new() -> Self {
-        Portals { unnamed: None, named: HashMap::new() }
+        Portals { unnamed: None, named: BTreeMap::new() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -28,9 +28,12 @@ impl<P> Portals<P> {
         if name.is_empty() { self.unnamed.take() } else { self.named.remove(name) }
     }
 
-    pub fn remove_if(&mut self, is_over: impl Fn(&P) -> bool) {
+    pub fn remove_unnamed_if(&mut self, is_over: impl Fn(&P) -> bool) {
         self.unnamed.take_if(|portal| is_over(portal));
-        self.named.retain(|_, portal| !is_over(portal));
+    }
+
+    pub fn retain_named(&mut self, is_open: impl Fn(&str) -> bool) {
+        self.named.retain(|name, _| is_open(name));
     }
 
     pub fn clear(&mut self) {
@@ -38,7 +41,11 @@ impl<P> Portals<P> {
         self.named.clear();
     }
 
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut P> {
-        self.unnamed.iter_mut().chain(self.named.values_mut())
+    pub fn unnamed_mut(&mut self) -> Option<&mut P> {
+        self.unnamed.as_mut()
+    }
+
+    pub fn names_where(&self, is_wanted: impl Fn(&P) -> bool) -> Vec<String> {
+        self.named.iter().filter(|(_, portal)| is_wanted(portal)).map(|(name, _)| name.clone()).collect()
     }
 }

@@ -34,6 +34,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let cancel = self.begin_cancellable();
         let result = self.run_statement(statement, is_last, &cancel).await;
         self.end_cancellable();
+        self.drop_closed_portals();
         result
     }
 
@@ -48,8 +49,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if let Some(index) = prepared.params.len().checked_sub(1) {
             return Err(SqlError::new("42P02", format!("there is no parameter ${}", index + 1)).into());
         }
-        if !self.portals.is_empty() && prepared.may_change_rows() {
-            Box::pin(self.materialize_portals(cancel)).await?;
+        if !self.portals.is_empty() {
+            Box::pin(self.ready_portals_for(&prepared, cancel)).await?;
         }
         let outcome =
             watched(&mut self.framed, cancel, pin!(self.session.execute(&prepared, Vec::new(), options))).await?;

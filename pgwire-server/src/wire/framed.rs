@@ -305,6 +305,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         }
         self.socket.flush().await
     }
+
+    /// Closes the connection. Over TLS this sends close_notify, without which clients report an unexpected end of file.
+    pub async fn close(mut self) {
+        // The client may already be gone, or may not be reading.
+        let _ = tokio::time::timeout(LAST_WORDS_TIMEOUT, self.socket.shutdown()).await;
+    }
 }
 
 /// What is said of a message that is longer than any may be.

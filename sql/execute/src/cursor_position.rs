@@ -32,6 +32,8 @@ pub struct CursorTargets {
     pub tables: Vec<Arc<Table>>,
     /// They are those that FOR UPDATE locks.
     pub are_locked: bool,
+    /// The cursor was created by a Bind message, so its rows carry no keys.
+    pub is_portal: bool,
 }
 
 /// What has become of the row that had a key.
@@ -116,8 +118,11 @@ impl CursorPosition {
     pub(crate) fn key_in(&self, table: &Table) -> Result<Option<Row>, SqlError> {
         let invalid =
             |what: &str| SqlError::new(code::INVALID_CURSOR_STATE, format!("cursor \"{}\" {what}", self.name));
-        let CursorTargets { tables, are_locked } =
+        let CursorTargets { tables, are_locked, is_portal } =
             self.targets.as_ref().ok_or_else(|| invalid("is held from a previous transaction"))?;
+        if *is_portal {
+            return Err(SqlError::unsupported("WHERE CURRENT OF a protocol-level portal").hint("Use DECLARE."));
+        }
         // A table that was truncated or rewritten has none of the rows that the cursor has read.
         let is_it =
             |place: &usize| tables[*place].id == table.id && tables[*place].primary.index_id == table.primary.index_id;

@@ -76,7 +76,11 @@ impl Rows {
         })
     }
 
-    fn into_values(self) -> Result<Vec<Row>, SqlError> {
+    /// Converts them to rows of values.
+    ///
+    /// # Errors
+    /// As [`Rows::cell`].
+    pub fn into_values(self) -> Result<Vec<Row>, SqlError> {
         match self {
             Rows::Values(rows) => Ok(rows),
             Rows::Columns(columns) => (0..columns.count()).map(|row| columns.row(row)).collect(),

@@ -17,6 +17,7 @@
 //!
 //! Source: the PostgreSQL 15 manual on these statements.
 
+mod portal;
 mod rows;
 
 use std::collections::BTreeMap;
@@ -54,12 +55,14 @@ pub(crate) struct Cursor {
     /// Those that the client sees.
     columns: Arc<[Column]>,
     rows: CursorRows,
-    /// A FETCH or a MOVE has failed, or was cut short.
+    /// It was created by a Bind message: see [`portal`].
+    is_portal: bool,
+    /// It cannot be run: a FETCH or a MOVE has failed or was cut short, or it is a portal whose rows the session does not have.
     is_failed: bool,
     /// The tables that its query reads, by ID.
     tables: Vec<u32>,
-    /// The number of its DECLARE among the statements of its transaction.
-    declared_by: u64,
+    /// How many statements its transaction had completed once it was open.
+    opened_after: u64,
     position: Arc<CursorPosition>,
     listing: Listing,
 }
@@ -94,7 +97,10 @@ impl Session {
             Some(ast::Statement::Execute { name: Some(name), .. }) => {
                 self.prepared(&super::utility::plain(name)).ok()?.columns.clone()
             }
-            _ => self.fetched_by(prepared).map(|cursor| cursor.columns.clone()).or_else(|| prepared.columns.clone()),
+            _ => self
+                .fetched_by(prepared)
+                .map(|cursor| cursor.columns.clone())
+                .or_else(|| prepared.planned.load().columns.clone()),
         }
     }
 
@@ -176,7 +182,8 @@ impl Session {
             rows,
             is_failed: false,
             tables: planned.tables.clone(),
-            declared_by: self.open.statements,
+            is_portal: false,
+            opened_after: self.open.statements + 1,
             position: CursorPosition::new(name, Some(targets.clone()), &self.memory),
             listing: Listing { activity: self.activity.clone(), name: name.clone(), _hold: hold },
         };
@@ -245,7 +252,7 @@ impl Session {
     /// Has the cursors over such tables compute the rest of their rows.
     pub(super) async fn read_cursors_ahead(&mut self, is_meant: impl Fn(&[u32]) -> bool) -> Result<(), SqlError> {
         for cursor in self.open.cursors.values_mut() {
-            if cursor.rows.is_streaming() && is_meant(&cursor.tables) {
+            if cursor.rows.is_streaming() && (cursor.is_portal || is_meant(&cursor.tables)) {
                 let context =
                     format!("while cursor \"{}\" keeps the rows that it has yet to give", cursor.listing.name);
                 cursor.rows.read_ahead().await.map_err(|error| error.retrying(RetryScope::None).context(context))?;
@@ -256,7 +263,7 @@ impl Session {
 
     /// What the statements of the transaction have done from the one of this number on is undone.
     pub(super) fn take_cursors_back_to(&mut self, statement: u64) {
-        self.open.cursors.retain(|_, cursor| cursor.declared_by < statement);
+        self.open.cursors.retain(|_, cursor| cursor.opened_after <= statement);
         self.open.cursors.values().for_each(|cursor| cursor.position.go_back_to(statement));
     }
 

@@ -101,9 +101,7 @@ impl Session {
         }
         drop(planned);
         let new = Box::pin(self.plan(&prepared.statement, &prepared.given)).await?;
-        if new.columns != prepared.columns {
-            return Err(SqlError::changed_result());
-        }
+        prepared.check_result(&new)?;
         prepared.planned.store(new.clone());
         Ok(new)
     }

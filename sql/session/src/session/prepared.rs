@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use sql_context::{Column, SessionView};
 use sql_error::SqlError;
-use sql_parser::{Statement, StatementKind};
+use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_types::{Datum, PgType, decode_binary, encode_binary};
 use sqlparser::ast;
 
@@ -58,6 +58,29 @@ impl Prepared {
             decode_binary(&bytes, ty, -1, &view.types)
         };
         params.iter().zip(&self.params).map(reread).collect::<Result<_, _>>().map(Some)
+    }
+
+    /// Rejects a new plan whose rows the client would misread. The tables that the columns come from may differ.
+    pub(crate) fn check_result(&self, planned: &Planned) -> Result<(), SqlError> {
+        fn shape(columns: Option<&[Column]>) -> Option<Vec<(&str, PgType, i32)>> {
+            Some(columns?.iter().map(|column| (column.name.as_str(), column.ty, column.typmod)).collect())
+        }
+        let is_same = shape(self.columns.as_deref()) == shape(planned.columns.as_deref());
+        if is_same { Ok(()) } else { Err(SqlError::changed_result()) }
+    }
+
+    /// The cursor that it names, if it is FETCH or MOVE.
+    pub fn moved_cursor(&self) -> Option<String> {
+        match &**self.statement.kind {
+            StatementKind::Cursor(CursorStatement::Fetch { name, .. }) => Some(sql_bind::normalize(name)),
+            _ => None,
+        }
+    }
+
+    /// Whether it is a query without side effects, which can safely start before its rows are requested.
+    pub fn is_pure_query(&self) -> bool {
+        let planned = self.planned.load();
+        matches!(planned.plan, Plan::Rows(_)) && !planned.is_eager && planned.query_writes.is_none()
     }
 
     /// Whether executing it may change rows that other statements of its transaction are still reading.

@@ -52,6 +52,18 @@ impl CursorRows {
         CursorRows { forgotten: 0, kept: VecDeque::new(), hold: memory.nothing(), rest, position: 0, scrolls }
     }
 
+    /// A forward-only cursor at `position`. `kept` starts with the row at that position, if there is one, and `rest` follows it.
+    pub fn resume(
+        position: u64,
+        kept: VecDeque<Row>,
+        rest: RowStream,
+        memory: &ClientMemory,
+    ) -> Result<Self, SqlError> {
+        let hold = memory.hold(kept.iter().map(|row| row_bytes(row)).sum())?;
+        let rest = Rest::Coming(Mutex::new(rest));
+        Ok(CursorRows { forgotten: position.saturating_sub(1), kept, hold, rest, position, scrolls: Some(false) })
+    }
+
     /// Whether it can go back.
     pub fn scrolls(&self) -> bool {
         self.scrolls != Some(false)

@@ -68,11 +68,15 @@ fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
     }
     match &rel.node {
         Node::Lock(locked, _) => (
-            CursorTargets { tables: locked.iter().map(|one| one.table.clone()).collect(), are_locked: true },
+            CursorTargets {
+                tables: locked.iter().map(|one| one.table.clone()).collect(),
+                are_locked: true,
+                is_portal: false,
+            },
             locked.iter().flat_map(|one| &one.key).copied().collect(),
         ),
         Node::Scan(scan) => (
-            CursorTargets { tables: vec![scan.table.clone()], are_locked: false },
+            CursorTargets { tables: vec![scan.table.clone()], are_locked: false, is_portal: false },
             scan.table.primary_positions.iter().map(|position| scan.first + position).collect(),
         ),
         _ => Default::default(),
