@@ -17,6 +17,9 @@ use crate::wire::{Framed, StartupPacket, WireError, backend};
 /// A client that has not started its session within this time is let go.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Protocol 3.0. The manual calls the negotiated field a minor version, but PostgreSQL sends, and libpq expects, the whole number.
+const PROTOCOL_VERSION: i32 = 3 << 16;
+
 /// What a client is connected by: a socket, or TLS over one.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static {}
 
@@ -48,7 +51,10 @@ pub(super) async fn start(
             () = listener.announced() => Err(shutting_down()),
         };
         match wish {
-            Ok(Wish::Nothing) => return None,
+            Ok(Wish::Nothing) => {
+                framed.close().await;
+                return None;
+            }
             Ok(Wish::Session(session)) => return Some((framed, *session)),
             Ok(Wish::Tls) => {
                 let handshake =
@@ -68,6 +74,7 @@ pub(super) async fn start(
                 }
                 framed.send(&backend::error("FATAL", &error));
                 let _ = timeout_at(deadline, framed.flush()).await;
+                framed.close().await;
                 return None;
             }
         }
@@ -118,7 +125,7 @@ where
     let unknown: Vec<String> =
         parameters.iter().filter(|(name, _)| name.starts_with("_pq_.")).map(|(name, _)| name.clone()).collect();
     if minor > 0 || !unknown.is_empty() {
-        framed.send(&NegotiateProtocolVersion::new(0, unknown));
+        framed.send(&NegotiateProtocolVersion::new(PROTOCOL_VERSION, unknown));
     }
 }
 
