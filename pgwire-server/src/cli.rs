@@ -17,10 +17,12 @@ mod demo;
 mod files;
 mod init;
 mod node;
+mod permissions;
 mod recover;
 mod reference;
 mod remote;
 mod start;
+mod time_zones;
 
 use std::process::ExitCode;
 

@@ -35,6 +35,7 @@ pub struct Metrics {
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
+    time_zone_mismatches: Gauge,
     log_syncs: Counter,
     log_entries: Counter,
     transactions: TransactionMetrics,
@@ -109,6 +110,7 @@ impl Metrics {
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
+            time_zone_mismatches: Gauge::default(),
             log_syncs: Counter::default(),
             log_entries: Counter::default(),
             transactions: TransactionMetrics::default(),
@@ -165,6 +167,11 @@ impl Metrics {
             "Current clock error bound; commit wait is at most twice this",
             self.clock_error.clone(),
         );
+        registry.register(
+            "time_zone_rules_mismatches",
+            "Reachable nodes whose time zone rules differ from this node's",
+            self.time_zone_mismatches.clone(),
+        );
         registry.register("raft_log_syncs", "Disk syncs of the node's shared Raft log", self.log_syncs.clone());
         registry.register("raft_log_entries", "Entries appended to the Raft log", self.log_entries.clone());
         self.transactions.register(&mut registry);
@@ -191,6 +198,11 @@ impl Metrics {
     /// A statement failed with this SQLSTATE.
     pub fn statement_failed(&self, code: &str) {
         self.errors.get_or_create(&ErrorLabel { code: code.to_owned() }).inc();
+    }
+
+    /// Records how many nodes use other time zone rules.
+    pub fn set_time_zone_mismatches(&self, nodes: usize) {
+        self.time_zone_mismatches.set(nodes as i64);
     }
 
     /// The text that Prometheus reads.

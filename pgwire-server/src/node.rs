@@ -16,6 +16,7 @@ mod security_history;
 mod sql_port;
 mod storage;
 mod time;
+mod time_zones;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -246,6 +247,7 @@ impl StartingNode {
         let _ = admin.set(Arc::downgrade(&kv.admin()));
         drop(sql_port::serve(sql_listener, Arc::clone(&shared)));
         let kv = Arc::new(kv);
+        drop(connections.spawn("compare time zone rules", time_zones::watch(Arc::clone(&shared))));
         drop(connections.spawn("drain", drain(Arc::clone(&kv), Arc::clone(&shared))));
         Ok(RunningNode {
             kv,

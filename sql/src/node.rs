@@ -48,6 +48,13 @@ impl SqlNode {
         self.shared.resources.peers.signal(backend_pid, Signal::CancelWith(secret)).await.map(drop)
     }
 
+    /// The nodes that answer with other time zone rules than this one: their IDs and versions.
+    pub async fn time_zone_mismatches(&self) -> Vec<(u64, String)> {
+        let answers = self.shared.resources.peers.time_zone_rules().await.into_iter();
+        let known = answers.filter_map(|(node_id, rules)| Some((node_id, rules.ok()?)));
+        known.filter(|(_, rules)| !rules.agrees()).map(|(node_id, rules)| (node_id, rules.version)).collect()
+    }
+
     /// Cancels whatever the sessions of this node run.
     pub fn cancel_all(&self) {
         self.shared.sessions.all().iter().for_each(|session| session.cancel());

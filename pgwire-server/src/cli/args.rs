@@ -292,6 +292,9 @@ pub(super) struct Start {
     /// Client authentication rules in the format of pg_hba.conf, read at startup.
     #[arg(long, value_name = "FILE")]
     pub hba_file: Option<PathBuf>,
+    /// Compiled tz database to use instead of the built-in time zone rules, such as /usr/share/zoneinfo. Read at startup.
+    #[arg(long, value_name = "DIR")]
+    pub time_zone_dir: Option<PathBuf>,
     /// Replicas per range: 1, 3, 5, 7 or 9. Three replicas tolerate one failure, five tolerate two.
     ///
     /// Applies only on the node that initializes the cluster; afterwards use the cluster setting

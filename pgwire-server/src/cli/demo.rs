@@ -24,6 +24,7 @@ const REGIONS: [&str; 5] = ["amsterdam", "frankfurt", "dublin", "paris", "milan"
 
 pub(super) fn run(demo: &Demo) -> Result<()> {
     let runtimes = Runtimes::start()?;
+    super::permissions::create_private_files();
     let (path, temporary) = directory(demo)?;
     let result = runtimes.clients.block_on(async {
         let nodes = start(demo, &path, &runtimes).await?;
@@ -54,8 +55,9 @@ fn directory(demo: &Demo) -> Result<(PathBuf, bool)> {
     if let Some(path) = &demo.data {
         return Ok((path.clone(), false));
     }
-    let path = std::env::temp_dir().join(format!("meridian-demo-{}", std::process::id()));
-    std::fs::create_dir_all(&path).with_context(|| format!("cannot make {}", path.display()))?;
+    // The name is unpredictable and must be new, so that no other user can have prepared the directory.
+    let path = std::env::temp_dir().join(format!("meridian-demo-{:016x}", clock::Random::from_entropy().next_u64()));
+    std::fs::create_dir(&path).with_context(|| format!("cannot make {}", path.display()))?;
     Ok((path, true))
 }
 
@@ -73,8 +75,11 @@ fn region(demo: &Demo, index: u16) -> String {
 fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning) -> Result<NodeOptions> {
     let local = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
     let locality: Locality = format!("region={}", region(demo, index)).parse().context("a region has a name")?;
+    let data = path.join(format!("n{}", index + 1));
+    super::permissions::protect_store(&data);
+
     Ok(NodeOptions {
-        data: path.join(format!("n{}", index + 1)),
+        data,
         sql_addr: local(demo.sql_port + index),
         rpc_addr: local(0),
         advertise_addr: None,

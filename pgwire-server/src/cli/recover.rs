@@ -19,6 +19,8 @@ use super::args::RecoverCommand;
 use crate::node::{MemoryBudget, SecurityMode, Storage, machine_bytes};
 
 pub(super) fn run(command: RecoverCommand) -> Result<()> {
+    // Surveys and plans contain keys.
+    super::permissions::create_private_files();
     match command {
         RecoverCommand::CollectInfo { data, output } => on_store(&data, async |storage, wal| {
             let survey = recovery::survey(&*storage.engine, wal)?;

@@ -32,7 +32,12 @@ pub(super) fn run(start: Start) -> Result<()> {
 }
 
 fn run_node(start: Start, beginning: Beginning) -> Result<()> {
+    if let Some(directory) = &start.time_zone_dir {
+        super::time_zones::install(directory).with_context(|| format!("--time-zone-dir {}", directory.display()))?;
+    }
     let options = options(start, beginning)?;
+    super::permissions::protect_store(&options.data);
+
     let time = Arc::clone(&options.time);
     let security = options.security;
     let runtimes = Runtimes::start()?;

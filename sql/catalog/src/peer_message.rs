@@ -47,6 +47,9 @@ pub enum Question {
     /// Which of these transactions belong to sessions of yours?
     #[serde(rename = "Processes")]
     Processes(BTreeSet<[u8; 16]>),
+    /// Which time zone rules do you use?
+    #[serde(rename = "TimeZoneRules")]
+    TimeZoneRules,
 }
 
 /// What a session is told by another.
@@ -81,6 +84,16 @@ pub enum Answer {
     /// Transactions, each with the process ID of its session.
     #[serde(rename = "Processes")]
     Processes(Vec<([u8; 16], u32)>),
+    /// Its time zone rules.
+    #[serde(rename = "TimeZoneRules")]
+    TimeZoneRules {
+        /// The release of the tz database.
+        #[serde(rename = "version")]
+        version: String,
+        /// `built-in`, or a directory.
+        #[serde(rename = "source")]
+        source: String,
+    },
 }
 
 /// What a session is at, at one moment.

@@ -16,8 +16,10 @@
 
 mod locks;
 mod service;
+mod time_zones;
 
 pub use service::{FlowId, Service};
+pub use time_zones::NodeTimeZoneRules;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -306,6 +308,7 @@ impl Peers {
                 self.manager.wake(is_awaited);
                 Answer::Told(true)
             }
+            Question::TimeZoneRules => time_zones::own_rules(),
             Question::Nudge => {
                 self.nudge.notify_one();
                 Answer::Told(true)

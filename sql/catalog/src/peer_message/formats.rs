@@ -15,7 +15,7 @@ fn peer_messages() {
     golden.json_variants(variants!(Signal: Probe, Cancel, CancelWith(-7), Terminate));
     golden.json_variants(variants! { Question:
         Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Refresh { is_awaited: true },
-        Locks { only_contended: true }, Processes([TXN].into()),
+        Locks { only_contended: true }, Processes([TXN].into()), TimeZoneRules,
     });
 
     let session = SessionReport {
@@ -48,5 +48,6 @@ fn peer_messages() {
 
     golden.json_variants(variants! { Answer:
         Sessions(vec![session]), Told(true), Locks(locks), Processes(vec![(TXN, 77)]),
+        TimeZoneRules { version: "2026f".into(), source: "built-in".into() },
     });
 }
