@@ -17,11 +17,12 @@ impl Context {
     /// The statements that would make a table or a view, with its indexes.
     pub fn create_statement(&self, table: &Table) -> String {
         let name = quote_identifier(&table.name);
-        let mut out = format!("CREATE {} {name}", table.kind().to_uppercase());
+        let persistence = if table.is_unlogged { "UNLOGGED " } else { "" };
+        let mut out = format!("CREATE {persistence}{} {name}", table.kind().to_uppercase());
         match table.view.as_ref().map(|view| self.shown_text(view)) {
             Some(query) => {
                 let columns = names(table, shown_columns(table).map(|column| column.id));
-                out += &format!(" ({columns}) AS {query}");
+                out += &format!(" ({columns}){} AS {query}", with_clause(&table.options));
             }
             None => out += &format!(" (\n    {}\n)", self.table_elements(table).join(",\n    ")),
         }
@@ -63,18 +64,19 @@ impl Context {
     /// `CREATE INDEX …`, the table's name always qualified.
     pub(super) fn index_definition(&self, table: &Arc<Table>, index: &IndexDescriptor) -> String {
         let name = self.qualified_name(&Relation::Table(table.clone()));
-        format!("{} {name} USING {} {}", index_head(index), index_method(index), self.index_body(table, index))
+        format!("{} {name} USING {} {}", index_head(index), index.declared_method(), self.index_body(table, index))
     }
 
     fn index_body(&self, table: &Table, index: &IndexDescriptor) -> String {
         let parts: Vec<String> = index.columns.iter().map(|part| self.index_part(table, index, part)).collect();
         let predicate = self.predicate(table, index).map(|predicate| format!(" WHERE {predicate}")).unwrap_or_default();
         format!(
-            "({}){}{}{}{predicate}",
+            "({}){}{}{}{}{predicate}",
             parts.join(", "),
             include_clause(table, index),
             index.sharding_clause(),
-            nulls_clause(index)
+            nulls_clause(index),
+            with_clause(&index.options)
         )
     }
 
@@ -136,7 +138,12 @@ impl Context {
         };
         let parts: Vec<_> = parts.zip(&exclusion.operators).map(|(part, with)| format!("{part} WITH {with}")).collect();
         let predicate = self.predicate(table, index).map(|predicate| format!(" WHERE {predicate}")).unwrap_or_default();
-        format!("EXCLUDE USING {} ({}){predicate}{when}", exclusion.method, parts.join(", "))
+        format!(
+            "EXCLUDE USING {} ({}){}{predicate}{when}",
+            exclusion.method,
+            parts.join(", "),
+            with_clause(&index.options)
+        )
     }
 
     fn foreign_key_definition(&self, table: &Table, key: &ForeignKeyDescriptor) -> Option<String> {
@@ -161,9 +168,13 @@ impl Context {
     }
 }
 
-/// The kind of index that one was declared as.
-fn index_method(index: &IndexDescriptor) -> &str {
-    index.exclusion.as_ref().map_or(index.method.name(), |exclusion| &exclusion.method)
+/// ` WITH (…)`, or nothing. As in PostgreSQL, a value is quoted unless it is a plain identifier.
+fn with_clause(options: &[(String, String)]) -> String {
+    let written = options.iter().map(|(name, value)| match value.trim_matches('\'') {
+        value if quote_identifier(value) == value => format!("{name}={value}"),
+        value => format!("{name}='{value}'"),
+    });
+    if options.is_empty() { String::new() } else { format!(" WITH ({})", Vec::from_iter(written).join(", ")) }
 }
 
 fn index_head(index: &IndexDescriptor) -> String {

@@ -17,6 +17,7 @@ mod relation;
 mod roles;
 mod routine;
 mod sequence;
+mod shared_depend;
 mod statistics;
 mod time_zones;
 mod user_types;
@@ -71,6 +72,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_indexes" => index::pg_indexes,
         "pg_constraint" => constraint::pg_constraint,
         "pg_depend" => depend::pg_depend,
+        "pg_shdepend" => shared_depend::pg_shdepend,
         "pg_description" => comment::pg_description,
         "pg_shdescription" => comment::pg_shdescription,
         "pg_rewrite" => relation::pg_rewrite,
@@ -128,6 +130,15 @@ impl<const N: usize> Rows<N> {
         let catalog = table.kind == 'r' && table.schema == "pg_catalog";
         let blank = table.columns.iter().map(|column| if catalog { blank(column.ty) } else { Datum::Null }).collect();
         Rows { positions, blank, rows: Vec::new() }
+    }
+
+    /// Sets further columns, which have one value in all rows.
+    fn with_fixed<const M: usize>(mut self, table: &SystemTable, values: [(&str, Datum); M]) -> Self {
+        for (name, value) in values {
+            let position = table.columns.iter().position(|column| column.name == name);
+            self.blank[position.expect("the makers of rows name columns of their table")] = value;
+        }
+        self
     }
 
     /// Adds a row.
@@ -191,6 +202,13 @@ fn optional(value: Option<impl Into<String>>) -> Datum {
 fn texts(values: impl IntoIterator<Item = String>) -> Datum {
     let values: Vec<Datum> = values.into_iter().map(Datum::Text).collect();
     if values.is_empty() { Datum::Null } else { Datum::array(PgType::Text, values) }
+}
+
+/// `reloptions` or `attoptions`. Earlier releases stored a quoted value with its quotes. PostgreSQL shows `toast.`
+/// parameters on the TOAST table instead.
+fn option_list(options: &[(String, String)]) -> Datum {
+    let own = options.iter().filter(|(name, _)| !name.starts_with("toast."));
+    texts(own.map(|(name, value)| format!("{name}={}", value.trim_matches('\''))))
 }
 
 const TRUE: Datum = Datum::Bool(true);

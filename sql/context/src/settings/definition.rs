@@ -133,7 +133,10 @@ impl Definition {
     }
 
     /// A value as SHOW prints it, if it is of the type.
-    pub(super) fn checked(&self, value: &str) -> Result<String, SqlError> {
+    ///
+    /// # Errors
+    /// 22023 for an invalid value, 0A000 for an unsupported one.
+    pub fn checked(&self, value: &str) -> Result<String, SqlError> {
         let shown = match self.vartype {
             "bool" => on_or_off(boolean(self.name, value)?).to_owned(),
             "integer" | "real" => self.number(value)?,

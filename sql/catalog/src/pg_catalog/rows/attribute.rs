@@ -1,13 +1,13 @@
 //! Columns and their defaults.
 
 use sql_context::Row;
-use sql_types::{Datum, PgType, Type};
+use sql_types::{Datum, PgType, Type, to_text};
 
 use super::super::context::{collation_id, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable, layout};
 use super::roles::acl;
-use super::{Rows, TRUE, char, int2, int4, oid, text};
-use crate::{Acl, ColumnDescriptor, Identity};
+use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, text, texts};
+use crate::{Acl, ColumnDescriptor, ColumnTuning, Identity};
 
 /// A sequence's columns, as `SELECT * FROM sequence` shows them.
 const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
@@ -21,7 +21,8 @@ struct Attribute<'a> {
     ty: Type,
     not_null: bool,
     has_default: bool,
-    has_missing: bool,
+    missing: Option<&'a str>,
+    tuning: Option<&'a ColumnTuning>,
     identity: &'static str,
     is_generated: bool,
     acl: &'a Acl,
@@ -36,7 +37,8 @@ impl<'a> Attribute<'a> {
             ty: ty.into(),
             not_null: false,
             has_default: false,
-            has_missing: false,
+            missing: None,
+            tuning: None,
             identity: "",
             is_generated: false,
             acl: &Acl(None),
@@ -48,7 +50,8 @@ impl<'a> Attribute<'a> {
             not_null: !column.nullable,
             has_default: has_default(column) || column.generated.is_some(),
             is_generated: column.generated.is_some(),
-            has_missing: column.missing.is_some(),
+            missing: column.missing.as_deref(),
+            tuning: Some(&column.tuning),
             acl: &column.acl,
             identity: match column.identity {
                 Some(Identity::Always) => "a",
@@ -65,35 +68,37 @@ pub(in super::super) fn has_default(column: &ColumnDescriptor) -> bool {
     column.default.is_some() && column.identity.is_none()
 }
 
+const ATTRIBUTE_COLUMNS: [&str; 22] = [
+    "attrelid",
+    "attname",
+    "atttypid",
+    "attlen",
+    "attnum",
+    "atttypmod",
+    "attstattarget",
+    "attcacheoff",
+    "attndims",
+    "attbyval",
+    "attalign",
+    "attstorage",
+    "attnotnull",
+    "atthasdef",
+    "atthasmissing",
+    "attidentity",
+    "attgenerated",
+    "attislocal",
+    "attcollation",
+    "attacl",
+    "attoptions",
+    "attmissingval",
+];
+
 pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(
-        table,
-        [
-            "attrelid",
-            "attname",
-            "atttypid",
-            "attlen",
-            "attnum",
-            "atttypmod",
-            "attstattarget",
-            "attcacheoff",
-            "attndims",
-            "attbyval",
-            "attalign",
-            "attstorage",
-            "attnotnull",
-            "atthasdef",
-            "atthasmissing",
-            "attidentity",
-            "attgenerated",
-            "attislocal",
-            "attcollation",
-            "attacl",
-        ],
-    );
+    let mut rows = Rows::new(table, ATTRIBUTE_COLUMNS);
     for attribute in attributes(context) {
         let (by_value, align, storage) = physical(attribute.ty.base);
         let declared = attribute.ty.declared();
+        let missing = texts(attribute.missing.map(str::to_owned));
         rows.push([
             oid(attribute.relation),
             text(attribute.name),
@@ -101,20 +106,22 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             Datum::Int2(attribute.ty.base.typlen()),
             int2(attribute.number),
             Datum::Int4(declared_typmod(&attribute.ty)),
-            Datum::Int4(-1),
+            Datum::Int4(attribute.tuning.and_then(|tuning| tuning.statistics_target).map_or(-1, i32::from)),
             Datum::Int4(-1),
             int4(usize::from(declared.is_array())),
             Datum::Bool(by_value),
             char(align),
-            char(storage),
+            char(attribute.tuning.and_then(|tuning| tuning.storage).unwrap_or(storage)),
             Datum::Bool(attribute.not_null),
             Datum::Bool(attribute.has_default),
-            Datum::Bool(attribute.has_missing),
+            Datum::Bool(attribute.missing.is_some()),
             text(attribute.identity),
             text(if attribute.is_generated { "s" } else { "" }),
             TRUE,
             oid(collation_id(attribute.ty.base)),
             acl(context, attribute.acl),
+            attribute.tuning.map_or(Datum::Null, |tuning| option_list(&tuning.options)),
+            optional(missing.natural_type().map(|ty| to_text(&missing, ty, -1, &context.session.types))),
         ]);
     }
     rows.finish().into_iter().chain(dropped(table, context)).collect()

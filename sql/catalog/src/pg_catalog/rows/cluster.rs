@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use sql_context::Row;
+use sql_context::settings::Definition;
 use sql_types::{Datum, PgType};
 
 use super::super::{Context, SystemTable};
@@ -88,6 +89,7 @@ pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
         let (value, reset) = (settings.changed(known.name).unwrap_or(known.default), settings.reset_value(known.name));
         let source = match value {
             _ if value != reset => "session",
+            _ if let Some(source) = stored_source(context, known, value) => source,
             _ if value != known.default => "client",
             _ => "default",
         };
@@ -110,6 +112,25 @@ pub(super) fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
         ]);
     }
     rows.finish()
+}
+
+/// Which ALTER ROLE or ALTER DATABASE has given a setting this value, in the words of `pg_settings.source`.
+fn stored_source(context: &Context, setting: &Definition, value: &str) -> Option<&'static str> {
+    let role = context.catalog.role(context.session.activity.user.id)?;
+    let database = context.catalog.database_by_id(context.session.database_id)?;
+    let gives = |name: &str, stored: &str| {
+        name.eq_ignore_ascii_case(setting.name)
+            && setting.checked(stored).is_ok_and(|stored| stored.eq_ignore_ascii_case(value))
+    };
+    let role_gives = |id: u32| role.settings.iter().any(|(own, name, stored)| *own == id && gives(name, stored));
+
+    if role_gives(database.id) {
+        Some("database user")
+    } else if role_gives(0) {
+        Some("user")
+    } else {
+        database.settings.iter().any(|(name, stored)| gives(name, stored)).then_some("database")
+    }
 }
 
 /// The rows of `pg_stat_activity`, for which all nodes have to be asked first.

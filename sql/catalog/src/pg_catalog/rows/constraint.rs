@@ -5,11 +5,13 @@ use sql_types::{Datum, PgType};
 
 use super::super::context::{attribute_number, index_columns, shown_columns, shown_indexes};
 use super::super::{Context, SystemTable};
+use super::builtin::operators;
+use super::operator_class::input_type;
 use super::{Rows, TRUE, char, int2, oid, optional, text};
-use crate::Deferrability;
+use crate::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, Table};
 
 /// The columns of `pg_constraint` that there is something to say in.
-const TOLD: [&str; 19] = [
+const TOLD: [&str; 23] = [
     "oid",
     "conname",
     "connamespace",
@@ -29,6 +31,10 @@ const TOLD: [&str; 19] = [
     "confkey",
     "confdelsetcols",
     "conbin",
+    "conpfeqop",
+    "conppeqop",
+    "conffeqop",
+    "conexclop",
 ];
 
 pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -59,6 +65,8 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
                 (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),
                 _ => continue,
             };
+            let [across, referenced, own] =
+                foreign.and_then(|key| equality_operators(context, user, key)).unwrap_or_default();
             rows.push([
                 oid(id),
                 text(name),
@@ -81,18 +89,68 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context) -> Vec<Row> 
                     .filter(|key| !key.set_on_delete.is_empty())
                     .map_or(Datum::Null, |key| of_ids(&key.set_on_delete)),
                 optional(check.map(|check| &*check.expression)),
+                across,
+                referenced,
+                own,
+                index.and_then(|index| exclusion_operators(user, index)).unwrap_or_default(),
             ]);
         }
     }
     [rows.finish(), super::user_types::domain_constraints(table, context)].concat()
 }
 
-/// Whether an expression names a column: the name stands in it as a word.
+/// The operators that compare referenced with referencing columns, and each side with itself.
+fn equality_operators(context: &Context, table: &Table, key: &ForeignKeyDescriptor) -> Option<[Datum; 3]> {
+    let types =
+        |table: &Table, ids: &[u32]| Vec::from_iter(ids.iter().filter_map(|id| Some(table.column_by_id(*id)?.ty)));
+    let referenced = types(context.catalog.table(key.referenced_table)?, &key.referenced_columns);
+    let own = types(table, &key.columns);
+    Some([(&referenced, &own), (&referenced, &referenced), (&own, &own)].map(|(left, right)| {
+        Datum::array(PgType::Oid, left.iter().zip(right).map(|(left, right)| operator("=", *left, *right)).collect())
+    }))
+}
+
+fn exclusion_operators(table: &Table, index: &IndexDescriptor) -> Option<Datum> {
+    let pairs = index.exclusion.as_ref()?.operators.iter().zip(index_columns(table, index));
+    Some(Datum::array(PgType::Oid, pairs.map(|(symbol, column)| operator(symbol, column.ty, column.ty)).collect()))
+}
+
+/// The OID of the operator for two types. If there is none, the right side is cast to the type of the left.
+fn operator(symbol: &str, left: PgType, right: PgType) -> Datum {
+    let find = |sides: [u32; 2]| operators().iter().find(|known| known.symbol == symbol && known.sides == sides);
+    let found = find([left, right].map(input_type)).or_else(|| find([input_type(left); 2]));
+    found.map_or(Datum::Null, |operator| oid(operator.id))
+}
+
+/// Whether a stored expression names a column. Strings and the names of functions and types do not count.
 pub(super) fn mentions(expression: &str, column: &str) -> bool {
-    let word = |c: char| c.is_alphanumeric() || c == '_';
-    expression.match_indices(column).any(|(at, found)| {
-        let before = expression[..at].chars().next_back();
-        let after = expression[at + found.len()..].chars().next();
-        !before.is_some_and(word) && !after.is_some_and(word)
-    })
+    let mut rest = expression;
+    while !rest.is_empty() {
+        let before = &expression[..expression.len() - rest.len()];
+        let (token, after) = rest.split_at(token_length(rest));
+        let name = match token.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')) {
+            Some(quoted) => quoted.replace("\"\"", "\""),
+            None => token.to_ascii_lowercase(),
+        };
+        let is_type = before.ends_with("::") || before.ends_with(" AS ") || after.starts_with(" '");
+        if name == column && !is_type && !before.ends_with("EXTRACT(") && !after.starts_with(['(', '.']) {
+            return true;
+        }
+        rest = after;
+    }
+    false
+}
+
+/// The bytes of the word, quoted name, string or other character that a text starts with.
+fn token_length(text: &str) -> usize {
+    let is_in_word = |next: char| next.is_ascii_alphanumeric() || matches!(next, '_' | '$') || !next.is_ascii();
+    let end = match text.chars().next() {
+        Some(quote @ ('"' | '\'')) => {
+            // Every second quote closes the token, unless it is doubled.
+            let mut ends = text.match_indices(quote).skip(1).step_by(2).map(|(at, _)| at + 1);
+            ends.find(|end| !text[*end..].starts_with(quote))
+        }
+        _ => text.find(|next| !is_in_word(next)),
+    };
+    end.unwrap_or(text.len()).max(1)
 }

@@ -2,6 +2,7 @@
 
 mod columns;
 mod constraints;
+mod data_types;
 mod privileges;
 mod routines;
 mod usage;
@@ -27,6 +28,10 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "column_domain_usage" => user_types::column_domain_usage,
         "user_defined_types" => user_types::user_defined_types,
         "attributes" => user_types::attributes,
+        "domain_udt_usage" => user_types::domain_udt_usage,
+        "data_type_privileges" => data_types::data_type_privileges,
+        "element_types" => data_types::element_types,
+        "udt_privileges" | "role_udt_grants" => privileges::udt_privileges,
         "views" => views,
         "view_table_usage" | "view_column_usage" => usage::view_usage,
         "view_routine_usage" => usage::view_routine_usage,

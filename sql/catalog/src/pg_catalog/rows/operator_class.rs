@@ -148,7 +148,7 @@ impl OperatorClass {
 }
 
 /// The type whose operator classes are for values of this type.
-fn input_type(ty: PgType) -> u32 {
+pub(super) fn input_type(ty: PgType) -> u32 {
     match ty {
         PgType::Varchar => PgType::Text.oid(),
         PgType::Cidr => PgType::Inet.oid(),

@@ -1,18 +1,20 @@
 //! Tables, views, indexes and sequences as relations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sql_context::Row;
-use sql_types::{Datum, PgType};
+use sql_types::Datum;
 
-use super::super::context::{shown_columns, shown_indexes, system_schema_id};
+use super::super::context::{index_columns, shown_columns, shown_indexes, system_schema_id};
 use super::super::{Context, SystemTable, layout};
 use super::roles::acl;
-use super::{FALSE, Rows, TRUE, char, int2, oid, optional, text};
-use crate::{FIRST_INDEX_ID, SUPERUSER_OID, Table};
+use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
+use crate::{ColumnDescriptor, FIRST_INDEX_ID, IndexMethod, SUPERUSER_OID, Table};
 
 /// The access method of tables.
 const HEAP: u32 = 2;
+/// The unit of `relpages`.
+const PAGE_BYTES: usize = 8192;
 
 /// One relation, as far as `pg_class` tells relations apart.
 struct Class<'a> {
@@ -30,35 +32,38 @@ struct Class<'a> {
     options: Datum,
 }
 
+const CLASS_COLUMNS: [&str; 22] = [
+    "oid",
+    "relname",
+    "relnamespace",
+    "relowner",
+    "relam",
+    "relfilenode",
+    "relkind",
+    "relnatts",
+    "relchecks",
+    "relhasindex",
+    "reloptions",
+    "reltuples",
+    "relpersistence",
+    "relispopulated",
+    "relreplident",
+    "reltype",
+    "relhastriggers",
+    "relhasrules",
+    "relrowsecurity",
+    "relforcerowsecurity",
+    "relacl",
+    "relpages",
+];
+
 pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(
-        table,
-        [
-            "oid",
-            "relname",
-            "relnamespace",
-            "relowner",
-            "relam",
-            "relfilenode",
-            "relkind",
-            "relnatts",
-            "relchecks",
-            "relhasindex",
-            "reloptions",
-            "reltuples",
-            "relpersistence",
-            "relispopulated",
-            "relreplident",
-            "reltype",
-            "relhastriggers",
-            "relhasrules",
-            "relrowsecurity",
-            "relforcerowsecurity",
-            "relacl",
-        ],
-    );
+    let mut rows = Rows::new(table, CLASS_COLUMNS);
     let row_types: BTreeMap<u32, u32> = context.composites().map(|ty| (ty.relation_id(), ty.id)).collect();
+    let (sizes, unlogged) = (analyzed_sizes(context), unlogged_relations(context));
     for class in classes(context) {
+        let (tuples, pages) =
+            sizes.get(&class.id).copied().unwrap_or(if class.kind == 'S' { (1.0, 1) } else { (-1.0, 0) });
         let user = context.catalog.table(class.id);
         let view = user.and_then(|table| table.view.as_ref());
         let granted =
@@ -75,12 +80,14 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             int2(class.checks),
             Datum::Bool(class.has_indexes),
             class.options,
-            Datum::Float4(match user.and_then(|table| context.catalog.statistics.of(table)) {
-                Some(statistics) => statistics.rows as f32,
-                None if class.kind == 'S' => 1.0,
-                None => -1.0,
+            Datum::Float4(tuples),
+            char(if context.catalog.is_temporary(class.schema_id) {
+                't'
+            } else if unlogged.contains(&class.id) {
+                'u'
+            } else {
+                'p'
             }),
-            char(if context.catalog.is_temporary(class.schema_id) { 't' } else { 'p' }),
             Datum::Bool(view.is_none_or(|view| view.is_populated)),
             char(if matches!(class.kind, 'r' | 'm') { 'd' } else { 'n' }),
             oid(row_types.get(&class.id).copied().unwrap_or(0)),
@@ -89,9 +96,39 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context) -> Vec<Row> {
             Datum::Bool(user.is_some_and(|table| table.row_security.is_enabled)),
             Datum::Bool(user.is_some_and(|table| table.row_security.is_forced)),
             granted.map_or(Datum::Null, |granted| acl(context, granted)),
+            int4(pages),
         ]);
     }
     rows.finish()
+}
+
+/// The rows and the pages of data that ANALYZE found, by the OID of a table or of an index that has all its rows.
+fn analyzed_sizes(context: &Context) -> BTreeMap<u32, (f32, usize)> {
+    let mut sizes = BTreeMap::new();
+    for table in context.tables() {
+        let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        let size = |columns: Vec<&ColumnDescriptor>| {
+            let found = columns.into_iter().filter_map(|column| statistics.column(column));
+            let width: f64 = found.map(|column| column.width as f64 * (1.0 - column.null_fraction)).sum();
+            (statistics.rows as f32, ((width.max(1.0) * statistics.rows as f64) as usize).div_ceil(PAGE_BYTES))
+        };
+        sizes.insert(table.id, size(shown_columns(table).collect()));
+        for index in shown_indexes(table).filter(|index| index.predicate.is_none()) {
+            sizes.insert(index.id, size(index_columns(table, index)));
+        }
+    }
+    sizes
+}
+
+/// The OIDs of the tables that were declared UNLOGGED, and of their indexes and sequences.
+fn unlogged_relations(context: &Context) -> BTreeSet<u32> {
+    let mut ids = BTreeSet::new();
+    for table in context.tables().filter(|table| table.is_unlogged) {
+        ids.insert(table.id);
+        ids.extend(shown_indexes(table).map(|index| index.id));
+        ids.extend(table.columns.iter().filter_map(|column| column.sequence_id));
+    }
+    ids
 }
 
 /// Whether a table would have triggers in PostgreSQL, which checks some constraints by them. psql shows foreign keys only if it has.
@@ -114,12 +151,16 @@ fn classes(context: &Context) -> Vec<Class<'_>> {
             name: &index.name,
             schema_id: table.schema_id,
             owner: table.owner,
-            access_method: index.method.oid(),
+            access_method: match index.declared_method() {
+                "hash" => IndexMethod::Hash.oid(),
+                "gist" | "spgist" => IndexMethod::Gist.oid(),
+                _ => index.method.oid(),
+            },
             kind: 'i',
             columns: index.columns.len() + index.included.len(),
             checks: 0,
             has_indexes: false,
-            options: Datum::Null,
+            options: option_list(&index.options),
         }));
     }
     classes.extend(context.sequences().map(|sequence| Class {
@@ -168,7 +209,6 @@ fn system(table: &'static SystemTable) -> Class<'static> {
 }
 
 fn user_table(table: &Table) -> Class<'_> {
-    let options = table.options.iter().map(|(name, value)| text(format!("{name}={value}"))).collect();
     Class {
         id: table.id,
         place: match table.primary.index_id {
@@ -184,7 +224,7 @@ fn user_table(table: &Table) -> Class<'_> {
         columns: shown_columns(table).map(|column| column.id as usize).max().unwrap_or(0),
         checks: table.checks.len(),
         has_indexes: shown_indexes(table).next().is_some(),
-        options: if table.options.is_empty() { Datum::Null } else { Datum::array(PgType::Text, options) },
+        options: option_list(&table.options),
     }
 }
 

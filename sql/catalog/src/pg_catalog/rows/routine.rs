@@ -163,9 +163,20 @@ pub(super) fn pg_available_extensions(table: &SystemTable, context: &Context) ->
 }
 
 pub(super) fn pg_available_extension_versions(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["name", "version", "installed", "superuser", "trusted", "comment"]);
+    let mut rows =
+        Rows::new(table, ["name", "version", "installed", "superuser", "trusted", "comment", "relocatable", "schema"]);
     for (known, is_there) in available(context) {
-        rows.push([text(known.name), text(known.version), Datum::Bool(is_there), TRUE, TRUE, text(known.comment)]);
+        let schema = (known.name == PLPGSQL.0.name).then_some("pg_catalog");
+        rows.push([
+            text(known.name),
+            text(known.version),
+            Datum::Bool(is_there),
+            TRUE,
+            TRUE,
+            text(known.comment),
+            Datum::Bool(schema.is_none()),
+            optional(schema),
+        ]);
     }
     rows.finish()
 }

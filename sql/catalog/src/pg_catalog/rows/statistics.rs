@@ -25,6 +25,10 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
         for column in table.columns.iter().filter(|column| roles.may_on_column(table, column, Privileges::SELECT)) {
             let Some(found) = statistics.column(column).filter(|_| !column.hidden) else { continue };
             let (distinct, all) = (found.distinct.unwrap_or(0.0), statistics.rows as f64);
+            let declared = column
+                .tuning
+                .n_distinct()
+                .filter(|_| column.tuning.distinct_among(statistics.rows).map(f64::round) == Some(distinct.round()));
             rows.push([
                 optional(context.schema_name_of(table.schema_id)),
                 text(&table.name),
@@ -33,7 +37,7 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
                 Datum::Float4(found.null_fraction as f32),
                 int4(found.width),
                 // Below zero it is a fraction of the rows.
-                Datum::Float4(if distinct > all / 10.0 { -distinct / all } else { distinct } as f32),
+                Datum::Float4(declared.unwrap_or(if distinct > all / 10.0 { -distinct / all } else { distinct }) as f32),
                 array_text(&found.common_values, column, context),
                 array(PgType::Float4, found.common_fractions.iter().map(|fraction| Datum::Float4(*fraction as f32))),
                 array_text(&found.histogram, column, context),

@@ -130,7 +130,12 @@ pub(super) fn pg_enum(table: &SystemTable, context: &Context) -> Vec<Row> {
     for ty in context.types() {
         let TypeDefinition::Enum(labels) = &ty.definition else { continue };
         for (number, label) in (1_u32..).zip(labels) {
-            rows.push([oid(label.id), oid(ty.id), Datum::Float4(number as f32), text(&*label.label)]);
+            rows.push([
+                oid(label.id),
+                oid(ty.id),
+                Datum::Float4(label.sort_order.unwrap_or(number as f32)),
+                text(&*label.label),
+            ]);
         }
     }
     rows.finish()
@@ -139,7 +144,8 @@ pub(super) fn pg_enum(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// The rows of `pg_constraint` that are about domains.
 pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = ["oid", "conname", "connamespace", "contype", "convalidated", "contypid", "conislocal", "conbin"];
-    let mut rows = Rows::new(table, names);
+    let mut rows = Rows::new(table, names)
+        .with_fixed(table, ["confupdtype", "confdeltype", "confmatchtype"].map(|name| (name, char(' '))));
     for ty in context.types() {
         for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
             let (name, is_valid, condition) =

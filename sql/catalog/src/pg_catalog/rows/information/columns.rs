@@ -108,7 +108,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         sizes.radix,
         sizes.scale,
         sizes.datetime,
-        optional(interval_fields(column)),
+        optional(interval_fields(column.ty, column.typmod)),
         domain_catalog,
         domain_schema,
         domain_name,
@@ -131,11 +131,8 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
 }
 
 /// The fields that a column of intervals names: `DAY TO SECOND(3)`.
-fn interval_fields(column: &ColumnDescriptor) -> Option<String> {
-    format_type(column.ty, column.typmod)
-        .strip_prefix("interval ")
-        .filter(|_| !column.ty.is_array())
-        .map(str::to_uppercase)
+pub(super) fn interval_fields(ty: PgType, typmod: i32) -> Option<String> {
+    format_type(ty, typmod).strip_prefix("interval ").filter(|_| !ty.is_array()).map(str::to_uppercase)
 }
 
 /// What the standard calls a type.
@@ -201,7 +198,7 @@ impl Sizes {
             }
             PgType::Date => sizes.datetime = int(0),
             PgType::Interval => sizes.datetime = int(Qualifier::of_typmod(typmod).digits().unwrap_or(6)),
-            PgType::Time | PgType::Timestamp | PgType::TimestampTz => {
+            PgType::Time | PgType::TimeTz | PgType::Timestamp | PgType::TimestampTz => {
                 sizes.datetime = int(if (0..=6).contains(&typmod) { typmod } else { 6 });
             }
             _ => {}

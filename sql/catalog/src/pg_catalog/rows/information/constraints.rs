@@ -235,7 +235,7 @@ pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<R
             rows.push([catalog(context), place.clone(), text(name), text(clause)]);
         };
         for check in &user.checks {
-            push(&check.name, format!("({})", context.shown_expression(&check.expression)));
+            push(&check.name, format!("(({}))", context.shown_expression(&check.expression)));
         }
         for column in shown_columns(user).filter(|column| !column.nullable) {
             let clause = format!("{} IS NOT NULL", quote_identifier(&column.name));

@@ -97,6 +97,8 @@ pub(super) fn routine_privileges(table: &SystemTable, context: &Context) -> Vec<
         "grantee",
         "privilege_type",
         "is_grantable",
+        "specific_catalog",
+        "specific_schema",
         "specific_name",
         "routine_catalog",
         "routine_schema",
@@ -106,7 +108,18 @@ pub(super) fn routine_privileges(table: &SystemTable, context: &Context) -> Vec<
     for routine in context.routines() {
         for [by, to, what, passes] in grants(table, context, routine.securable(), Privileges::EXECUTE) {
             let (specific, place) = (super::routines::specific_name(routine), schema(context, routine.schema_id));
-            rows.push([by, to, what, passes, specific, catalog(context), place, text(&*routine.name)]);
+            rows.push([
+                by,
+                to,
+                what,
+                passes,
+                catalog(context),
+                place.clone(),
+                specific,
+                catalog(context),
+                place,
+                text(&*routine.name),
+            ]);
         }
     }
     rows.finish()
@@ -132,4 +145,23 @@ pub(super) fn usage_privileges(table: &SystemTable, context: &Context) -> Vec<Ro
         }
     }
     rows
+}
+
+pub(super) fn udt_privileges(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = ["grantor", "grantee", "udt_catalog", "udt_schema", "udt_name", "privilege_type", "is_grantable"];
+    let mut rows = Rows::new(table, names);
+    for ty in context.composites() {
+        for [by, to, _, passes] in grants(table, context, ty.securable(), Privileges::USAGE) {
+            rows.push([
+                by,
+                to,
+                catalog(context),
+                schema(context, ty.schema_id),
+                text(&*ty.name),
+                text("TYPE USAGE"),
+                passes,
+            ]);
+        }
+    }
+    rows.finish()
 }

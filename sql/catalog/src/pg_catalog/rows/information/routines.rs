@@ -12,7 +12,7 @@ pub(super) fn specific_name(routine: &RoutineDescriptor) -> Datum {
     text(format!("{}_{}", routine.name, routine.id))
 }
 
-fn usable(context: &Context) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+pub(super) fn usable(context: &Context) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
     let roles = context.roles();
     context
         .routines()
@@ -38,8 +38,17 @@ pub(super) fn routines(table: &SystemTable, context: &Context) -> Vec<Row> {
         "is_deterministic",
         "is_null_call",
         "security_type",
+        "dtd_identifier",
     ];
-    let (mut rows, roles) = (Rows::new(table, names), context.roles());
+    let fixed = [
+        ("parameter_style", text("GENERAL")),
+        ("sql_data_access", text("MODIFIES")),
+        ("schema_level_routine", yes_or_no(true)),
+        ("max_dynamic_result_sets", int4(0)),
+        ("as_locator", yes_or_no(false)),
+        ("is_udt_dependent", yes_or_no(false)),
+    ];
+    let (mut rows, roles) = (Rows::new(table, names).with_fixed(table, fixed), context.roles());
     for routine in usable(context) {
         let of_function = |value: Datum| if routine.is_procedure { Datum::Null } else { value };
         let [in_catalog, in_schema, ty] = type_identifier(context, routine.result.pg_type()).map(of_function);
@@ -61,6 +70,7 @@ pub(super) fn routines(table: &SystemTable, context: &Context) -> Vec<Row> {
             yes_or_no(routine.volatility == RoutineVolatility::Immutable),
             of_function(yes_or_no(routine.is_strict)),
             text(if routine.is_security_definer { "DEFINER" } else { "INVOKER" }),
+            of_function(text("0")),
         ]);
     }
     rows.finish()
@@ -72,6 +82,7 @@ pub(super) fn parameters(table: &SystemTable, context: &Context) -> Vec<Row> {
         "specific_schema",
         "specific_name",
         "ordinal_position",
+        "dtd_identifier",
         "parameter_mode",
         "parameter_name",
         "data_type",
@@ -80,7 +91,8 @@ pub(super) fn parameters(table: &SystemTable, context: &Context) -> Vec<Row> {
         "udt_name",
         "parameter_default",
     ];
-    let mut rows = Rows::new(table, names);
+    let mut rows =
+        Rows::new(table, names).with_fixed(table, ["is_result", "as_locator"].map(|name| (name, yes_or_no(false))));
     for routine in usable(context) {
         for (number, parameter) in (1..).zip(&routine.parameters) {
             let [in_catalog, in_schema, ty] = type_identifier(context, parameter.ty.pg_type());
@@ -89,6 +101,7 @@ pub(super) fn parameters(table: &SystemTable, context: &Context) -> Vec<Row> {
                 schema(context, routine.schema_id),
                 specific_name(routine),
                 int4(number),
+                text(number.to_string()),
                 text(match parameter.mode {
                     ParameterMode::In | ParameterMode::Variadic => "IN",
                     ParameterMode::Out | ParameterMode::Table => "OUT",

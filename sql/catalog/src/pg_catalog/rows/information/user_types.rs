@@ -2,12 +2,12 @@
 
 use sql_types::Type;
 
-use super::columns::{Sizes, data_type, type_identifier};
+use super::columns::{Sizes, data_type, interval_fields, type_identifier};
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
 use crate::pg_catalog::rows::{int4, optional, shown_default};
 
 /// The columns that describe a type, in the order of [`described`].
-const DESCRIPTION: [&str; 7] = [
+const DESCRIPTION: [&str; 8] = [
     "data_type",
     "character_maximum_length",
     "character_octet_length",
@@ -15,10 +15,15 @@ const DESCRIPTION: [&str; 7] = [
     "numeric_precision_radix",
     "numeric_scale",
     "datetime_precision",
+    "interval_type",
 ];
 
 fn described(ty: &Type) -> Vec<Datum> {
-    [data_type(ty.declared())].into_iter().chain(Sizes::listed(ty.declared(), ty.typmod)).collect()
+    [data_type(ty.declared())]
+        .into_iter()
+        .chain(Sizes::listed(ty.declared(), ty.typmod))
+        .chain([optional(interval_fields(ty.declared(), ty.typmod))])
+        .collect()
 }
 
 /// Groups of columns, or of their values, side by side.
@@ -28,7 +33,7 @@ fn joined<T: Clone, const N: usize>(groups: &[&[T]]) -> [T; N] {
 
 pub(super) fn domains(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = ["domain_catalog", "domain_schema", "domain_name", "udt_catalog", "udt_schema", "udt_name"];
-    let mut rows = Rows::<15>::new(table, joined(&[&names, &DESCRIPTION, &["domain_default", "dtd_identifier"]]));
+    let mut rows = Rows::<16>::new(table, joined(&[&names, &DESCRIPTION, &["domain_default", "dtd_identifier"]]));
     for (ty, domain) in context.types().filter_map(|ty| Some((ty, ty.domain()?))) {
         let over = &domain.over;
         let default = domain.default.as_ref().map(|default| shown_default(context, over.base, default));
@@ -84,12 +89,25 @@ pub(super) fn attributes(table: &SystemTable, context: &Context) -> Vec<Row> {
     let of_type = ["udt_catalog", "udt_schema", "udt_name"];
     let of_field = ["attribute_udt_catalog", "attribute_udt_schema", "attribute_udt_name"];
     let own = ["attribute_name", "ordinal_position", "dtd_identifier", "is_nullable", "is_derived_reference_attribute"];
-    let mut rows = Rows::<18>::new(table, joined(&[&of_type, &of_field, &own, &DESCRIPTION]));
+    let mut rows = Rows::<19>::new(table, joined(&[&of_type, &of_field, &own, &DESCRIPTION]));
     for ty in context.composites() {
         for (number, field) in (1..).zip(ty.attributes()) {
             let [of_type, of_field] = [ty.pg_type(), field.ty.declared()].map(|ty| type_identifier(context, ty));
             let own = [text(&*field.name), int4(number), text(number.to_string()), yes_or_no(true), yes_or_no(false)];
             rows.push(joined(&[&of_type, &of_field, &own, &described(&field.ty)]));
+        }
+    }
+    rows.finish()
+}
+
+pub(super) fn domain_udt_usage(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = ["udt_catalog", "udt_schema", "udt_name", "domain_catalog", "domain_schema", "domain_name"];
+    let (mut rows, roles) = (Rows::new(table, names), context.roles());
+    for (ty, domain) in context.types().filter_map(|ty| Some((ty, ty.domain()?))) {
+        let base = domain.over.declared();
+        let user_base = base.user_oid().and_then(|id| context.catalog.type_by_id(id));
+        if roles.has(user_base.map_or(crate::SUPERUSER_OID, |base| base.owner)) {
+            rows.push(joined(&[&type_identifier(context, base), &type_identifier(context, ty.pg_type())]));
         }
     }
     rows.finish()
