@@ -14,7 +14,7 @@
 //! | monotonic | a number given twice | a number given twice | nothing |
 //! | comments, long-fork, scan | what is seen by several statements is of several moments | nothing | nothing |
 //! | counter, ddl, sequential, set, triples | nothing: each statement stands by itself, or is not undone by half | nothing | nothing |
-//! | foreign-keys, weak-counter | nothing: they choose their levels themselves | nothing | nothing |
+//! | foreign-keys, locks, weak-counter | nothing: they choose their levels themselves | nothing | nothing |
 //!
 //! What *must* be found decides the exit status, as does what must not.
 

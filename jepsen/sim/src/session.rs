@@ -46,6 +46,9 @@ pub(super) struct Clients {
     pub random: Random,
 }
 
+/// The prelude that gives up commit wait. The first node's sessions skip it, so that strict and relaxed transactions meet.
+pub(crate) const RELAXED: &str = "SET consistency = 'linearizable'";
+
 impl Clients {
     async fn think(&self) {
         let most_us = u64::try_from(self.thinking.as_micros()).unwrap_or(u64::MAX);
@@ -127,7 +130,7 @@ impl Database for SimDatabase {
         };
         let session = opened.map_err(failure)?;
         let mut client = SimClient { database: self.clone(), node, life, session: Some(session) };
-        if let Some(prelude) = self.clients.prelude {
+        if let Some(prelude) = self.clients.prelude.filter(|prelude| *prelude != RELAXED || node > 0) {
             client.run(prelude).await?;
         }
         Ok(Box::new(client))

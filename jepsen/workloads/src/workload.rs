@@ -7,6 +7,7 @@
 //! | [`counter`] | add to counters; as `weak-counter` at all isolation levels, and under locks on other rows | no addition is lost or made twice |
 //! | [`ddl`] | insert and update rows while columns and indexes come and go | no row misses a default or an index entry |
 //! | [`foreign_keys`] | insert and delete parents and children, at all isolation levels | no orphan, and no unique value twice |
+//! | [`locks`] | count and add rows under row, advisory and table locks, at READ COMMITTED | no holder of an exclusive lock overlaps another |
 //! | [`long_fork`] | write keys, and read groups of them | all readers agree on an order of the writes |
 //! | [`monotonic`] | add the highest number plus one | numbers rise with real time |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
@@ -31,6 +32,7 @@ pub mod comments;
 pub mod counter;
 pub mod ddl;
 pub mod foreign_keys;
+pub mod locks;
 pub mod long_fork;
 pub mod monotonic;
 pub mod register;
@@ -94,6 +96,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("counter", || Box::new(counter::Counters::default())),
     ("ddl", || Box::new(ddl::SchemaChange)),
     ("foreign-keys", || Box::new(foreign_keys::ForeignKeys)),
+    ("locks", || Box::new(locks::Locks)),
     ("long-fork", || Box::new(long_fork::LongFork::default())),
     ("monotonic", || Box::new(monotonic::Monotonic::default())),
     ("register", || Box::new(register::Registers::default())),

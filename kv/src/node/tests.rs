@@ -12,6 +12,7 @@ mod hibernation;
 mod key_limits;
 mod leader_leases;
 mod leases;
+mod locks;
 mod merges;
 mod recovery;
 mod runs;

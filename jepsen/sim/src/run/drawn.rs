@@ -109,7 +109,7 @@ fn make_rarer(options: &RunOptions, settings: &mut SimSettings) {
     settings.prelude = match options.workload.as_str() {
         // What must hold of each key by itself holds without commit wait, too.
         "register" if promises.chance(if settings.clock_error > Duration::from_millis(10) { 0.6 } else { 0.2 }) => {
-            Some("SET consistency = 'linearizable'")
+            Some(crate::session::RELAXED)
         }
         _ => None,
     };

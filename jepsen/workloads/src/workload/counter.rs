@@ -7,7 +7,7 @@
 //!
 //! | counter | how | what keeps it right |
 //! |---|---|---|
-//! | 0, 3, … | `SET n = n + …` | the lock on the row; when that is lost with a lease, the first committer wins |
+//! | 0, 3, … | `SET n = n + …` | the lock on the row; when that is lost with its leaseholder, the write fails |
 //! | 1, 4, … | the same, of a value that a join has read | the statement is executed again when the row has changed |
 //! | 2, 5, … | read, then written, under FOR UPDATE of a row in another table | that lock alone, whatever happens to its range |
 
