@@ -70,6 +70,19 @@ impl Client {
         self.until(b'Z').await
     }
 
+    /// The first value of each row up to ReadyForQuery, which must not be NULL.
+    pub async fn values(&mut self) -> Vec<String> {
+        let mut values = Vec::new();
+        while let Some((kind, body)) = self.message().await.filter(|(kind, _)| *kind != b'Z') {
+            assert_ne!(kind, b'E', "{body:?}");
+            if kind == b'D' {
+                let length = (&body[2..]).get_u32() as usize;
+                values.push(String::from_utf8_lossy(&body[6..][..length]).into_owned());
+            }
+        }
+        values
+    }
+
     /// The next message: its type and body.
     pub async fn message(&mut self) -> Option<(u8, Bytes)> {
         let kind = self.0.read_u8().await.ok()?;

@@ -1,6 +1,8 @@
 //! What connections hold is counted, and bounded by what they send.
 
+mod copy;
 mod cursors;
+mod portals;
 mod signals;
 mod timeouts;
 
