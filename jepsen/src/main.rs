@@ -36,7 +36,9 @@ enum Command {
     Mutants(MutantArguments),
     /// Run the end-to-end suite: drivers, psql, pgbench and faults against real processes.
     Suite(jepsen_suite::SuiteArguments),
-    /// Run random statements on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
+    /// Run sqllogictest files on a running Meridian or PostgreSQL server.
+    Corpus(jepsen_suite::corpus::CorpusArguments),
+    /// Run random statements and programs on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
     Differential(jepsen_suite::differential::DifferentialArguments),
     /// Run PostgreSQL's regression scripts on a fresh cluster and on PostgreSQL, and print how many statements end alike.
     Regress(jepsen_suite::regress::RegressArguments),
@@ -129,6 +131,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Sim(_) => bail!("simulation runs by itself"),
         Command::Mutants(arguments) => jepsen_sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => jepsen_suite::run(&arguments).await,
+        Command::Corpus(arguments) => jepsen_suite::corpus::run_files(&arguments).await,
         Command::Differential(arguments) => jepsen_suite::differential::run(&arguments).await,
         Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,

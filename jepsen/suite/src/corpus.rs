@@ -3,15 +3,54 @@
 //! Each file runs in a database of its own. Values are compared in their text forms, `NULL` and `(empty)` aside; errors by SQLSTATE.
 //! A record that Meridian does not answer so is marked `onlyif postgresql`, below a comment that says why, and is counted.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
+use clap::Args;
 use jepsen_harness::cluster::{Cluster, connect, connect_to_database};
 use sqllogictest::{AsyncDB, Condition, DBOutput, DefaultColumnType, Record, Runner};
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use super::differential::{files_in, start_postgres};
+
+/// `jepsen corpus`
+#[derive(Clone, Debug, Args)]
+pub struct CorpusArguments {
+    /// The loopback port of a running Meridian or PostgreSQL server that trusts the user `postgres`.
+    #[arg(long)]
+    port: u16,
+    /// The sqllogictest files to run.
+    #[arg(required = true)]
+    files: Vec<PathBuf>,
+}
+
+/// Runs chosen files on a running server, each in a scratch database, and prints the records that fail.
+///
+/// # Errors
+/// When a record fails.
+pub async fn run_files(arguments: &CorpusArguments) -> Result<()> {
+    let admin = connect(arguments.port).await?;
+    let version: String = admin.query_one("SELECT version()", &[]).await?.get(0);
+    let server = if version.contains("Meridian") { "meridian" } else { "postgresql" };
+
+    let mut failures = 0;
+    for (number, file) in arguments.files.iter().enumerate() {
+        ensure!(file.is_file(), "{} is not a file", file.display());
+        let database = format!("corpus_{}_{number}", std::process::id());
+        let report = |error| {
+            println!("{error}");
+            failures += 1;
+        };
+        let ran = run_file(server, arguments.port, &database, file, report).await;
+        let dropped = admin.batch_execute(&format!("DROP DATABASE {database}")).await;
+        println!("{}: ran {} records on {server}", file.display(), ran?);
+        dropped?;
+    }
+
+    ensure!(failures == 0, "{failures} records fail on {server}");
+    Ok(())
+}
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "corpus").await?;
