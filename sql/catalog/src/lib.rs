@@ -89,7 +89,7 @@ pub use write_path::WritePath;
 pub use descriptor::FIRST_INDEX_ID;
 pub use keys::{sequence_key, sequence_offset_key};
 pub use manager::{CatalogManager, CatalogSettings, LockRequest, Pin};
-pub use readable::key_in_words;
+pub use readable::KeyFormatter;
 pub use store::CatalogWriter;
 pub use zones::NamedZone;
 

@@ -1,6 +1,7 @@
 //! Keeps a node's catalog current, and its lease good.
 
 mod explicit_locks;
+mod last_owner;
 mod lock_reports;
 mod locks;
 mod statistics;
@@ -268,8 +269,7 @@ impl CatalogManager {
         pins.open.values().map(|used| &used.by).find(|by| by.state.lock().transaction == Some(transaction)).cloned()
     }
 
-    /// The catalog as a transaction of the past sees it, but for indexes that were dropped since, in which nothing may be left, and
-    /// for who may do what.
+    /// The catalog as a transaction of the past sees it, but for indexes that were dropped since, in which nothing may be left.
     ///
     /// # Errors
     /// What reading it meets; 55000 when there was none yet.
@@ -278,11 +278,14 @@ impl CatalogManager {
         if version == Some(known.version) {
             return Ok(known);
         }
+        if version > Some(known.version) {
+            // Privileges come from the node's catalog, which must not be the older of the two.
+            self.refresh().await?;
+        }
         let mut loaded = store::load(past, &known).await?.ok_or_else(|| {
             SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "the cluster did not exist at that time")
         })?;
         loaded.forget_dropped_indexes(&known);
-        loaded.adopt_privileges(&known);
         // It is no version that there ever was.
         loaded.version = 0;
         Ok(Arc::new(loaded))

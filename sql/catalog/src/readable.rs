@@ -4,13 +4,62 @@
 //!   /Min   /System   /Table/accounts   /Table/accounts/accounts_pkey/5000/"eu"   /Table/16390/2   /Max
 //! ```
 
+use sql_context::SessionBase;
 use sql_storage::{KeyColumn, decode_key};
 use sql_types::{Datum, PgType, TypeSettings, to_text};
 
-use super::{Catalog, IndexDescriptor, Table, keys};
+use super::{Catalog, EnabledRoles, IndexDescriptor, Table, keys};
 
 /// Characters of a value that an error shows.
 const MAX_SHOWN: usize = 100;
+
+/// Formats keys for a session. Keys contain column values, which are left out unless the session may read the table.
+pub struct KeyFormatter<'a> {
+    catalog: &'a Catalog,
+    roles: EnabledRoles,
+    database_id: u32,
+}
+
+impl<'a> KeyFormatter<'a> {
+    /// For the current user of a session.
+    pub fn new(catalog: &'a Catalog, session: &SessionBase) -> Self {
+        KeyFormatter { catalog, roles: catalog.enabled_in(session), database_id: session.database_id }
+    }
+
+    /// As [`readable_key`].
+    pub fn key(&self, key: &[u8]) -> String {
+        let visible = self.visible_prefix(key);
+        readable_key(self.catalog, visible) + if visible.len() < key.len() { "/<redacted>" } else { "" }
+    }
+
+    /// As [`readable_end`].
+    pub fn end(&self, key: &[u8]) -> String {
+        if key.is_empty() { readable_end(self.catalog, key) } else { self.key(key) }
+    }
+
+    /// A key in the words of an error, and the table it belongs to: `key (id)=(5) of table "t"`.
+    pub fn in_words(&self, key: &[u8]) -> (String, Option<String>) {
+        key_in_words(self.catalog, self.visible_prefix(key))
+    }
+
+    fn visible_prefix<'k>(&self, key: &'k [u8]) -> &'k [u8] {
+        // The range directory is keyed by range boundaries.
+        let entry = key.strip_prefix(&[kv_types::keys::META]).unwrap_or(key);
+        match kv_types::keys::decode_index_prefix(entry) {
+            Some((table, _, values)) if !self.may_read(table) => &key[..key.len() - values.len()],
+            _ => key,
+        }
+    }
+
+    fn may_read(&self, table_id: u64) -> bool {
+        self.roles.is_superuser
+            || find(self.catalog, table_id).is_some_and(|table| {
+                self.catalog.schema_by_id(table.schema_id).is_some_and(|schema| schema.database_id == self.database_id)
+                    && self.catalog.may_use_schema(&self.roles, table.schema_id)
+                    && self.roles.sees_all_of(table)
+            })
+    }
+}
 
 /// A key of the keyspace; a boundary of a range may also be a key's first part. Tables that were dropped show as numbers.
 pub fn readable_key(catalog: &Catalog, key: &[u8]) -> String {
@@ -37,8 +86,7 @@ pub fn readable_end(catalog: &Catalog, key: &[u8]) -> String {
     if key.is_empty() { "/Max".to_owned() } else { readable_key(catalog, key) }
 }
 
-/// A key in the words of an error, and the table it belongs to: `key (id)=(5) of table "t"`.
-pub fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
+fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
     if let Some(words) = keys::kind_of(key).and_then(|kind| catalog_in_words(catalog, kind)) {
         return (words, None);
     }

@@ -1,5 +1,6 @@
 //! The whole catalog as of one version, in memory.
 
+mod current_access;
 mod roles;
 mod routines;
 mod user_types;

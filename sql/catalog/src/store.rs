@@ -185,12 +185,33 @@ pub struct CatalogWriter {
     taken_in: BTreeSet<u32>,
     /// The objects that it has written or removed.
     changed: BTreeSet<u32>,
+    /// The newer version whose roles and privileges were applied to `catalog`; 0 for none.
+    access_version: u64,
 }
 
 impl CatalogWriter {
     /// A writer that may change nothing yet.
     pub fn new(current: Arc<Catalog>) -> CatalogWriter {
-        CatalogWriter { catalog: current, parts: BTreeSet::new(), taken_in: BTreeSet::new(), changed: BTreeSet::new() }
+        CatalogWriter {
+            catalog: current,
+            parts: BTreeSet::new(),
+            taken_in: BTreeSet::new(),
+            changed: BTreeSet::new(),
+            access_version: 0,
+        }
+    }
+
+    /// Applies the roles and privileges of `current`, if that is newer. The transaction's own changes stay.
+    pub fn follow_access(&mut self, current: &Catalog) {
+        if current.version <= self.access_version.max(self.catalog.version) {
+            return;
+        }
+        self.access_version = current.version;
+
+        let is_own = |id: u32| self.changed.contains(&id) || self.taken_in.contains(&id);
+        if let Some(catalog) = self.catalog.with_current_access(current, is_own) {
+            self.catalog = Arc::new(catalog);
+        }
     }
 
     /// Enters a part: from here on, the transaction is the only one that may change it, until it ends. The catalog is replaced by a
@@ -203,6 +224,7 @@ impl CatalogWriter {
         if changed.is_none_or(|changed| self.catalog.version < changed) {
             let loaded = load(transaction, &self.catalog).await?;
             self.catalog = Arc::new(loaded.ok_or_else(|| SqlError::internal("the catalog has disappeared"))?);
+            self.access_version = 0;
         }
         self.parts.insert(part);
         Ok(())

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::TimeSlice;
-use sql_catalog::{IndexDescriptor, Table, readable_key};
+use sql_catalog::{IndexDescriptor, KeyFormatter, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
@@ -166,7 +166,7 @@ impl Check<'_> {
     }
 
     fn named(&self, key: &[u8]) -> String {
-        readable_key(&self.running.catalog, key)
+        KeyFormatter::new(&self.running.catalog, &self.running.view).key(key)
     }
 
     fn report(&mut self, problem: &str, key: &[u8], detail: String) {

@@ -1,5 +1,6 @@
 //! One client's conversation: transaction, settings, prepared statements.
 
+mod access;
 mod advisory;
 mod as_of;
 mod conflict;
@@ -249,6 +250,7 @@ impl Session {
                 self.handle().await?;
             }
         }
+        self.follow_access();
         let planned = match self.plan(statement, param_types).await {
             Ok(planned) => planned,
             Err(error) => return Err(self.in_words(error).await),

@@ -17,8 +17,8 @@ use sql_error::{SqlError, code};
 use super::{Catalog, RelationRef};
 use crate::descriptor::{READ_ALL_DATA_OID, SIGNAL_BACKEND_OID, WRITE_ALL_DATA_OID};
 use crate::{
-    Acl, AclItem, ColumnDescriptor, DATABASE_OWNER_OID, Descriptor, ObjectKind, PUBLIC, Privileges, READ_ALL_STATS_OID,
-    RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
+    AclItem, ColumnDescriptor, DATABASE_OWNER_OID, ObjectKind, PUBLIC, Privileges, READ_ALL_STATS_OID, RoleDescriptor,
+    RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
 };
 
 /// A role with those whose privileges it has.
@@ -171,48 +171,6 @@ impl Catalog {
             self.require_schema_usage(&self.enabled_in(session), schema.id)?;
         }
         self.resolve(session.database_id, &self.usable_path(session), parts)
-    }
-
-    /// Has this catalog of the past say who may do what as a newer one does: what was revoked is not to be had by reading the past. A
-    /// table that is gone is left to its last owner known here, and one with policies too, as these may name what was not there yet.
-    pub fn adopt_privileges(&mut self, newer: &Catalog) {
-        self.roles.clone_from(&newer.roles);
-        let ids: Vec<u32> = self.schemas.keys().flat_map(|id| self.contents_of(*id).chain([*id])).collect();
-        for id in ids.into_iter().chain(self.databases.keys().copied().collect::<Vec<_>>()) {
-            let Some(old) = self.descriptor(id) else { continue };
-            let (mut adopted, now) = (old.clone(), newer.descriptor(id));
-            adopted.acls_mut().into_iter().for_each(|acl| *acl = Acl::default());
-            if let Some(Securable { owner, acl, .. }) = now.as_ref().and_then(Descriptor::securable) {
-                adopted.set_owner(owner);
-                adopted.acls_mut().into_iter().take(1).for_each(|own| own.clone_from(acl));
-            }
-            match (&mut adopted, &now) {
-                (Descriptor::Table(table), Some(Descriptor::Table(now))) => adopt_of_table(table, now),
-                // Its body is not the one that its owner vouches for.
-                (Descriptor::Routine(routine), now) if !matches!(now, Some(Descriptor::Routine(now)) if now == routine) =>
-                {
-                    routine.is_security_definer = false;
-                }
-                _ => {}
-            }
-            if adopted != old {
-                self.insert(adopted);
-            }
-        }
-    }
-}
-
-fn adopt_of_table(table: &mut TableDescriptor, now: &TableDescriptor) {
-    for column in &mut table.columns {
-        column.acl = now.column_by_id(column.id).map(|column| column.acl.clone()).unwrap_or_default();
-    }
-    if table.row_security != now.row_security {
-        table.row_security = RowSecurity { policies: Vec::new(), ..now.row_security };
-    }
-    if table.view != now.view {
-        // It may have shown more than it does.
-        table.acl = Acl::default();
-        table.columns.iter_mut().for_each(|column| column.acl = Acl::default());
     }
 }
 

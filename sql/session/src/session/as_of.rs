@@ -170,7 +170,7 @@ impl Session {
         let view = Arc::new(view);
         let context = FunctionContext { catalog: &catalog, session: &view };
         let given: Vec<_> = types.iter().copied().map(Some).collect();
-        let (form, bound) = bind(asked, &mut Binder::new(context, &statement.text, &given))?;
+        let (form, bound) = bind(asked, &mut Binder::of_statement(context, statement, &given))?;
         let value = bound.eval(&EvalContext { params, ..EvalContext::new(context) })?;
         let wrong = || invalid(text);
         let of_micros = |micros: i64| {

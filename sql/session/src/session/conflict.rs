@@ -1,7 +1,7 @@
 //! Conflicts in the words of their users: the layers below know keys as bytes, and transactions by numbers.
 
 use futures::future::join_all;
-use sql_catalog::{RelationRef, key_in_words};
+use sql_catalog::{KeyFormatter, RelationRef};
 use sql_error::{SqlError, code, shortened};
 use txn::{Conflict, TxnId};
 
@@ -86,16 +86,7 @@ impl Session {
     }
 
     pub(super) fn key_words(&self, key: &[u8]) -> (String, Option<String>) {
-        let (catalog, roles) = (self.shared.manager.current(), self.roles());
-        match key_in_words(&catalog, key) {
-            (_, Some(name))
-                if !roles.is_superuser
-                    && catalog.tables().any(|table| table.name == name && !roles.sees_all_of(table)) =>
-            {
-                (format!("a row of \"{name}\""), Some(name))
-            }
-            shown => shown,
-        }
+        KeyFormatter::new(&self.shared.manager.current(), self.settings.base()).in_words(key)
     }
 
     /// Another transaction, by what it runs.

@@ -218,7 +218,10 @@ impl Session {
         handle.transaction.set_isolation(txn::Isolation::Serializable);
         let catalog = &handle.catalog;
         let ddl = handle.ddl.get_or_insert_with(|| DdlState::new(CatalogWriter::new(catalog.clone())));
-        ddl.writer.enter(&handle.transaction, part).await
+        ddl.writer.enter(&handle.transaction, part).await?;
+        // Entering may have waited, or reloaded the catalog at the transaction's snapshot.
+        self.follow_access();
+        Ok(())
     }
 
     /// The transaction and what it changes. REQUIRES: `begin_ddl`.

@@ -309,6 +309,7 @@ impl Session {
         deadline: &mut Deadline,
     ) -> Result<Outcome, SqlError> {
         if prepared.statement.is_about_session() {
+            self.follow_access();
             // Whoever asks why nothing is answered is answered.
             let planned = prepared.planned.load_full();
             let run = contained_async(planned.levels, Box::pin(self.run(&planned, &prepared.statement, params)));
@@ -382,6 +383,11 @@ impl Session {
             // Another node may have created a moment ago what it names, and IF EXISTS would not even fail.
             self.shared.manager.ensure_lease().await?;
             Box::pin(self.shared.manager.refresh()).await?;
+        }
+        if self.open.handle.is_some() {
+            // Without a lease, the node may have missed a change of privileges.
+            self.shared.manager.ensure_lease().await?;
+            self.follow_access();
         }
         self.handle().await?;
         let planned = self.current_plan(prepared).await?;

@@ -45,9 +45,18 @@ impl Session {
             match self.try_use_tables(tables, row_modes).await? {
                 Some(Obstacle::Locked(lock)) => Box::pin(self.wait_behind(&lock, row_modes)).await?,
                 Some(Obstacle::Altered(table)) => return Err(Box::pin(self.restart_behind(&table)).await?),
-                None => return Ok(()),
+                None => break,
             }
         }
+
+        if let Some(handle) = &mut self.open.handle
+            && let Some(access) = &mut handle.access.historical
+        {
+            let (session, is_nested) = (self.settings.base(), self.calls.is_within());
+            Box::pin(access.check(&self.shared, &handle.transaction, &handle.catalog, session, tables, is_nested))
+                .await?;
+        }
+        Ok(())
     }
 
     /// The same without waiting. Where there is an obstacle, nothing is noted.

@@ -25,6 +25,7 @@ use sql_types::Datum;
 use txn::{CommitOutcome, Timestamp, Transaction, TxnOptions};
 
 use super::Session;
+use super::access::{Access, HistoricalAccess};
 use super::as_of::AsOf;
 use super::cursor::Cursors;
 use super::savepoint::Savepoint;
@@ -74,6 +75,7 @@ pub(crate) struct Handle {
     pub transaction: Arc<Transaction>,
     pub catalog: Arc<Catalog>,
     pub pin: Pin,
+    pub access: Access,
     pub view: Arc<SessionView>,
     /// What its writes held after the last statement.
     pub buffered: Hold,
@@ -155,9 +157,14 @@ impl Session {
             if transaction.is_historical() && !is_bounded && !known_current.contains(&transaction.read_timestamp()) {
                 catalog = Box::pin(self.shared.manager.catalog_of(&transaction, catalog)).await?;
             }
+            let mut access = Access::new(&catalog);
+            access.historical = transaction.is_historical().then(|| Box::new(HistoricalAccess::new(catalog.clone())));
             let view = Arc::new(self.settings.view(micros, &catalog));
             let (buffered, outbox) = (self.memory.nothing(), Arc::default());
-            self.open.handle = Some(Handle { transaction, catalog, pin, view, buffered, ddl: None, outbox });
+            self.open.handle = Some(Handle { transaction, catalog, pin, access, view, buffered, ddl: None, outbox });
+            if self.open.as_of.is_some() {
+                self.follow_access();
+            }
         }
         let handle = self.open.handle.as_mut().expect("it was put there above");
         if !self.settings.are_seen_by(&handle.view) {

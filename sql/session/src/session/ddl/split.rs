@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_bind::Binder;
-use sql_catalog::{IndexDescriptor, Table, readable_key};
+use sql_catalog::{IndexDescriptor, KeyFormatter, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_execute::Running;
@@ -62,7 +62,8 @@ impl Session {
             }
             changed = keys;
         }
-        Ok(changed.iter().map(|key| vec![Datum::Text(readable_key(&running.catalog, key))]).collect())
+        let formatter = KeyFormatter::new(&running.catalog, &running.view);
+        Ok(changed.iter().map(|key| vec![Datum::Text(formatter.key(key))]).collect())
     }
 }
 
@@ -77,7 +78,7 @@ pub(super) fn key_of(
     let mut columns = Vec::new();
     for ((expr, position), part) in row.iter().zip(&table.index_positions(index)).zip(&index.columns) {
         let column = &table.columns[*position];
-        let value = Binder::new(running.functions(), &statement.text, &[]).bind_assigned(expr, column)?;
+        let value = Binder::of_statement(running.functions(), statement, &[]).bind_assigned(expr, column)?;
         put_key(&mut columns, &value.eval(&running.eval_context())?, column.ty, part)?;
     }
     Ok(columns)

@@ -92,6 +92,7 @@ impl Session {
         let types_of = |planned: &Planned| {
             planned.used_variables.iter().map(|at| frame.variables.types[*at].clone()).collect::<Vec<_>>()
         };
+        self.follow_access();
         let (catalog, statement) = (Arc::downgrade(self.handle().await?.catalog()), &body.statements[place]);
         if let Some((planned, known, types)) = &body.plans.lock()[place]
             && known.ptr_eq(&catalog)
@@ -140,6 +141,7 @@ impl Session {
         }
         let mut answer = Answer { fields: None, rows: Vec::new(), count: None, targets: None, _hold: None };
         for statement in statements_of(text)? {
+            self.follow_access();
             let planned = self.plan_in(&statement, &frame).await?;
             answer = self.run_within(&planned, &statement, &frame, is_volatile, wanted).await?;
         }

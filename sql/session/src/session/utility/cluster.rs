@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_catalog::{readable_end, readable_key};
+use sql_catalog::KeyFormatter;
 use sql_context::{Column, Row};
 use sql_error::{SqlError, code};
 use sql_execute::RowStream;
@@ -118,13 +118,17 @@ impl Session {
         let (start, end) = self.shown_span(table)?;
         let checked = self.shared.cluster.check(start, end).await?;
         let catalog = self.running(Arc::from([])).catalog;
+        let keys = KeyFormatter::new(&catalog, self.settings.base());
+        let is_superuser = self.roles().is_superuser;
         let row = |range: crate::cluster::CheckView| {
+            // A difference quotes raw keys and values, which may belong to any table in the range.
+            let is_redacted = range.status == "inconsistent" && !is_superuser;
             vec![
                 Datum::Int8(range.range_id as i64),
-                Datum::Text(readable_key(&catalog, &range.start)),
-                Datum::Text(readable_end(&catalog, &range.end)),
+                Datum::Text(keys.key(&range.start)),
+                Datum::Text(keys.end(&range.end)),
                 Datum::Text(range.status.to_owned()),
-                Datum::Text(range.detail),
+                if is_redacted { "<insufficient privilege>".into() } else { Datum::Text(range.detail) },
             ]
         };
         Ok(checked.into_iter().map(row).collect())
@@ -146,10 +150,11 @@ impl Session {
 
     async fn zone_violations(&self) -> Result<Vec<Row>, SqlError> {
         let ((start, end), catalog) = (self.shown_span(None)?, self.running(Arc::from([])).catalog);
+        let keys = KeyFormatter::new(&catalog, self.settings.base());
         let mut rows = Vec::new();
         for range in self.shared.cluster.conformance(start, end).await? {
             rows.extend(range.violations.into_iter().map(|violation| {
-                let (start, end) = (readable_key(&catalog, &range.start), readable_end(&catalog, &range.end));
+                let (start, end) = (keys.key(&range.start), keys.end(&range.end));
                 vec![Datum::Int8(range.range_id as i64), Datum::Text(start), Datum::Text(end), Datum::Text(violation)]
             }));
         }

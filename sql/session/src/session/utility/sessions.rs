@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use sql_catalog::key_in_words;
 use sql_catalog::locks::{LockReport, by_key, waiting_pids};
 use sql_catalog::peer_message::{SessionReport, Signal};
 use sql_context::{Column, Row};
@@ -136,7 +135,7 @@ impl Session {
         let (key, table) = match of_key[0].table {
             Some(_) if of_key.iter().all(|lock| lock.mode().is_weak()) => return Vec::new(),
             Some((id, _)) => ("the whole table".to_owned(), catalog.table(id).map(|table| table.name.clone())),
-            None => key_in_words(&catalog, &of_key[0].key),
+            None => self.key_words(&of_key[0].key),
         };
         let row = |(place, lock): (usize, &LockReport)| {
             let waiters = lock.is_granted.then(|| waiting_pids(of_key, place)).into_iter().flatten();

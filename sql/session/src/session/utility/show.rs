@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_bind::{find_table, name_parts};
-use sql_catalog::{Catalog, RelationRef, Table, readable_end, readable_key};
+use sql_catalog::{Catalog, KeyFormatter, RelationRef, Table};
 use sql_context::settings::{Definition, definitions, shown_name};
 use sql_context::{Column, Row};
 use sql_error::SqlError;
@@ -133,6 +133,7 @@ impl Session {
             ranges.sort_by(|one, other| other.requests.partial_cmp(&one.requests).unwrap_or(std::cmp::Ordering::Equal));
         }
         let catalog = self.running(Arc::from([])).catalog;
+        let keys = KeyFormatter::new(&catalog, self.settings.base());
         let nodes =
             |ids: &[u64]| Datum::Text(format!("{{{}}}", ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",")));
         Ok(ranges
@@ -140,8 +141,8 @@ impl Session {
             .map(|range| {
                 vec![
                     Datum::Int8(range.range_id as i64),
-                    Datum::Text(readable_key(&catalog, &range.start)),
-                    Datum::Text(readable_end(&catalog, &range.end)),
+                    Datum::Text(keys.key(&range.start)),
+                    Datum::Text(keys.end(&range.end)),
                     nodes(&range.replicas),
                     nodes(&range.voters),
                     range.live_voters.as_deref().map_or(Datum::Null, nodes),

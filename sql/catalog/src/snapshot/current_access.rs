@@ -1,0 +1,157 @@
+//! Applies the current roles and privileges to an older catalog.
+//!
+//! A transaction keeps the definitions that it began with, or those of its `AS OF SYSTEM TIME`. Access is always decided
+//! by the newest catalog.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{Catalog, EnabledRoles};
+use crate::{Acl, AclItem, Descriptor, ObjectKind, Privileges, RoutineDescriptor, TableDescriptor};
+
+/// Grants nothing. The default list of a routine or a type would grant to PUBLIC.
+const NO_PRIVILEGES: Acl = Acl(Some(Vec::new()));
+
+impl Catalog {
+    /// This catalog with the roles, owners and privileges of `current`; `None` if they are the same. Objects for which
+    /// `is_own` holds are being changed by the transaction, and stay as they are.
+    pub fn with_current_access(&self, current: &Catalog, is_own: impl Fn(u32) -> bool) -> Option<Catalog> {
+        let mut catalog = Cow::Borrowed(self);
+
+        for id in self.changed_objects(current).into_iter().filter(|id| !is_own(*id)) {
+            let old = self.descriptor(id);
+            let new = match (old.clone(), current.descriptor(id)) {
+                (Some(Descriptor::Role(_)), now) | (_, now @ Some(Descriptor::Role(_))) => now,
+                (Some(Descriptor::Routine(old)), Some(now)) if self.controls_access(&old) => Some(now),
+                (Some(Descriptor::Routine(old)), None) if old.is_security_definer => {
+                    Some(Descriptor::Routine(RoutineDescriptor { acl: NO_PRIVILEGES, ..old }))
+                }
+                (Some(old), Some(now)) => Some(with_privileges_of(old, &now)),
+                (old, _) => old,
+            };
+            if new != old {
+                catalog.to_mut().replace(id, new);
+            }
+        }
+
+        match catalog {
+            Cow::Owned(changed) => Some(changed),
+            Cow::Borrowed(_) => None,
+        }
+    }
+
+    /// This historical catalog as `reader` may use it now: with the current roles, privileges, policies and view
+    /// options, and with the current definitions of the routines that it does not own.
+    pub fn for_historical_reader(&self, current: &Catalog, reader: &EnabledRoles) -> Catalog {
+        let mut catalog = Catalog { version: 0, ..self.clone() };
+
+        for id in self.changed_objects(current) {
+            let new = match (self.descriptor(id), current.descriptor(id)) {
+                (Some(Descriptor::Role(_)), now) | (_, now @ Some(Descriptor::Role(_))) => now,
+                (_, Some(Descriptor::Routine(now))) if !reader.has(now.owner) => Some(Descriptor::Routine(now)),
+                (Some(Descriptor::Routine(old)), None) if !reader.has(old.owner) => None,
+                (Some(old), Some(now)) => {
+                    let new_schema = now.schema_id().filter(|id| Some(*id) != old.schema_id());
+                    let mut adopted = with_privileges_of(old, &now);
+                    if let (Descriptor::Table(table), Descriptor::Table(now)) = (&mut adopted, &now) {
+                        table.row_security.clone_from(&now.row_security);
+                        table.options.clone_from(&now.options);
+                        withhold_dropped_columns(table, now);
+                    }
+                    // Its old name must not lead around the schema that it was moved to.
+                    if new_schema.is_some_and(|id| !current.may_use_schema(reader, id)) {
+                        adopted.acls_mut().into_iter().for_each(|acl| *acl = NO_PRIVILEGES);
+                    }
+                    Some(adopted)
+                }
+                (Some(mut dropped), None) => {
+                    dropped.acls_mut().into_iter().for_each(|acl| *acl = Acl::default());
+                    Some(dropped)
+                }
+                (None, _) => None,
+            };
+            catalog.replace(id, new);
+        }
+        catalog
+    }
+
+    /// The OIDs of the objects that differ between the two catalogs, or exist in only one.
+    fn changed_objects(&self, other: &Catalog) -> BTreeSet<u32> {
+        (differing(&self.tables, &other.tables, |one, other| one.descriptor() == other.descriptor()))
+            .chain(differing(&self.roles, &other.roles, PartialEq::eq))
+            .chain(differing(&self.databases, &other.databases, PartialEq::eq))
+            .chain(differing(&self.schemas, &other.schemas, PartialEq::eq))
+            .chain(differing(&self.sequences, &other.sequences, PartialEq::eq))
+            .chain(differing(&self.types, &other.types, PartialEq::eq))
+            .chain(differing(&self.routines, &other.routines, PartialEq::eq))
+            .chain(differing(&self.extensions, &other.extensions, PartialEq::eq))
+            .collect()
+    }
+
+    /// Whether replacing a routine can withdraw access. Others keep their old body, because the new one may use tables
+    /// that an older catalog lacks.
+    fn controls_access(&self, routine: &RoutineDescriptor) -> bool {
+        // The calls within a body are not recorded, so a policy or view that calls one routine may reach any.
+        let mut definitions = self.tables().flat_map(|table| table.definitions());
+        !routine.is_trigger()
+            && (routine.is_security_definer || definitions.any(|(_, definition)| !definition.routines.is_empty()))
+    }
+
+    fn replace(&mut self, id: u32, descriptor: Option<Descriptor>) {
+        match descriptor {
+            Some(descriptor) => self.insert(descriptor),
+            None => self.remove(id),
+        }
+    }
+}
+
+fn differing<'a, T>(
+    one: &'a BTreeMap<u32, Arc<T>>,
+    other: &'a BTreeMap<u32, Arc<T>>,
+    is_equal: fn(&T, &T) -> bool,
+) -> impl Iterator<Item = u32> {
+    let changed = one
+        .iter()
+        .filter(move |(id, old)| other.get(*id).is_none_or(|new| !Arc::ptr_eq(old, new) && !is_equal(old, new)));
+    let added = other.keys().filter(move |id| !one.contains_key(*id));
+    changed.map(|(id, _)| id).chain(added).copied()
+}
+
+fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {
+    let Some(securable) = now.securable() else { return object };
+    let is_same_owner = object.securable().is_some_and(|old| old.owner == securable.owner);
+    object.set_owner(securable.owner);
+    object.acls_mut().into_iter().take(1).for_each(|acl| acl.clone_from(securable.acl));
+
+    match (&mut object, now) {
+        (Descriptor::Table(table), Descriptor::Table(now)) => {
+            for column in &mut table.columns {
+                column.acl = now.column_by_id(column.id).map(|column| column.acl.clone()).unwrap_or_default();
+            }
+        }
+        // An old body must not run with the privileges of a new owner.
+        (Descriptor::Routine(routine), Descriptor::Routine(now)) => {
+            routine.is_security_definer &= now.is_security_definer && (is_same_owner || routine.body == now.body);
+        }
+        _ => {}
+    }
+    object
+}
+
+/// A grant on a table covers its current columns only. If some were dropped, turns SELECT into grants on the others.
+fn withhold_dropped_columns(table: &mut TableDescriptor, now: &TableDescriptor) {
+    if table.columns.iter().all(|column| column.hidden || now.column_by_id(column.id).is_some()) {
+        return;
+    }
+
+    let mut items = table.acl.items(ObjectKind::Table, table.owner).to_vec();
+    for item in items.iter_mut().filter(|item| item.grantee != now.owner && item.privileges.has_any(Privileges::SELECT))
+    {
+        item.privileges = item.privileges - Privileges::SELECT;
+        for column in table.columns.iter_mut().filter(|column| now.column_by_id(column.id).is_some()) {
+            column.acl.0.get_or_insert_default().push(AclItem::new(item.grantee, item.grantor, Privileges::SELECT));
+        }
+    }
+    table.acl = Acl(Some(items));
+}

@@ -1,0 +1,115 @@
+//! Finds the tables whose rows decide what a role may see, such as a membership table that a policy reads.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use sql_bind::name_parts;
+use sql_catalog::{Catalog, Command, EnabledRoles, RoutineVolatility, Table, ViewDefinition};
+use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
+use sql_parser::parse_view;
+use sqlparser::ast;
+
+/// Functions whose result depends on who calls them, besides `has_*_privilege`.
+const IDENTITY_FUNCTIONS: [&str; 6] =
+    ["current_user", "session_user", "current_role", "user", "current_setting", "pg_has_role"];
+
+/// The inputs of a statement's access decisions.
+#[derive(Default)]
+pub(super) struct Guards {
+    /// Tables and views, by OID.
+    pub relations: BTreeSet<u32>,
+    /// The decisions also call routines, which may read any table.
+    pub calls_routines: bool,
+}
+
+impl Guards {
+    /// Those of a statement that uses these relations, directly or through views and policies.
+    pub fn of(catalog: &Catalog, reader: &EnabledRoles, used: &[u32]) -> Guards {
+        let mut guards = Guards::default();
+
+        for table in used.iter().filter_map(|id| catalog.table(*id)) {
+            if table.row_security.is_enabled && !reader.sees_all_of(table) {
+                let policies = table.row_security.policies.iter();
+                let for_reads = policies.filter(|policy| matches!(policy.command, None | Some(Command::Select)));
+                for condition in for_reads.filter_map(|policy| policy.using.as_ref()) {
+                    // It depends on its own row, but reading other rows of the table would be infinite recursion.
+                    guards.add(catalog, condition, Some(table.id));
+                }
+            }
+            if let Some(view) = plain_view(table).filter(|_| !reader.has(table.owner))
+                && !table.has_option("security_invoker")
+                && (table.has_option("security_barrier") || depends_on_caller(catalog, view))
+            {
+                guards.add_view(catalog, view);
+            }
+        }
+
+        guards.relations.retain(|id| used.contains(id));
+        guards
+    }
+
+    /// Adds what a view reads, except the table whose rows it merely filters.
+    fn add_view(&mut self, catalog: &Catalog, view: &ViewDefinition) {
+        let base = match &view.reads[..] {
+            [only] => catalog.table(only.table),
+            _ => view.base().and_then(|base| catalog.table(base.table)),
+        };
+        let base = base.filter(|base| mentions(view, base) == 1);
+
+        self.add(catalog, view, base.map(|base| base.id));
+        if let Some(inner) = base.and_then(|base| plain_view(base)) {
+            self.add_view(catalog, inner);
+        }
+    }
+
+    fn add(&mut self, catalog: &Catalog, definition: &ViewDefinition, except: Option<u32>) {
+        self.calls_routines |= definition.routines.iter().any(|id| catalog.routine(*id).is_some());
+
+        for id in definition.reads.iter().map(|read| read.table).filter(|id| Some(*id) != except) {
+            if self.relations.insert(id)
+                && let Some(view) = catalog.table(id).and_then(|table| plain_view(table))
+            {
+                self.add(catalog, view, None);
+            }
+        }
+    }
+}
+
+fn plain_view(table: &Table) -> Option<&ViewDefinition> {
+    table.view.as_ref().filter(|view| !view.is_materialized)
+}
+
+/// Whether a view may show different rows to different sessions. Errs towards yes.
+fn depends_on_caller(catalog: &Catalog, view: &ViewDefinition) -> bool {
+    let text = view.query.to_lowercase();
+    let mut relations = view.reads.iter().filter_map(|read| catalog.table(read.table));
+
+    words(&text).any(|word| IDENTITY_FUNCTIONS.contains(&word) || word.ends_with("_privilege"))
+        || view
+            .routines
+            .iter()
+            .filter_map(|id| catalog.routine(*id))
+            .any(|routine| routine.volatility != RoutineVolatility::Immutable)
+        || relations.any(|table| {
+            table.row_security.is_enabled || plain_view(table).is_some_and(|inner| depends_on_caller(catalog, inner))
+        })
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphanumeric() && character != '_')
+}
+
+/// How many FROM items of a view have the name of this relation.
+fn mentions(view: &ViewDefinition, relation: &Table) -> usize {
+    let statement = parse_view(&view.query);
+    let Some(tree) = statement.as_ref().ok().and_then(|statement| statement.ast()) else { return 0 };
+
+    let mut count = 0;
+    let _ = with_room(KEPT_LEVELS_MAX, || {
+        ast::visit_relations(tree, |name| {
+            count += usize::from(name_parts(name).is_ok_and(|parts| parts.last() == Some(&relation.name)));
+            ControlFlow::<()>::Continue(())
+        })
+    });
+    count
+}

@@ -1,0 +1,205 @@
+//! Access control for `AS OF SYSTEM TIME`.
+//!
+//! The statement is planned with the old tables and the current privileges, policies and routines
+//! ([`Catalog::for_historical_reader`]). It is refused where an access decision would still rest on the past: on an old
+//! view definition, on a former owner, or on old rows of a table that guards other data.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_catalog::{Catalog, EnabledRoles, Table};
+use sql_context::SessionBase;
+use sql_error::{RetryScope, SqlError, code};
+use txn::{KeyValue, ScanRequest, Transaction, TxnOptions};
+
+use super::guards::Guards;
+use super::reader_id;
+use crate::shared::Shared;
+
+/// Bytes of a guard table that are compared at a time.
+const PAGE_BYTES: u64 = 1 << 20;
+
+/// The access state of a historical transaction.
+pub(in crate::session) struct HistoricalAccess {
+    past: Arc<Catalog>,
+    current: Arc<Catalog>,
+    /// The role for which the transaction's catalog was derived from these two.
+    reader: Option<u32>,
+    /// Guard tables that the outermost statement has found unchanged.
+    unchanged: BTreeSet<u32>,
+    /// The outermost statement decides access by routines, so all that they read is a guard.
+    routines_are_guards: bool,
+}
+
+impl HistoricalAccess {
+    /// REQUIRES: [`HistoricalAccess::follow`] before `past` is used.
+    pub fn new(past: Arc<Catalog>) -> Self {
+        let current = past.clone();
+        HistoricalAccess { past, current, reader: None, unchanged: BTreeSet::new(), routines_are_guards: false }
+    }
+
+    /// Begins a statement. Returns the catalog to plan it with, if that has changed.
+    pub fn follow(&mut self, current: Arc<Catalog>, session: &SessionBase, is_outermost: bool) -> Option<Catalog> {
+        if is_outermost {
+            self.unchanged.clear();
+            self.routines_are_guards = false;
+        }
+
+        let reader = reader_id(session);
+        let is_derived = self.reader == Some(reader) && self.current.version == current.version;
+        if is_derived || self.past.version == current.version {
+            return None;
+        }
+
+        let catalog = self.past.for_historical_reader(&current, &current.enabled_roles(reader, session.database_id));
+        self.current = current;
+        self.reader = Some(reader);
+        Some(catalog)
+    }
+
+    /// Checks a statement that was planned with `catalog` and uses these relations.
+    ///
+    /// # Errors
+    /// 42501; 40001 if the privileges of a relation have changed since it was planned.
+    pub async fn check(
+        &mut self,
+        shared: &Shared,
+        transaction: &Transaction,
+        catalog: &Catalog,
+        session: &SessionBase,
+        used: &[u32],
+        is_nested: bool,
+    ) -> Result<(), SqlError> {
+        let reader = catalog.enabled_roles(reader_id(session), session.database_id);
+        if reader.is_superuser {
+            return Ok(());
+        }
+        for table in used.iter().filter_map(|id| catalog.table(*id)) {
+            self.check_definition(shared, transaction, &reader, table).await?;
+        }
+
+        let mut guards = Guards::of(catalog, &reader, used);
+        let is_elevated = session.users.definer.as_ref().is_some_and(|definer| !reader.has(definer.id));
+        if is_elevated || (is_nested && self.routines_are_guards) {
+            guards.relations.extend(used);
+        }
+        self.routines_are_guards |= guards.calls_routines;
+
+        for id in guards.relations {
+            let Some(table) = self.past.table(id).filter(|_| !self.unchanged.contains(&id)) else { continue };
+            if !self.current.table(id).is_some_and(|now| has_same_layout(table, now))
+                || !has_same_rows(shared, transaction, table).await?
+            {
+                return Err(denied(table, "A policy, view or routine decides access by it, and it has changed since."));
+            }
+            self.unchanged.insert(id);
+        }
+        Ok(())
+    }
+
+    async fn check_definition(
+        &self,
+        shared: &Shared,
+        transaction: &Transaction,
+        reader: &EnabledRoles,
+        table: &Table,
+    ) -> Result<(), SqlError> {
+        let Some(now) = self.current.table(table.id) else {
+            let owner = shared.manager.last_owner(table.id, transaction.read_timestamp()).await?;
+            return match owner.is_some_and(|owner| reader.has(owner)) {
+                true => Ok(()),
+                false => Err(denied(table, "It was dropped since. Only its last owner may read it.")),
+            };
+        };
+
+        // A node that has not heard of an acknowledged REVOKE still sees the lock that it took.
+        if now.lock.is_some() {
+            shared.manager.refresh().await?;
+            if shared.manager.current().table(now.id).is_none_or(|newest| newest.version != now.version) {
+                let message = format!("restart transaction: relation \"{}\" was altered concurrently", now.name);
+                return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Transaction));
+            }
+        }
+
+        if table.view != now.view && !reader.has(now.owner) {
+            return Err(denied(table, "Its definition has changed since. Only its owner may read the old one."));
+        }
+        if now.row_security.is_enabled && !reader.sees_all_of(now) && !self.policies_fit_past(now) {
+            return Err(denied(table, "Its policies use columns that were added or renamed since."));
+        }
+        Ok(())
+    }
+
+    /// Whether the column names in a table's current policies meant the same columns in the past.
+    fn policies_fit_past(&self, table: &Table) -> bool {
+        let conditions = table.row_security.policies.iter().filter_map(|policy| policy.using.as_ref());
+
+        conditions.flat_map(|condition| &condition.reads).all(|read| {
+            let name = |catalog: &Catalog, id: u32| Some(catalog.table(read.table)?.column_by_id(id)?.name.clone());
+            read.columns.iter().all(|id| name(&self.past, *id) == name(&self.current, *id))
+        })
+    }
+}
+
+/// Whether the same names lead to the same stored values in both versions of a relation.
+fn has_same_layout(old: &Table, now: &Table) -> bool {
+    let mut columns = old.columns.iter().filter(|column| !column.hidden);
+
+    (old.schema_id, &old.name, old.primary.index_id) == (now.schema_id, &now.name, now.primary.index_id)
+        && old.view == now.view
+        && columns.all(|column| now.column_by_id(column.id).is_some_and(|now| now.name == column.name))
+}
+
+/// Whether a table has the same rows now as at the snapshot of `past`.
+async fn has_same_rows(shared: &Shared, past: &Transaction, table: &Table) -> Result<bool, SqlError> {
+    if table.is_plain_view() {
+        return Ok(true);
+    }
+    let present = shared.database.begin(TxnOptions::default())?;
+    present.set_non_blocking(true);
+
+    let mut old_rows = RowReader::new(past, table);
+    let mut new_rows = RowReader::new(&present, table);
+    let is_same = loop {
+        let old = old_rows.next().await?;
+        let new = new_rows.next().await?;
+        if old != new || old.is_none() {
+            break old == new;
+        }
+    };
+
+    present.commit().await?;
+    Ok(is_same)
+}
+
+/// Reads the stored rows of a table, a page at a time.
+struct RowReader<'a> {
+    transaction: &'a Transaction,
+    request: Option<ScanRequest>,
+    page: std::vec::IntoIter<KeyValue>,
+}
+
+impl<'a> RowReader<'a> {
+    fn new(transaction: &'a Transaction, table: &Table) -> Self {
+        let (start, end) = table.index_span(&table.primary);
+        let request = ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) };
+        RowReader { transaction, request: Some(request), page: Vec::new().into_iter() }
+    }
+
+    async fn next(&mut self) -> Result<Option<KeyValue>, SqlError> {
+        while self.page.as_slice().is_empty()
+            && let Some(request) = self.request.take()
+        {
+            let page = self.transaction.scan(&request).await?;
+            self.request = page.resume.map(|rest| request.resumed(rest));
+            self.page = page.rows.into_iter();
+        }
+        Ok(self.page.next())
+    }
+}
+
+fn denied(table: &Table, reason: &str) -> SqlError {
+    SqlError::denied(format!("permission denied to read {} {} as of that time", table.kind(), table.name))
+        .detail(reason)
+        .hint("Read at a later time, or without AS OF SYSTEM TIME.")
+}
