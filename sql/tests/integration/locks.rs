@@ -54,3 +54,19 @@ fn nowait_is_refused_on_any_node_and_again_after_a_savepoint() {
         assert_eq!(rows, [[Datum::Int4(1)]], "it sees what the last holder wrote");
     });
 }
+
+#[test]
+fn deleting_a_row_after_updating_it_takes_the_stronger_lock() {
+    const KEY_SHARE: &str = "SELECT * FROM t WHERE id = 1 FOR KEY SHARE NOWAIT";
+    in_runtime(async {
+        let [one, other] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&other).await);
+        run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)").await.expect("made");
+
+        run(&mut a, "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE t SET n = 2 WHERE id = 1").await.expect("updated");
+        run(&mut b, KEY_SHARE).await.expect("the key stays");
+        let deleted = run(&mut a, "DELETE FROM t WHERE id = 1 RETURNING n").await.expect("deleted");
+        assert_eq!(deleted, [[Datum::Int4(2)]]);
+        assert_eq!(refusal(&mut b, KEY_SHARE).await, "55P03");
+    });
+}

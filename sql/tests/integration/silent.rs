@@ -191,3 +191,57 @@ fn a_listener_is_told_when_its_node_was_cut_off_for_longer_than_notifications_ar
         assert_eq!(listener.termination_reason().map(|reason| reason.code), Some("58000"));
     });
 }
+
+#[test]
+fn a_commit_that_was_delayed_until_a_rival_had_its_advisory_lock_fails() {
+    const SPEND: &str = "INSERT INTO spent SELECT pg_backend_pid() WHERE NOT EXISTS (SELECT FROM spent)";
+    for lock in ["pg_advisory_xact_lock", "pg_advisory_lock"] {
+        in_runtime(async {
+            let (nodes, silence) = nodes(2).await;
+            let (mut stalled, mut rival) = (session(&nodes[0]).await, session(&nodes[1]).await);
+            let spend = format!("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT {lock}(1); {SPEND}");
+            run(&mut stalled, "CREATE TABLE spent (who int PRIMARY KEY)").await.expect("made");
+            run(&mut stalled, &spend).await.expect("spent");
+
+            silence.send_replace(true);
+            let overtake = async {
+                run(&mut rival, &format!("{spend}; COMMIT")).await.expect("the lock is taken over");
+                silence.send_replace(false);
+            };
+            let (committed, ()) = tokio::join!(run(&mut stalled, "COMMIT"), overtake);
+            assert_eq!(committed.expect_err(lock).code, "40001");
+            assert_eq!(run(&mut rival, "SELECT * FROM spent").await.expect("read").len(), 1);
+        });
+    }
+}
+
+#[test]
+fn a_transaction_without_writes_fails_if_it_lost_its_row_lock() {
+    const LOCK: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT * FROM t FOR UPDATE";
+    in_runtime(async {
+        let (nodes, silence) = nodes(2).await;
+        let (mut stalled, mut rival) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut stalled, "CREATE TABLE t AS SELECT 1 AS id").await.expect("made");
+        run(&mut stalled, LOCK).await.expect("locked");
+
+        silence.send_replace(true);
+        run(&mut rival, LOCK).await.expect("the lock is taken over");
+        silence.send_replace(false);
+        assert_eq!(run(&mut stalled, "COMMIT").await.expect_err("the lock is lost").code, "40001");
+    });
+}
+
+#[test]
+fn a_stalled_block_does_not_read_rows_from_before_a_truncate() {
+    in_runtime(async {
+        let (nodes, silence) = nodes(2).await;
+        let (mut stalled, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut stalled, "CREATE TABLE t AS SELECT 1 AS id").await.expect("made");
+        run(&mut stalled, "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT * FROM t").await.expect("read");
+
+        silence.send_replace(true);
+        run(&mut other, "TRUNCATE t").await.expect("the silent node's lease runs out");
+        silence.send_replace(false);
+        assert_eq!(run(&mut stalled, "SELECT * FROM t").await.expect_err("its rows are gone").code, "40001");
+    });
+}
