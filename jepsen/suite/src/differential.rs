@@ -2,16 +2,19 @@
 //!
 //! The statements, and why some of their answers differ, are in `jepsen/differential`. Random ones follow, none of whose answers may differ.
 
+mod programs;
+
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use clap::Args;
+use anyhow::{Context, Result, bail, ensure};
+use clap::{Args, ValueEnum};
 use clock::Random;
 use jepsen_harness::cluster::Cluster;
 use jepsen_harness::parse_duration;
 use jepsen_harness::postgres::{self, Server};
 
+use self::programs::Programs;
 use super::{drivers, on_own_cluster};
 
 /// For how long one comparison may take.
@@ -19,6 +22,11 @@ const BOUND: Duration = Duration::from_secs(600);
 
 /// How many random statements one seed makes, on tables of its own.
 const STATEMENTS_A_SEED: u64 = 1_000;
+
+/// The programs that the suite runs.
+const SUITE_SEEDS: std::ops::RangeInclusive<u64> = 1..=12;
+
+const DEFAULT_SHRINK_REPLAYS: usize = 200;
 
 /// `jepsen differential`
 #[derive(Clone, Debug, Args)]
@@ -29,29 +37,110 @@ pub struct DifferentialArguments {
     /// The first seed, which the next ones follow; a random one if it is not given.
     #[arg(long)]
     seed: Option<u64>,
+    /// Generate only this kind of test. By default, each seed generates both.
+    #[arg(long, value_enum)]
+    only: Option<Kind>,
+    /// Continue with the next seed after a difference.
+    #[arg(long)]
+    keep_going: bool,
+    /// The most replays spent on shrinking one program.
+    #[arg(long, default_value_t = DEFAULT_SHRINK_REPLAYS)]
+    shrink_replays: usize,
+    /// Print the seed's program, and run nothing.
+    #[arg(long, requires = "seed")]
+    print: bool,
+    /// Use the Meridian test server at this loopback port instead of a fresh cluster.
+    #[arg(long, requires = "postgres_port")]
+    port: Option<u16>,
+    /// Use the PostgreSQL test server at this loopback port instead of a fresh one.
+    #[arg(long, requires = "port")]
+    postgres_port: Option<u16>,
 }
 
-/// Compares the answers to random statements, seed after seed, on a fresh cluster and a fresh PostgreSQL.
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Kind {
+    /// Independent statements over fixed tables.
+    Queries,
+    /// Scripts with DDL, roles, triggers and transactions.
+    Programs,
+}
+
+/// Compares random queries and programs on Meridian and PostgreSQL, seed after seed, and prints the differences.
 ///
 /// # Errors
-/// With the first seed whose answers differ, and its shortest statements that show it.
+/// With the seeds whose results differ.
 pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
     let first = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
+    if arguments.print {
+        print!("{}", programs::script(first)?);
+        return Ok(());
+    }
+    if let Some(ports) = arguments.port.zip(arguments.postgres_port) {
+        return compare_seeds(arguments, first, ports.into()).await;
+    }
+
     on_own_cluster("differential", Cluster::start, async |cluster| {
-        let (postgres, begun) = (start_postgres(cluster, "random").await?, Instant::now());
-        for seed in (first..).take_while(|seed| *seed == first || begun.elapsed() < arguments.time) {
-            println!("{}", compare_random(cluster, &postgres, seed).await?);
-        }
-        Ok(())
+        let postgres = start_postgres(cluster, "random").await?;
+        compare_seeds(arguments, first, port_numbers(cluster, &postgres)).await
     })
     .await
+}
+
+async fn compare_seeds(arguments: &DifferentialArguments, first: u64, ports: [u16; 2]) -> Result<()> {
+    let includes = |kind| arguments.only.is_none_or(|only| only == kind);
+    let mut programs = Programs::new(ports, arguments.shrink_replays)?;
+    let mut differing = Vec::new();
+
+    let begun = Instant::now();
+    for seed in (first..=u64::MAX).take_while(|seed| *seed == first || begun.elapsed() < arguments.time) {
+        let mut record = |report: String| {
+            println!("{report}");
+            differing.push(seed);
+        };
+        if includes(Kind::Queries) {
+            match compare_random(ports, seed).await {
+                Ok(summary) => println!("{summary}"),
+                Err(error) => record(format!("{error:#}")),
+            }
+        }
+        if includes(Kind::Programs)
+            && let Some(report) = programs.compare(seed).await.with_context(|| format!("program {seed}"))?
+        {
+            record(report);
+        }
+        if !differing.is_empty() && !arguments.keep_going {
+            break;
+        }
+    }
+
+    if includes(Kind::Programs) {
+        println!("from seed {first}: {}", programs.totals);
+        programs.clean_up().await?;
+    }
+    differing.dedup();
+    ensure!(differing.is_empty(), "results differ for seeds {differing:?}");
+    Ok(())
+}
+
+/// Runs the programs of a few fixed seeds.
+pub(super) async fn check_programs(cluster: &mut Cluster) -> Result<String> {
+    let postgres = start_postgres(cluster, "programs").await?;
+    let mut programs = Programs::new(port_numbers(cluster, &postgres), DEFAULT_SHRINK_REPLAYS)?;
+    for seed in SUITE_SEEDS {
+        if let Some(report) = programs.compare(seed).await? {
+            bail!("\n{report}");
+        }
+    }
+
+    programs.clean_up().await?;
+    Ok(programs.totals.to_string())
 }
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "differential").await?;
     let scripts = files_in("differential")?.into_iter().map(|path| path.to_string_lossy().into_owned());
     let said = drivers::run("differential.py", ports(cluster, &postgres).into_iter().chain(scripts), BOUND).await?;
-    Ok(format!("{said}; {}", compare_random(cluster, &postgres, 1).await?))
+    Ok(format!("{said}; {}", compare_random(port_numbers(cluster, &postgres), 1).await?))
 }
 
 /// Sessions that take turns, at each isolation level.
@@ -70,14 +159,18 @@ pub(super) async fn isolation(cluster: &mut Cluster) -> Result<String> {
     said
 }
 
-async fn compare_random(cluster: &Cluster, postgres: &Server, seed: u64) -> Result<String> {
+async fn compare_random(ports: [u16; 2], seed: u64) -> Result<String> {
     let which = [seed, STATEMENTS_A_SEED].map(|number| number.to_string());
-    drivers::run("random_queries.py", ports(cluster, postgres).into_iter().chain(which), BOUND).await
+    drivers::run("random_queries.py", ports.map(|port| port.to_string()).into_iter().chain(which), BOUND).await
 }
 
 /// Those of the first node and of PostgreSQL.
 pub(super) fn ports(cluster: &Cluster, postgres: &Server) -> [String; 2] {
-    [cluster.node(1).ports().sql, postgres.port()].map(|port| port.to_string())
+    port_numbers(cluster, postgres).map(|port| port.to_string())
+}
+
+fn port_numbers(cluster: &Cluster, postgres: &Server) -> [u16; 2] {
+    [cluster.node(1).ports().sql, postgres.port()]
 }
 
 /// A fresh PostgreSQL, in a folder of this name beside the cluster's data.

@@ -87,6 +87,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("psql describes what is there", |cluster, _| Box::pin(tools::describe(cluster))),
     ("clients of other people", |cluster, arguments| Box::pin(clients::check(cluster, arguments.client.as_deref()))),
     ("differential against PostgreSQL", |cluster, _| Box::pin(differential::check(cluster))),
+    ("random programs", |cluster, _| Box::pin(differential::check_programs(cluster))),
     ("isolation levels beside PostgreSQL's", |cluster, _| Box::pin(differential::isolation(cluster))),
     ("pg_dump and its restore", |cluster, _| Box::pin(dump::check(cluster))),
     ("certificates and passwords", |cluster, _| Box::pin(secure::check(cluster))),
