@@ -37,6 +37,7 @@
 //!
 //! Sources: Rae et al., "Online, Asynchronous Schema Change in F1", VLDB 2013, for leases and the two-versions rule.
 
+mod built_in_trigger;
 mod descriptor;
 pub mod dropped;
 mod entry_columns;
@@ -58,6 +59,7 @@ mod table;
 mod write_path;
 mod zones;
 
+pub use built_in_trigger::BuiltInTrigger;
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, EnumLabel, Exclusion, ForeignKeyDescriptor, Identity,

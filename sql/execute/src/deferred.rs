@@ -103,3 +103,8 @@ impl DeferredChecks {
         self.0.lock().checks.clone()
     }
 }
+
+/// The error for a check that a security-restricted operation would leave to its caller's commit.
+pub(crate) fn restricted_deferral() -> SqlError {
+    SqlError::denied("cannot fire deferred trigger within security-restricted operation")
+}

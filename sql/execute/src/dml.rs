@@ -7,8 +7,7 @@
 //!
 //!   rules      of a row by itself: BEFORE triggers, generated columns, NOT NULL, CHECK, policies
 //!   writer     unique keys read, row and entries written
-//!   pending    at the end of the statement: the actions of foreign keys, then their checks and those of exclusion constraints,
-//!              then AFTER triggers
+//!   pending    at the end of the statement: foreign key actions, constraint checks and AFTER triggers, in the order of their rows
 //!   deferred   at the commit: the checks that were put off
 //! ```
 //!
@@ -18,11 +17,14 @@
 //!
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
+mod batching;
+mod built_in_trigger;
 pub mod bulk_load;
 pub mod change;
 pub mod clauses;
 pub mod constraints;
 mod current_of;
+pub mod error_detail;
 pub mod exclusion;
 pub mod foreign_key;
 pub mod insert;

@@ -29,6 +29,7 @@ pub mod routines;
 mod rows;
 mod running;
 mod sequences;
+mod step_rows;
 
 pub use advisory::{AdvisoryLocks, AdvisoryMark};
 pub use column_cache::{ColumnCacheSize, ColumnFileRoom};

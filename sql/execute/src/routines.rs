@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Command, Table};
+use sql_context::User;
 use sql_error::SqlError;
 use sql_types::Datum;
 use tokio::sync::{Notify, oneshot};
@@ -51,14 +52,14 @@ pub type Reply = oneshot::Sender<Result<KeptRows, SqlError>>;
 /// Between one statement and its session.
 #[derive(Debug, Default)]
 pub struct Routines {
-    waiting: Mutex<VecDeque<(Invocation, Reply)>>,
+    waiting: Mutex<VecDeque<(Invocation, Option<User>, Reply)>>,
     arrived: Notify,
     has_written: AtomicBool,
 }
 
 impl Routines {
-    /// The next invocation. Cancel safe.
-    pub async fn next(&self) -> (Invocation, Reply) {
+    /// The next invocation, with the table owner to run it as if a referential action makes it. Cancel safe.
+    pub async fn next(&self) -> (Invocation, Option<User>, Reply) {
         loop {
             if let Some(next) = self.waiting.lock().pop_front() {
                 return next;
@@ -68,9 +69,9 @@ impl Routines {
     }
 
     /// The values of a routine: one, unless it returns a set.
-    pub(crate) async fn invoke(&self, invocation: Invocation) -> Result<KeptRows, SqlError> {
+    pub(crate) async fn invoke(&self, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
         let (reply, values) = oneshot::channel();
-        self.waiting.lock().push_back((invocation, reply));
+        self.waiting.lock().push_back((invocation, owner, reply));
         self.arrived.notify_one();
         values.await.unwrap_or_else(|_| Err(SqlError::cancelled()))
     }

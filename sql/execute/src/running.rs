@@ -20,6 +20,7 @@ use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::routines::{Invocation, Routines};
+use crate::step_rows::StepRows;
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// A node has so many workers at most, and one for so many bytes that statements may hold: a worker's pages are not counted there.
@@ -97,8 +98,8 @@ pub struct Running {
     pub is_outermost: bool,
     /// It inserts into a table that nobody else can see, and does not read it: see [`crate::dml::bulk_load`].
     pub may_load: bool,
-    /// The rows of its WITH queries that were executed before it.
-    pub steps: Vec<Arc<KeptRows>>,
+    /// The rows of its WITH queries that are executed apart from it.
+    pub steps: Vec<Arc<StepRows>>,
     /// Who executes the routines that it calls; none unless it calls any.
     pub routines: Option<Arc<Routines>>,
     /// What all statements of the node share.
@@ -120,10 +121,15 @@ impl Running {
         FunctionContext { catalog: &self.catalog, session: &self.view }
     }
 
+    /// Whether the statement and its data-modifying WITH queries take turns, one row at a time.
+    pub(crate) fn interleaves_steps(&self) -> bool {
+        self.steps.first().is_some_and(|step| step.is_on_demand())
+    }
+
     /// Has the session execute a routine.
     pub(crate) async fn invoke(&self, invocation: Invocation) -> Result<KeptRows, SqlError> {
         match &self.routines {
-            Some(routines) => routines.invoke(invocation).await,
+            Some(routines) => routines.invoke(invocation, self.view.users.referential_owner().cloned()).await,
             None => Err(SqlError::unsupported("a function that a user has made in this place")),
         }
     }

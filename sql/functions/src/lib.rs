@@ -54,6 +54,7 @@ pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows, Volatility};
 pub use resolve::{choose_routine, exists, is_absent, no_function, not_unique, resolve, resolve_variadic};
 pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
+pub use text_search::concatenated_tsvector;
 pub use trigrams::similarity_threshold;
 
 #[cfg(test)]

@@ -15,6 +15,8 @@ mod queries;
 mod rank;
 mod vectors;
 
+pub use dictionary::concatenated_tsvector;
+
 use sql_error::SqlError;
 use sql_types::PgType::{self, Bool, Float4, Float4Array, Int4, Json, Jsonb, Regconfig, Text};
 use sql_types::tsquery::{Configuration, Node, Operator, Term, TsQuery};

@@ -29,6 +29,8 @@ pub struct EnabledRoles {
     /// It may do anything.
     pub is_superuser: bool,
     bypasses_row_security: bool,
+    /// FORCE ROW LEVEL SECURITY does not apply within the action of a foreign key.
+    ignores_force: bool,
     /// The others; left empty for a superuser.
     inherited: BTreeSet<u32>,
 }
@@ -60,7 +62,8 @@ impl Catalog {
 
     /// Whose privileges the current user of a session has.
     pub fn enabled_in(&self, session: &SessionBase) -> EnabledRoles {
-        self.enabled_roles(session.user().id, session.database_id)
+        let ignores_force = session.users.is_in_referential_action;
+        EnabledRoles { ignores_force, ..self.enabled_roles(session.user().id, session.database_id) }
     }
 
     /// Whose privileges a role has in a database.
@@ -70,7 +73,7 @@ impl Catalog {
             (has(|role| role.is_superuser), has(|role| role.bypasses_row_security));
         let inherited =
             if is_superuser { BTreeSet::new() } else { self.reached(id, database_id, |role| role.inherits) };
-        EnabledRoles { id, is_superuser, bypasses_row_security, inherited }
+        EnabledRoles { id, is_superuser, bypasses_row_security, ignores_force: false, inherited }
     }
 
     /// A role and all that it is a member of, however indirectly.
@@ -177,7 +180,13 @@ impl Catalog {
 impl EnabledRoles {
     /// What is done by the system itself, and not checked.
     pub fn unchecked() -> Self {
-        EnabledRoles { id: SUPERUSER_OID, is_superuser: true, bypasses_row_security: true, inherited: BTreeSet::new() }
+        EnabledRoles {
+            id: SUPERUSER_OID,
+            is_superuser: true,
+            bypasses_row_security: true,
+            ignores_force: false,
+            inherited: BTreeSet::new(),
+        }
     }
 
     /// Whether it has the privileges of a role.
@@ -275,6 +284,7 @@ impl EnabledRoles {
     /// Whether the policies of a table decide which of its rows are there for it.
     pub fn is_subject_to_policies(&self, table: &TableDescriptor) -> bool {
         let RowSecurity { is_enabled, is_forced, .. } = table.row_security;
+        let is_forced = is_forced && !self.ignores_force;
         is_enabled && !self.is_superuser && !self.bypasses_row_security && (is_forced || !self.has(table.owner))
     }
 

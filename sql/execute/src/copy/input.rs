@@ -326,6 +326,7 @@ impl CopyIn {
             // Once more: after a long load they may have been counted towards an ANALYZE that found none of them.
             self.running.catalog.statistics.count_modified(self.table.id, self.written as usize);
         }
+        self.new_rows.rules.end(&self.running, &mut self.unchecked).await?;
         end_statement(&self.running, self.unchecked).await?;
         Ok(format!("COPY {}", self.written))
     }

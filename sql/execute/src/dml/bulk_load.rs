@@ -97,7 +97,7 @@ impl BulkLoad {
         };
         let mut row = decode_row(table, &value)?;
         rules.compute_virtual(&mut row, running.functions())?;
-        Ok(unique_violation(table, index, &row, &running.view))
+        Ok(unique_violation(table, index, &row, running.functions()))
     }
 }
 

@@ -20,6 +20,7 @@ use sql_types::row_bytes;
 use sqlparser::ast;
 use txn::{Isolation, KeyValue, LockStrength};
 
+use super::batching::fetch_row_by_row;
 use super::clauses::{Assignments, Changed, Returning, Target, target_name, written};
 use super::current_of::CurrentOf;
 use super::pending::Pending;
@@ -41,6 +42,8 @@ pub struct ChangePlan {
     /// Where they are read directly: makes the new values of an old row.
     direct: Option<Projection>,
     change: RowChange,
+    /// See [`super::batching`].
+    is_row_by_row: bool,
     current_of: Option<CurrentOf>,
     /// What is returned of each row.
     pub returning: Option<Returning>,
@@ -107,12 +110,14 @@ impl ChangePlan {
         }
         let (current_of, on_key) = cursor.map(|cursor| CurrentOf::bind(cursor, &table, &columns, binder)).unzip();
         let rel = rel.filter(conditions).filter(on_key.unwrap_or_default());
+        let is_row_by_row =
+            change.rules.go_row_by_row() || returning.as_ref().is_some_and(Returning::is_order_sensitive);
         let is_direct = clauses.others.is_empty()
             && !is_view
             && columns[0] == 0
             && !binder.has_steps
             && !binder.is_subject_to_policies(&table)?
-            && !change.rules.go_row_by_row()
+            && !is_row_by_row
             && !rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::VOLATILE)
             && !values.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));
         let (outputs, direct) = match is_direct {
@@ -123,8 +128,15 @@ impl ChangePlan {
                 (key.chain(values).chain(others).collect(), None)
             }
         };
-        let source = QueryPlan::for_change(rel, outputs, binder.columns.clone());
-        Ok(ChangePlan { table, source, direct, change, current_of, returning })
+        let mut source = QueryPlan::for_change(rel, outputs, binder.columns.clone());
+        if is_row_by_row {
+            fetch_row_by_row(&mut source);
+        }
+        Ok(ChangePlan { table, source, direct, change, is_row_by_row, current_of, returning })
+    }
+
+    pub(super) fn is_order_sensitive(&self) -> bool {
+        self.is_row_by_row || self.change.rules.triggers.is_some()
     }
 
     /// `UPDATE` or `DELETE`.
@@ -140,7 +152,9 @@ impl ChangePlan {
             None => running,
             Some(cursor) => {
                 positioned = cursor.positioned(running, &self.table)?.map(Box::new);
-                let Some(running) = &positioned else { return Ok(changed) };
+                let Some(running) = &positioned else {
+                    return self.change.rules.end(running, pending).await.map(|()| changed);
+                };
                 running
             }
         };
@@ -154,6 +168,7 @@ impl ChangePlan {
             Some(new_values) => Box::pin(self.execute_directly(running, new_values, &mut changed, pending)).await?,
             None => Box::pin(self.execute_by_query(running, &mut changed, pending)).await?,
         }
+        self.change.rules.end(running, pending).await?;
         Ok(changed)
     }
 
@@ -220,7 +235,7 @@ impl ChangePlan {
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let mut stream = execute(&self.source, running).await?;
-        if !self.source.traits.has(Traits::SEES_WRITES) {
+        if !self.source.traits.has(Traits::SEES_WRITES) && !running.interleaves_steps() {
             let (mut rows, _held) = stream.keep(&running.memory).await?.into_parts();
             return self.change_by_key(running, &mut rows, changed, pending).await;
         }
@@ -262,9 +277,15 @@ impl ChangePlan {
         changed: &mut Changed,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        let (count, returned) = self.change.apply(running, found, self.returning.is_some(), pending).await?;
-        changed.rows += count;
-        changed.give(running, self.returning.as_ref(), returned).await
+        let batch_rows = if self.is_row_by_row { 1 } else { found.len() };
+        let mut found = found.into_iter();
+        while !found.as_slice().is_empty() {
+            let batch = found.by_ref().take(batch_rows).collect();
+            let (count, returned) = self.change.apply(running, batch, self.returning.is_some(), pending).await?;
+            changed.rows += count;
+            changed.give(running, self.returning.as_ref(), returned, pending).await?;
+        }
+        Ok(())
     }
 }
 

@@ -10,7 +10,9 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Field};
 use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr};
 
+use super::batching::is_order_sensitive;
 use super::foreign_key::related_tables;
+use super::pending::Pending;
 use super::rules::{default_of, refuse_generated_update};
 use crate::executor::Projection;
 use crate::{KeptRows, Running};
@@ -309,6 +311,10 @@ pub struct Returning {
 }
 
 impl Returning {
+    pub(super) fn is_order_sensitive(&self) -> bool {
+        is_order_sensitive(self.projection.plan())
+    }
+
     pub(super) fn bind(
         items: Option<&[ast::SelectItem]>,
         row: &WrittenRow,
@@ -355,11 +361,15 @@ impl Changed {
         running: &Running,
         returning: Option<&Returning>,
         rows: Vec<Row>,
+        pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let Some(returning) = returning else { return Ok(()) };
-        Box::pin(returning.projection.apply(running, rows))
-            .await?
-            .into_iter()
-            .try_for_each(|row| self.returned.push(row))
+        for row in Box::pin(returning.projection.apply(running, rows)).await? {
+            match &mut pending.output {
+                Some(output) => Box::pin(output.push(row)).await?,
+                None => self.returned.push(row)?,
+            }
+        }
+        Ok(())
     }
 }

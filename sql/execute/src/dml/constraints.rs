@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
@@ -10,29 +11,60 @@ use txn::LockStrength;
 
 use super::exclusion::ExclusionCheck;
 use super::foreign_key::ForeignKey;
-use super::pending::Pending;
+use super::pending::{Checks, Event, Pending};
 use super::referential_action::act;
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
+use super::triggers::fire;
 use crate::Running;
 use crate::codec::decode_row;
-use crate::deferred::{Check, Subject};
-use crate::routines::Invocation;
+use crate::deferred::{Check, Subject, restricted_deferral};
 
 /// Does what a statement has left to be done, or puts it off where its constraint is deferred.
 pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {
-    while let Some((removal, keys)) = pending.removals.pop_first() {
-        Box::pin(act(running, removal, keys, &mut pending)).await?;
-    }
-    while let Some((subject, values)) = pending.checks.pop_first() {
-        match is_deferred(running, subject) {
-            true => running.deferred.add(subject, values, &running.memory)?,
-            false => Box::pin(check(running, subject, &values.iter().collect::<Vec<_>>())).await?,
+    while let Some((exclusions, events)) = pending.take() {
+        check_or_defer(running, exclusions).boxed().await?;
+        for event in events {
+            process(running, event, &mut pending).boxed().await?;
         }
     }
-    for call in std::mem::take(&mut pending.after_rows).into_iter().chain(std::mem::take(&mut pending.after_statement))
-    {
-        Box::pin(running.invoke(Invocation::Trigger(call))).await?;
+    Ok(())
+}
+
+async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {
+    match event {
+        Event::Batch(batch) => {
+            for (removal, keys) in batch.actions {
+                Box::pin(act(running, removal, keys, pending)).await?;
+            }
+            check_or_defer(running, batch.checks).await
+        }
+        Event::Action(removal, key) => Box::pin(act(running, removal, vec![key], pending)).await,
+        Event::RowTrigger(call) => fire(running, call).await.map(drop),
+        Event::StatementTriggers(command, calls) => {
+            if pending.dequeue_statement_triggers(command) {
+                for call in calls {
+                    fire(running, call).await?;
+                }
+            }
+            Ok(())
+        }
+    }
+}
+
+async fn check_or_defer(running: &Running, checks: Checks) -> Result<(), SqlError> {
+    for (subject, values) in checks {
+        let is_deferred = is_deferred(running, subject);
+        if is_deferred && !running.view.users.is_restricted {
+            running.deferred.add(subject, values, &running.memory)?;
+            continue;
+        }
+
+        // A security-restricted operation must leave no violation for the commit to find.
+        match Box::pin(check(running, subject, &values.iter().collect::<Vec<_>>())).await {
+            Err(error) if is_deferred && error.constraint.is_some() => return Err(restricted_deferral()),
+            checked => checked?,
+        }
     }
     Ok(())
 }

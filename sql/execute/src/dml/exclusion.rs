@@ -7,13 +7,14 @@ use bytes::Bytes;
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr, Op};
 use sql_catalog::{IndexDescriptor, Table};
-use sql_context::{Row, SessionView};
+use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::{Datum, PgType};
 
+use super::error_detail;
 use super::rules::Rules;
-use super::search::{first_found, key_in_words, search, values_at};
+use super::search::{first_found, search, values_at};
 use crate::Running;
 use crate::codec::is_indexed;
 
@@ -81,31 +82,44 @@ impl<'r> ExclusionCheck<'r> {
             Ok((other_key != key && holds == Datum::Bool(true)).then_some(both))
         };
         let found = search(running, (table, self.index), own[..self.equal].to_vec(), conflicts).await?;
-        Ok(found.map(|both| (at, self.error(&row, &both, &running.view))))
+        Ok(found.map(|both| (at, self.error(&row, &both, running.functions()))))
     }
 
-    fn error(&self, row: &[Datum], both: &[Datum], view: &SessionView) -> SqlError {
+    fn error(&self, row: &[Datum], both: &[Datum], context: FunctionContext<'_>) -> SqlError {
         let (table, name) = (&self.rules.table, &self.index.name);
         if self.index.exclusion.is_none() {
-            return unique_violation(table, self.index, row, view);
+            return unique_violation(table, self.index, row, context);
         }
-        let [own, other] =
-            [0, self.positions.len()].map(|from| key_in_words(table, &self.positions, &both[from..], view));
+        let keys =
+            [0, self.positions.len()].map(|from| error_detail::key(table, &self.positions, &both[from..], context));
+        let detail = match keys {
+            [Some(own), Some(other)] => format!("Key {own} conflicts with existing key {other}."),
+            _ => "Key conflicts with existing key.".to_owned(),
+        };
         SqlError::new(
             code::EXCLUSION_VIOLATION,
             format!("conflicting key value violates exclusion constraint \"{name}\""),
         )
-        .detail(format!("Key {own} conflicts with existing key {other}."))
+        .detail(detail)
         .table_in(table.schema_id, &table.name)
         .constraint(name)
     }
 }
 
 /// The error for a row whose key in an index exists already.
-pub(super) fn unique_violation(table: &Table, index: &IndexDescriptor, row: &[Datum], view: &SessionView) -> SqlError {
+pub(super) fn unique_violation(
+    table: &Table,
+    index: &IndexDescriptor,
+    row: &[Datum],
+    context: FunctionContext<'_>,
+) -> SqlError {
     let positions = table.index_positions(index);
-    SqlError::new(code::UNIQUE_VIOLATION, format!("duplicate key value violates unique constraint \"{}\"", index.name))
-        .detail(format!("Key {} already exists.", key_in_words(table, &positions, &values_at(row, &positions), view)))
-        .table_in(table.schema_id, &table.name)
-        .constraint(&index.name)
+    let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
+    let error =
+        SqlError::new(code::UNIQUE_VIOLATION, message).table_in(table.schema_id, &table.name).constraint(&index.name);
+
+    match error_detail::key(table, &positions, &values_at(row, &positions), context) {
+        Some(key) => error.detail(format!("Key {key} already exists.")),
+        None => error,
+    }
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table};
+use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table};
 use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
@@ -19,12 +19,13 @@ use sql_storage::{KeyColumn, encode_key};
 use sql_types::{Datum, PgType, compare};
 use txn::{GetOptions, ReadKind};
 
+use super::error_detail;
 use super::pending::{Pending, Removal};
 use super::prefetch::References;
-use super::search::{first_found, key_in_words, search, values_at};
+use super::search::{first_found, search, values_at};
 use crate::Running;
 use crate::codec::{is_possible, key_prefix};
-use crate::deferred::{Check, Subject};
+use crate::deferred::{Check, Subject, restricted_deferral};
 
 /// A foreign key with the two tables that it joins. Its keys are values in the order of its columns.
 pub struct ForeignKey<'c> {
@@ -74,7 +75,7 @@ impl<'c> ForeignKey<'c> {
         why: Check,
         keys: &Keys<'_>,
     ) -> Result<(), SqlError> {
-        let found = self.referring_rows(running, keys, |_, key| Ok(Some(key))).await?;
+        let found = self.referring_rows(running, keys, |_, (_, key)| Ok(Some(key))).await?;
         found.map_or(Ok(()), |key| Err(self.violation(running, why, key)))
     }
 
@@ -83,15 +84,15 @@ impl<'c> ForeignKey<'c> {
         &self,
         running: &Running,
         keys: &Keys<'k>,
-        visit: impl Fn(Bytes, &'k [Datum]) -> Result<Option<T>, SqlError>,
+        visit: impl Fn(Bytes, (usize, &'k [Datum])) -> Result<Option<T>, SqlError>,
     ) -> Result<Option<T>, SqlError> {
         let (index, places) = self.best_index();
         let prefixes: BTreeMap<Vec<u8>, Row> = keys
             .values()
-            .map(|key| (comparable(places.iter().map(|place| &key[*place])), values_at(key, &places)))
+            .map(|(_, key)| (comparable(places.iter().map(|place| &key[*place])), values_at(key, &places)))
             .collect();
         let visit = |row_key, row: Row| match keys.get(&comparable(self.positions.iter().map(|at| &row[*at]))) {
-            Some(key) => visit(row_key, key),
+            Some(key) => visit(row_key, *key),
             None => Ok(None),
         };
         let searches: Vec<_> =
@@ -139,17 +140,21 @@ impl<'c> ForeignKey<'c> {
 
     fn violation(&self, running: &Running, why: Check, key: &[Datum]) -> SqlError {
         let (table, referenced, name) = (&self.table.name, &self.referenced.name, &self.descriptor.name);
+        let shown =
+            |table: &Table, positions: &[usize]| match error_detail::key(table, positions, key, running.functions()) {
+                Some(key) => format!("Key {key}"),
+                None => "Key".to_owned(),
+            };
+
         if why == Check::Reference {
-            let key = key_in_words(self.table, &self.positions, key, &running.view);
-            return self
-                .error(self.on_writing())
-                .detail(format!("Key {key} is not present in table \"{referenced}\"."));
+            let key = shown(self.table, &self.positions);
+            return self.error(self.on_writing()).detail(format!("{key} is not present in table \"{referenced}\"."));
         }
-        let key = key_in_words(self.referenced, &self.referenced_positions, key, &running.view);
+        let key = shown(self.referenced, &self.referenced_positions);
         self.error(format!(
             "update or delete on table \"{referenced}\" violates foreign key constraint \"{name}\" on table \"{table}\""
         ))
-        .detail(format!("Key {key} is still referenced from table \"{table}\"."))
+        .detail(format!("{key} is still referenced from table \"{table}\"."))
     }
 
     fn on_writing(&self) -> String {
@@ -163,11 +168,11 @@ impl<'c> ForeignKey<'c> {
     }
 }
 
-/// Lists of values that begin with keys, by those.
-pub(super) type Keys<'k> = BTreeMap<Vec<u8>, &'k [Datum]>;
+/// Lists of values that begin with keys, by those. Each comes with its original index.
+pub(super) type Keys<'k> = BTreeMap<Vec<u8>, (usize, &'k [Datum])>;
 
 pub(super) fn by_key<'k>(lists: impl Iterator<Item = &'k [Datum]>, width: usize) -> Keys<'k> {
-    lists.map(|values| (comparable(&values[..width]), values)).collect()
+    lists.enumerate().map(|(at, values)| (comparable(&values[..width]), (at, values))).collect()
 }
 
 /// Bytes that are equal for equal values.
@@ -182,42 +187,40 @@ fn is_loaded(running: &Running, table: &Table) -> bool {
     table.skips_foreign_keys || running.view.is_replica()
 }
 
-/// Looks up the keys that rows have come to refer to, each row with what it was before. Those that are not there are checked later.
-pub(super) async fn check_references(
+/// The keys that rows have come to refer to. Each row is given with what it was before.
+pub(super) fn new_references(
     running: &Running,
     table: &Table,
-    rows: Vec<(Option<&Row>, &Row)>,
-    pending: &mut Pending,
-) -> Result<(), SqlError> {
+    rows: &[(Option<&Row>, &Row)],
+) -> Result<References, SqlError> {
     let mut wanted = References::new();
     for descriptor in table.foreign_keys.iter().filter(|_| !is_loaded(running, table)) {
         let foreign_key = ForeignKey::new(&running.catalog, table, descriptor)?;
-        for (_, new) in rows.iter().filter(|(old, new)| old.is_none_or(|old| differ(old, new, &foreign_key.positions)))
-        {
-            if let Some(key) = foreign_key.key_of(new)? {
-                wanted.insert((descriptor.id, foreign_key.stored_key(&key)?), key);
+        for (at, (old, new)) in rows.iter().enumerate() {
+            if old.is_none_or(|old| differ(old, new, &foreign_key.positions))
+                && let Some(key) = foreign_key.key_of(new)?
+            {
+                refuse_restricted_deferral(running, descriptor)?;
+                wanted.entry((descriptor.id, foreign_key.stored_key(&key)?)).or_insert((at, key));
             }
         }
     }
-    let Some(prefetched) = &mut pending.prefetched else {
-        return find_references(running, table, wanted, pending).await;
-    };
-    prefetched.references.extend(wanted);
-    Ok(())
+    Ok(wanted)
 }
 
-/// Those that are not there yet are looked for again when their constraints are due.
-pub(super) async fn find_references(
+/// Looks keys up. Returns a check for each that is not there yet, with the index of its row and in that order.
+pub(super) async fn missing_references(
     running: &Running,
     table: &Table,
     wanted: References,
-    pending: &mut Pending,
-) -> Result<(), SqlError> {
+) -> Result<Vec<(usize, Subject, Row)>, SqlError> {
     let found = are_there(running, wanted.keys().map(|(_, stored)| stored.clone()).collect()).await?;
-    for (((constraint, _), key), _) in wanted.into_iter().zip(found).filter(|(_, is_there)| !is_there) {
-        pending.check_later(Subject { table: table.id, constraint, check: Check::Reference }, key)?;
+    let mut missing = Vec::new();
+    for (((constraint, _), (at, key)), _) in wanted.into_iter().zip(found).filter(|(_, is_there)| !is_there) {
+        missing.push((at, Subject { table: table.id, constraint, check: Check::Reference }, key));
     }
-    Ok(())
+    missing.sort_by_key(|(at, ..)| *at);
+    Ok(missing)
 }
 
 /// Notes the keys that go when a row is deleted, or becomes a `new` one.
@@ -228,18 +231,57 @@ pub(super) fn note_removal(
     new: Option<&[Datum]>,
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
-    for (referring, key) in running.catalog.references_to(table.id).filter(|_| !is_loaded(running, table)) {
+    let is_update = new.is_some();
+    let mut references = Vec::from_iter(running.catalog.references_to(table.id).filter(|_| !is_loaded(running, table)));
+    references.sort_by_key(|(_, key)| (action_of(key, is_update) == ReferentialAction::NoAction, key.id));
+
+    for (referring, key) in references {
         let positions = table.positions_of_ids(&key.referenced_columns);
-        if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(|new| !differ(old, new, &positions)) {
+        let is_kept = |new: &[Datum]| positions.iter().all(|at| are_identical(&old[*at], &new[*at]));
+        if positions.iter().any(|at| old[*at].is_null()) || new.is_some_and(is_kept) {
             continue;
         }
+
         let (table, constraint, mut values) = (referring.id, key.id, values_at(old, &positions));
-        if new.map_or(key.on_delete, |_| key.on_update) == ReferentialAction::NoAction {
+        if action_of(key, is_update) == ReferentialAction::NoAction {
+            refuse_restricted_deferral(running, key)?;
             pending.check_later(Subject { table, constraint, check: Check::Removal }, values)?;
         } else {
             values.extend(new.into_iter().flat_map(|new| values_at(new, &positions)));
-            pending.act_later(Removal { table, constraint, is_update: new.is_some() }, values)?;
+            let runs_user_code = || runs_user_code(&running.catalog, referring, key, is_update);
+            pending.act_later(Removal { table, constraint, is_update }, values, runs_user_code)?;
         }
+    }
+    Ok(())
+}
+
+pub(super) fn action_of(key: &ForeignKeyDescriptor, is_update: bool) -> ReferentialAction {
+    if is_update { key.on_update } else { key.on_delete }
+}
+
+/// Whether the action of a table's foreign key, or one that it leads to, may fire a trigger or call a routine.
+fn runs_user_code(catalog: &Catalog, table: &Table, key: &ForeignKeyDescriptor, is_update: bool) -> bool {
+    let (mut seen, mut todo) = (BTreeSet::new(), vec![(table, key, is_update)]);
+    while let Some((table, key, is_update)) = todo.pop() {
+        let action = action_of(key, is_update);
+        let updates = is_update || action != ReferentialAction::Cascade;
+        let command = if updates { Command::Update } else { Command::Delete };
+        if !action.writes() || !seen.insert((table.id, command)) {
+            continue;
+        }
+
+        let fires = table.triggers.iter().any(|trigger| trigger.events.contains(&command));
+        if fires || (updates && table.names_routines) {
+            return true;
+        }
+        todo.extend(catalog.references_to(table.id).map(|(referring, key)| (&**referring, key, updates)));
+    }
+    false
+}
+
+fn refuse_restricted_deferral(running: &Running, key: &ForeignKeyDescriptor) -> Result<(), SqlError> {
+    if running.view.users.is_restricted && running.deferred.is_deferred(key.id, key.deferrability) {
+        return Err(restricted_deferral());
     }
     Ok(())
 }
@@ -288,6 +330,19 @@ async fn are_there(running: &Running, keys: Vec<Bytes>) -> Result<Vec<bool>, Sql
 
 fn differ(old: &[Datum], new: &[Datum], positions: &[usize]) -> bool {
     positions.iter().any(|position| compare(&old[*position], &new[*position]).is_ne())
+}
+
+/// Stricter than equality: a referenced key that changes from 7.5 to 7.50 has changed.
+fn are_identical(old: &Datum, new: &Datum) -> bool {
+    let all = |old: &[Datum], new: &[Datum]| old.iter().zip(new).all(|(old, new)| are_identical(old, new));
+    match (old, new) {
+        (Datum::Float4(old), Datum::Float4(new)) => old.to_bits() == new.to_bits(),
+        (Datum::Float8(old), Datum::Float8(new)) => old.to_bits() == new.to_bits(),
+        (Datum::Array(_), Datum::Array(_)) => compare(old, new).is_eq() && all(old.elements(), new.elements()),
+        (Datum::Record(old), Datum::Record(new)) => all(&old.values, &new.values),
+        (Datum::Enum(old), Datum::Enum(new)) => old.key == new.key,
+        _ => old == new,
+    }
 }
 
 fn lost(key: &ForeignKeyDescriptor) -> SqlError {

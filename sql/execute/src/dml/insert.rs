@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clock::TimeSlice;
-use sql_bind::tree::{Expr, Rel};
+use sql_bind::tree::{Expr, Rel, Traits};
 use sql_bind::{Binder, Clause, Query, Written, is_bare, normalize};
 use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
@@ -14,6 +14,7 @@ use sql_plan::QueryPlan;
 use sql_types::{Datum, row_bytes};
 use sqlparser::ast::{self, SetExpr, TableObject};
 
+use super::batching::{fetch_row_by_row, interfere, is_order_sensitive, is_row_error};
 use super::bulk_load::BulkLoad;
 use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written};
 use super::pending::Pending;
@@ -40,6 +41,8 @@ pub struct InsertPlan {
     pub source: Arc<QueryPlan>,
     new_rows: NewRows,
     conflict: Option<OnConflict>,
+    /// See [`super::batching`].
+    is_row_by_row: bool,
     /// What is returned of each row.
     pub returning: Option<Returning>,
 }
@@ -55,7 +58,7 @@ pub struct NewRows {
 impl NewRows {
     /// For values of the columns at these positions.
     pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
-        let rules = Rules::for_command(table, Command::Insert, &[], context)?;
+        let rules = Rules::for_command(table, Command::Insert, given, context)?;
         if given.iter().copied().eq(0..table.columns.len()) {
             return Ok(NewRows { projection: None, rules });
         }
@@ -80,16 +83,31 @@ impl NewRows {
         }
     }
 
-    /// The same, ready to be written.
-    pub(super) async fn admitted(&self, running: &Running, given: Vec<Row>) -> Result<Vec<Row>, SqlError> {
+    /// The same, ready to be written. Stops at a row that is rejected, whose error is due after those are written.
+    pub(super) async fn admitted(
+        &self,
+        running: &Running,
+        given: Vec<Row>,
+    ) -> Result<(Vec<Row>, Option<SqlError>), SqlError> {
         let (mut admitted, mut slice) = (Vec::with_capacity(given.len()), TimeSlice::begin());
         for mut row in self.complete(running, given).await? {
-            if self.rules.admit(running, None, &mut row).await? {
-                admitted.push(row);
+            match self.rules.admit(running, None, &mut row).await {
+                Err(error) if is_row_error(&error) => return Ok((admitted, Some(error))),
+                is_wanted => admitted.extend(is_wanted?.then_some(row)),
             }
             slice.give_way().await;
         }
-        Ok(admitted)
+        Ok((admitted, None))
+    }
+
+    pub(super) fn has_order_sensitive_defaults(&self) -> bool {
+        self.projection.as_ref().is_some_and(|defaults| is_order_sensitive(defaults.plan()))
+    }
+
+    /// Whether the rows of this source must be written one at a time.
+    pub(super) fn go_row_by_row(&self, source: &QueryPlan) -> bool {
+        self.rules.go_row_by_row()
+            || self.projection.as_ref().is_some_and(|defaults| interfere(defaults.plan(), source))
     }
 
     /// How many rows are made at a time.
@@ -104,6 +122,8 @@ pub(super) struct Given {
     rel: Rel,
     pub values: Vec<Expr>,
     pub positions: Vec<usize>,
+    /// The positions of the other target columns, which are DEFAULT in all rows.
+    defaulted: Vec<usize>,
 }
 
 impl InsertPlan {
@@ -124,9 +144,10 @@ impl InsertPlan {
             Some(query) => from_query(insert, &written, query, binder)?,
         };
         given.refuse_generated(&table, binder.annotations.overrides_system_value(&insert.insert_token))?;
-        let Given { rel, values, positions } = given;
+        let targets = given.targets();
+        let Given { rel, values, positions, .. } = given;
         let alias = insert.table_alias.as_ref().map(|alias| normalize(&alias.alias));
-        written.writer().require_on_columns(&table, &positions, Privileges::INSERT)?;
+        written.writer().require_on_columns(&table, &targets, Privileges::INSERT)?;
         let (mut returning, mut conflict, mut reads) = (None, None, false);
         if insert.returning.is_some() || insert.on.is_some() {
             let target = Target::named(&written, alias.as_deref(), binder)?;
@@ -148,20 +169,38 @@ impl InsertPlan {
         let seen_by = select_if(reads || conflict.as_ref().is_some_and(|conflict| conflict.reads));
         let mut new_rows = NewRows::bind(&table, &positions, binder.context)?;
         new_rows.rules.bind_row_checks(&written, Command::Insert, seen_by, binder)?;
-        let source = QueryPlan::new(rel, values, binder.columns.clone());
-        Ok(InsertPlan { table, source, new_rows, conflict, returning })
+        new_rows.rules.assigned = targets;
+
+        let mut source = QueryPlan::new(rel, values, binder.columns.clone());
+        let is_row_by_row = source.traits.has(Traits::SEES_WRITES)
+            || new_rows.go_row_by_row(&source)
+            || conflict.as_ref().is_some_and(OnConflict::is_order_sensitive)
+            || returning.as_ref().is_some_and(Returning::is_order_sensitive);
+        if is_row_by_row {
+            fetch_row_by_row(&mut source);
+        }
+        Ok(InsertPlan { table, source, new_rows, conflict, is_row_by_row, returning })
+    }
+
+    pub(super) fn is_order_sensitive(&self) -> bool {
+        self.is_row_by_row || self.all_rules().any(|rules| rules.triggers.is_some())
+    }
+
+    /// The rules for inserted rows, and for those that ON CONFLICT updates.
+    fn all_rules(&self) -> impl DoubleEndedIterator<Item = &Rules> + Send {
+        std::iter::once(&self.new_rows.rules).chain(self.conflict.as_ref().and_then(OnConflict::rules_of_update))
     }
 
     /// The INSERT that fills the first columns of a table with what a query gives, which is of their types.
     pub fn of_query(table: Arc<Table>, source: Arc<QueryPlan>, context: FunctionContext<'_>) -> Result<Self, SqlError> {
         let new_rows = NewRows::bind(&table, &table.visible_positions[..source.outputs.len()], context)?;
-        Ok(InsertPlan { table, source, new_rows, conflict: None, returning: None })
+        Ok(InsertPlan { table, source, new_rows, conflict: None, is_row_by_row: false, returning: None })
     }
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         let (mut changed, mut slice) = (Changed::nothing(running), TimeSlice::begin());
         let rules = &self.new_rows.rules;
-        for rules in std::iter::once(rules).chain(self.conflict.as_ref().and_then(OnConflict::rules_of_update)) {
+        for rules in self.all_rules() {
             rules.begin(running, pending).await?;
         }
         let (mut stream, mut load) = (execute(&self.source, running).await?, None);
@@ -169,10 +208,16 @@ impl InsertPlan {
             if running.may_load && changed.rows == 0 && self.conflict.is_none() {
                 load = Box::pin(BulkLoad::for_query(&self.table, running, &given)).await?;
             }
-            let gathers = changed.rows > 0 && load.is_none() && self.conflict.is_none() && running.routines.is_none();
+            let batch_rows = if self.is_row_by_row { 1 } else { BATCH_ROWS };
+            let gathers = changed.rows > 0
+                && !self.is_row_by_row
+                && load.is_none()
+                && self.conflict.is_none()
+                && running.routines.is_none();
             let _held = if gathers { Some(Box::pin(gather(running, &mut stream, &mut given)).await?) } else { None };
-            for given in given.chunks_mut(if gathers { usize::MAX } else { self.new_rows.batch_rows() }) {
-                let mut rows = self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
+            for given in given.chunks_mut(if gathers { usize::MAX } else { batch_rows }) {
+                let (mut rows, rejection) =
+                    self.new_rows.admitted(running, given.iter_mut().map(std::mem::take).collect()).await?;
                 match &self.conflict {
                     // Its triggers have taken them.
                     None if self.table.is_plain_view() => {}
@@ -190,12 +235,16 @@ impl InsertPlan {
                     Some(conflict) => rows = Box::pin(conflict.upsert_all(running, rules, rows, pending)).await?,
                 }
                 changed.rows += rows.len() as u64;
-                changed.give(running, self.returning.as_ref(), rows).await?;
+                changed.give(running, self.returning.as_ref(), rows, pending).await?;
+                rejection.map_or(Ok(()), Err)?;
                 slice.give_way().await;
             }
         }
         if let Some(load) = &mut load {
             Box::pin(load.flush(running, rules)).await?;
+        }
+        for rules in self.all_rules().rev() {
+            rules.end(running, pending).await?;
         }
         Ok(changed)
     }
@@ -242,6 +291,11 @@ fn targets<'s>(
 }
 
 impl Given {
+    /// The positions of all target columns. Each needs the INSERT privilege.
+    pub fn targets(&self) -> Vec<usize> {
+        [&self.positions[..], &self.defaulted].concat()
+    }
+
     pub fn refuse_generated(&self, table: &Table, is_overriding: bool) -> Result<(), SqlError> {
         self.positions.iter().try_for_each(|position| refuse_generated(&table.columns[*position], is_overriding))
     }
@@ -298,7 +352,9 @@ pub(super) fn from_values(
     let is_given = |(place, (_, part)): &(usize, TargetColumn<'_>)| {
         !part.is_whole() || !values.rows.iter().all(|row| is_default(&row[*place]))
     };
-    let targets: Vec<_> = targets(names, written, width)?.into_iter().enumerate().filter(is_given).collect();
+    let (targets, defaulted): (Vec<_>, Vec<_>) =
+        targets(names, written, width)?.into_iter().enumerate().partition(is_given);
+    let defaulted = defaulted.into_iter().map(|(_, (position, _))| position).collect();
     let (mut rows, mut given) = (Vec::with_capacity(values.rows.len()), Given::default());
     for row in &values.rows {
         given.positions.clear();
@@ -314,5 +370,5 @@ pub(super) fn from_values(
         rows.push(std::mem::take(&mut given.values));
     }
     let (rel, values) = if rows.len() == 1 { (binder.take_set_functions(), rows.remove(0)) } else { binder.rows(rows) };
-    Ok(Given { rel, values, positions: given.positions })
+    Ok(Given { rel, values, positions: given.positions, defaulted })
 }

@@ -1,25 +1,29 @@
 //! MERGE.
 //!
 //! ```text
-//!   source LEFT JOIN target ─▶ for each row: which WHEN it is of, the target's key, that clause's values ─▶ read to the end ─▶ written
+//!   source LEFT JOIN target ─▶ for each row: which WHEN it is of, the target's key, that clause's values ─▶ written
 //! ```
+//!
+//! Unless a trigger or an expression could tell, the join is read to its end and its rows are grouped into batches.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use sql_bind::tree::{Expr, JoinKind, Op};
+use sql_bind::tree::{Expr, JoinKind, Op, Traits};
 use sql_bind::{Binder, Clause, Written};
-use sql_catalog::{Privileges, Table};
+use sql_catalog::{Command, Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
 use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, MergeAction, MergeClauseKind, MergeInsertKind};
 
+use super::batching::fetch_row_by_row;
 use super::clauses::{Assignments, Changed, Target, target_name, written_table};
 use super::insert::{NewRows, from_values};
 use super::pending::Pending;
 use super::row_change::{BATCH_ROWS, RowChange};
+use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
 use crate::codec::row_key_of;
@@ -33,6 +37,8 @@ pub struct MergePlan {
     pub source: Arc<QueryPlan>,
     /// Each with where its values are.
     actions: Vec<(Action, Range<usize>)>,
+    /// See [`super::batching`].
+    is_row_by_row: bool,
 }
 
 enum Action {
@@ -69,7 +75,6 @@ impl MergePlan {
             Target::named(&written, alias.as_deref(), binder)?,
             binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?,
         );
-        // Rows are changed before others are added, which may take the keys that went.
         let bind = |clause| When::bind(clause, &written, &target.row.columns, binder);
         clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
         let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
@@ -93,40 +98,93 @@ impl MergePlan {
             actions.push((action, first..outputs.len()));
         }
         let rel = rel.filter(vec![Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![chosen])])]);
-        Ok(MergePlan { table, source: QueryPlan::for_change(rel, outputs, binder.columns.clone()), actions })
+        share_update_triggers(&mut actions, binder)?;
+
+        let mut source = QueryPlan::for_change(rel, outputs, binder.columns.clone());
+        let is_row_by_row = actions.iter().any(|(action, _)| match action {
+            Action::Insert(new_rows) => new_rows.go_row_by_row(&source),
+            Action::Change(change) => change.rules.go_row_by_row(),
+        });
+        if is_row_by_row {
+            fetch_row_by_row(&mut source);
+        }
+        Ok(MergePlan { table, source, actions, is_row_by_row })
+    }
+
+    pub(super) fn is_order_sensitive(&self) -> bool {
+        self.is_row_by_row || self.actions.iter().any(|(action, _)| action.rules().triggers.is_some())
     }
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
-        for (action, _) in self.actions.iter().rev() {
-            let (Action::Insert(NewRows { rules, .. }) | Action::Change(RowChange { rules, .. })) = action;
-            rules.begin(running, pending).await?;
+        let mut actions = Vec::from_iter(self.actions.iter().map(|(action, _)| action));
+        actions.sort_by_key(|action| action.trigger_order());
+        for action in &actions {
+            action.rules().begin(running, pending).await?;
         }
-        let (mut rows, _held) = execute(&self.source, running).await?.keep(&running.memory).await?.into_parts();
-        let mut changed = Changed::nothing(running);
-        rows.sort_by_key(|row| row[0].as_i64());
-        for rows in rows
-            .chunk_by_mut(|one, next| one[0] == next[0])
-            .flat_map(|rows| rows.chunks_mut(BATCH_ROWS))
-            .collect::<Vec<_>>()
-        {
-            let (action, places) = &self.actions[rows[0][0].as_i64().unwrap_or_default() as usize];
-            let mut values: Vec<Row> = rows.iter_mut().map(|row| row.drain(places.clone()).collect()).collect();
+
+        let (mut stream, mut changed) = (execute(&self.source, running).await?, Changed::nothing(running));
+        if self.source.traits.has(Traits::SEES_WRITES) || running.interleaves_steps() {
+            while let Some(mut rows) = stream.next().await? {
+                changed.rows += self.write(running, &mut rows, pending).await?;
+            }
+        } else {
+            let (mut rows, _held) = stream.keep(&running.memory).await?.into_parts();
+            if !self.is_order_sensitive() {
+                self.group(&mut rows);
+            }
+            changed.rows = self.write(running, &mut rows, pending).await?;
+        }
+
+        for action in actions.iter().rev() {
+            action.rules().end(running, pending).await?;
+        }
+        Ok(changed)
+    }
+
+    /// Puts deletions first and insertions last, so that no unique key is taken before it is given up. The rows of
+    /// one command are grouped by clause, unless unique keys or sequences depend on their order.
+    fn group(&self, rows: &mut [Row]) {
+        let keeps_order = self.actions.iter().map(|(action, _)| match action {
+            Action::Insert(new_rows) => new_rows.has_order_sensitive_defaults(),
+            Action::Change(change) => change.assignments.is_some() && change.may_change_unique_entries(),
+        });
+        let keeps_order = Vec::from_iter(keeps_order);
+
+        rows.sort_by_key(|row| {
+            let clause = row[0].as_i64().filter(|place| !keeps_order[*place as usize]);
+            (std::cmp::Reverse(self.action_of(row).0.trigger_order()), clause)
+        });
+    }
+
+    fn action_of(&self, row: &[Datum]) -> &(Action, Range<usize>) {
+        &self.actions[row[0].as_i64().unwrap_or_default() as usize]
+    }
+
+    /// Applies each row's action, in the order of the rows. Returns how many rows were changed.
+    async fn write(&self, running: &Running, rows: &mut [Row], pending: &mut Pending) -> Result<u64, SqlError> {
+        let batch_rows = if self.is_row_by_row { 1 } else { BATCH_ROWS };
+        let batches: Vec<_> =
+            rows.chunk_by_mut(|one, next| one[0] == next[0]).flat_map(|rows| rows.chunks_mut(batch_rows)).collect();
+
+        let mut count = 0;
+        for rows in batches {
+            let (action, places) = self.action_of(&rows[0]);
+            let values: Vec<Row> = rows.iter_mut().map(|row| row.drain(places.clone()).collect()).collect();
             match action {
                 Action::Insert(new_rows) => {
-                    for values in values.chunks_mut(new_rows.batch_rows()) {
-                        let rows = new_rows.admitted(running, values.iter_mut().map(std::mem::take).collect()).await?;
-                        Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
-                        changed.rows += rows.len() as u64;
-                    }
+                    let (rows, rejection) = new_rows.admitted(running, values).await?;
+                    Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
+                    rejection.map_or(Ok(()), Err)?;
+                    count += rows.len() as u64;
                 }
                 Action::Change(change) => {
                     let keys = rows.iter_mut().map(|row| self.key_of(row, pending)).collect::<Result<Vec<_>, _>>()?;
                     let found = change.lock_found(running, keys.into_iter().zip(values).collect()).await?;
-                    changed.rows += change.apply(running, found, false, pending).await?.0;
+                    count += change.apply(running, found, false, pending).await?.0;
                 }
             }
         }
-        Ok(changed)
+        Ok(count)
     }
 
     /// The key of a row's target, which no row before it has had.
@@ -138,6 +196,32 @@ impl MergePlan {
         Err(SqlError::new(code::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
             .hint("Ensure that not more than one source row matches any one target row."))
     }
+}
+
+impl Action {
+    fn rules(&self) -> &Rules {
+        let (Action::Insert(NewRows { rules, .. }) | Action::Change(RowChange { rules, .. })) = self;
+        rules
+    }
+
+    /// BEFORE STATEMENT triggers fire for INSERT, UPDATE and DELETE in that order, AFTER triggers in reverse.
+    fn trigger_order(&self) -> u8 {
+        match self {
+            Action::Insert(_) => 0,
+            Action::Change(change) if change.assignments.is_some() => 1,
+            Action::Change(_) => 2,
+        }
+    }
+}
+
+/// UPDATE OF goes by the columns that any clause of the statement sets.
+fn share_update_triggers(actions: &mut [(Action, Range<usize>)], binder: &Binder<'_>) -> Result<(), SqlError> {
+    let updates = Vec::from_iter(actions.iter_mut().filter_map(|(action, _)| match action {
+        Action::Change(RowChange { rules, assignments: Some(_) }) => Some(rules),
+        _ => None,
+    }));
+    let assigned = Vec::from_iter(updates.iter().flat_map(|rules| rules.assigned.iter().copied()));
+    updates.into_iter().try_for_each(|rules| rules.bind_triggers(Command::Update, &assigned, binder.context))
 }
 
 impl When {
@@ -163,7 +247,7 @@ impl When {
                 let MergeInsertKind::Values(values) = &insert.kind else { return Err(SqlError::unsupported(insert)) };
                 let given = from_values(&insert.columns, written, values, Clause::Row("VALUES"), binder)?;
                 given.refuse_generated(table, binder.annotations.overrides_system_value(&insert.insert_token))?;
-                binder.roles().require_on_columns(table, &given.positions, Privileges::INSERT)?;
+                binder.roles().require_on_columns(table, &given.targets(), Privileges::INSERT)?;
                 Some((Action::Insert(NewRows::bind(table, &given.positions, binder.context)?), given.values))
             }
         };

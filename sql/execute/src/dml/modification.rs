@@ -3,10 +3,14 @@
 //! All parts of a statement read the rows as they were before it, whatever the others have written. Constraints between rows are checked
 //! when the last part has ended. Of two parts that change one row the first wins, and the order is PostgreSQL's: the WITH queries whose
 //! rows are read, the statement itself, and the others from the last one back.
+//!
+//! If a trigger or a volatile routine could tell, the parts are interleaved: a WITH query writes each row when a reader
+//! asks for it, and the rest after the statement itself.
 
 use std::sync::Arc;
 
-use crate::KeptRows;
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either, select, select_all};
 use sql_bind::{Binder, Query, Steps};
 use sql_catalog::Table;
 use sql_error::SqlError;
@@ -14,15 +18,17 @@ use sql_plan::QueryPlan;
 use sql_types::Field;
 use sqlparser::ast;
 
+use super::batching::is_order_sensitive;
 use super::change::ChangePlan;
 use super::clauses::{Changed, Returning};
 use super::constraints::end_statement;
 use super::insert::InsertPlan;
 use super::merge::MergePlan;
 use super::pending::Pending;
-use crate::Running;
 use crate::executor::{execute, explain};
 use crate::report::{PlanNode, modifying};
+use crate::step_rows::{StepProducer, StepRows};
+use crate::{KeptRows, RowStream, Running};
 
 /// A planned statement that changes rows.
 #[allow(missing_docs, reason = "each is what its plan says")]
@@ -78,11 +84,21 @@ impl Modification {
         }
     }
 
+    /// Whether it could tell in which order the parts of its statement write their rows.
+    fn is_order_sensitive(&self) -> bool {
+        is_order_sensitive(self.parts().1)
+            || match self {
+                Modification::Insert(plan) => plan.is_order_sensitive(),
+                Modification::Change(plan) => plan.is_order_sensitive(),
+                Modification::Merge(plan) => plan.is_order_sensitive(),
+            }
+    }
+
     async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
         match self {
-            Modification::Insert(plan) => Box::pin(plan.execute(running, pending)).await,
+            Modification::Insert(plan) => plan.execute(running, pending).boxed().await,
             Modification::Change(plan) => plan.execute(running, pending).await,
-            Modification::Merge(plan) => Box::pin(plan.execute(running, pending)).await,
+            Modification::Merge(plan) => plan.execute(running, pending).boxed().await,
         }
     }
 }
@@ -98,6 +114,37 @@ pub struct WithSteps {
 enum Step {
     Query(Arc<QueryPlan>),
     Change(Box<Modification>),
+}
+
+impl Step {
+    fn is_order_sensitive(&self) -> bool {
+        match self {
+            Step::Query(plan) => is_order_sensitive(plan),
+            Step::Change(change) => change.is_order_sensitive(),
+        }
+    }
+
+    /// Produces rows as readers ask for them. Runs until it fails or is dropped.
+    async fn produce(&self, running: &Running, mut output: StepProducer, mut pending: Pending) -> Result<(), SqlError> {
+        output.wait_for_request().await;
+        match self {
+            Step::Query(plan) => {
+                let mut stream = execute(plan, running).await?;
+                while let Some(rows) = stream.next().await? {
+                    for row in rows {
+                        output.push(row).await?;
+                    }
+                }
+            }
+            Step::Change(change) => {
+                pending.output = Some(output);
+                change.execute(running, &mut pending).await?;
+                output = pending.output.take().expect("a statement leaves its output in place");
+            }
+        }
+        output.finish().await;
+        Ok(())
+    }
 }
 
 impl Steps for WithSteps {
@@ -143,10 +190,28 @@ impl WithSteps {
         end_statement(running, pending).await
     }
 
+    /// Executes them with a query, and returns its rows. After an error the caller takes back what was written.
+    pub async fn query(&self, running: &mut Running, plan: &Arc<QueryPlan>) -> Result<RowStream, SqlError> {
+        if !self.must_interleave(running, is_order_sensitive(plan)) {
+            self.before_query(running).await?;
+            return execute(plan, running).await;
+        }
+
+        let outputs = self.open_on_demand(running);
+        let running = &*running;
+        let query = Box::pin(async move { execute(plan, running).await?.keep(&running.memory).await });
+        self.interleave(running, outputs, Pending::new(&running.memory), query).await.map(RowStream::kept)
+    }
+
     /// Executes them with a statement that changes rows. After an error the caller takes back what was written.
     pub async fn modify(&self, mut running: Running, modification: &Modification) -> Result<Changed, SqlError> {
         let mut pending = Pending::new(&running.memory);
         if !self.is_empty() {
+            if self.must_interleave(&running, modification.is_order_sensitive()) {
+                let (outputs, shared) = (self.open_on_demand(&mut running), pending.share());
+                let main = modification.execute(&running, &mut pending).boxed();
+                return Box::pin(self.interleave(&running, outputs, shared, main)).await;
+            }
             Box::pin(self.execute_read(&mut running, &mut pending)).await?;
         }
         let changed = modification.execute(&running, &mut pending).await?;
@@ -156,14 +221,53 @@ impl WithSteps {
         end_statement(&running, pending).await.map(|()| changed)
     }
 
+    fn must_interleave(&self, running: &Running, is_main_sensitive: bool) -> bool {
+        running.routines.is_some()
+            && (is_main_sensitive || self.steps.iter().any(|(_, step)| step.is_order_sensitive()))
+    }
+
+    fn open_on_demand(&self, running: &mut Running) -> Vec<StepProducer> {
+        let (steps, outputs) = self.steps.iter().map(|_| StepRows::on_demand(&running.memory)).unzip();
+        running.steps = steps;
+        outputs
+    }
+
+    /// Runs the main part of a statement while the steps serve its requests, completes the steps, and ends the statement.
+    async fn interleave<T>(
+        &self,
+        running: &Running,
+        outputs: Vec<StepProducer>,
+        pending: Pending,
+        main: BoxFuture<'_, Result<T, SqlError>>,
+    ) -> Result<T, SqlError> {
+        let mut producers = Vec::new();
+        for ((_, step), output) in self.steps.iter().zip(outputs) {
+            producers.push(step.produce(running, output, pending.share()).boxed());
+        }
+        let consumer = Box::pin(async move {
+            let result = main.await?;
+            for place in (0..self.steps.len()).rev() {
+                while matches!(self.steps[place].1, Step::Change(_)) && running.steps[place].advance().await? {}
+            }
+            Ok::<T, SqlError>(result)
+        });
+
+        // The producers are polled first: the failure of one also wakes its reader, with a less telling error.
+        let result = match select(select_all(producers), consumer).await {
+            Either::Left(((failed, ..), _)) => failed.and(Err(SqlError::internal("a WITH query stopped early")))?,
+            Either::Right((result, _)) => result?,
+        };
+        end_statement(running, pending).await.map(|()| result)
+    }
+
     async fn execute_read(&self, running: &mut Running, pending: &mut Pending) -> Result<(), SqlError> {
-        running.steps = self.steps.iter().map(|_| Arc::new(KeptRows::new(&running.memory))).collect();
+        running.steps = self.steps.iter().map(|_| StepRows::complete(KeptRows::new(&running.memory))).collect();
         for (place, (_, step)) in self.steps.iter().enumerate().filter(|(place, _)| !self.unread.contains(place)) {
             let rows = match step {
                 Step::Query(plan) => execute(plan, running).await?.keep(&running.memory).await?,
                 Step::Change(change) => change.execute(running, pending).await?.returned,
             };
-            running.steps[place] = Arc::new(rows);
+            running.steps[place] = StepRows::complete(rows);
         }
         Ok(())
     }

@@ -1,8 +1,13 @@
-//! What the writes of a statement leave to be done at its end.
+//! The work that a statement's writes queue for its end: foreign key actions, constraint checks and AFTER triggers.
+//!
+//! The queue has PostgreSQL's order: row by row, with the events of a cascade behind all that were queued before it
+//! ran. Adjacent events that run no user code are merged into one batch, so that they share their reads.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use sql_catalog::Command;
 use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
@@ -10,32 +15,63 @@ use sql_error::SqlError;
 use sql_types::row_bytes;
 
 use super::prefetch::Prefetched;
-use crate::deferred::Subject;
+use crate::deferred::{Check, Subject};
 use crate::routines::TriggerCall;
+use crate::step_rows::StepProducer;
 
 /// What a key takes in a set besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 64;
+/// The size of an empty batch with the first nodes of its maps, roughly.
+const BATCH_OVERHEAD_BYTES: usize = 1024;
 
-/// See the module.
+/// The handle through which one part of a statement uses the statement's queue.
 #[derive(Debug)]
 pub struct Pending {
-    /// The keys that went, for each foreign key that acts on that; behind each the key that it became, if it was updated.
-    pub(super) removals: BTreeMap<Removal, Vec<Row>>,
-    pub(super) checks: Checks,
-    /// The AFTER triggers that are to fire, in this order.
-    pub(super) after_rows: Vec<TriggerCall>,
-    pub(super) after_statement: Vec<TriggerCall>,
-    /// What it has begun to do to tables that have triggers.
-    pub(super) begun: BTreeSet<(u32, Command)>,
+    queue: Arc<Mutex<Queue>>,
     /// Of the rows that an ON CONFLICT is at.
     pub(super) prefetched: Option<Prefetched>,
-    /// The keys of the rows that it must not change a second time.
+    /// Takes the rows of RETURNING, if the part is a WITH query that runs on demand.
+    pub(super) output: Option<StepProducer>,
+}
+
+#[derive(Debug)]
+struct Queue {
+    events: Vec<Event>,
+    /// Checked before the events.
+    exclusions: Checks,
+    /// The commands whose BEFORE STATEMENT triggers have fired, each with the number of its queued
+    /// [`Event::StatementTriggers`].
+    begun: BTreeMap<TableCommand, usize>,
+    /// Caches whether an action runs user code.
+    runs_user_code: BTreeMap<Removal, bool>,
+    /// The keys of the rows that must not be changed a second time.
     touched: BTreeSet<Bytes>,
     held: Hold,
 }
 
+#[derive(Debug)]
+pub(super) enum Event {
+    Batch(ConstraintBatch),
+    /// An action that runs user code, for one key.
+    Action(Removal, Row),
+    RowTrigger(TriggerCall),
+    /// Skipped if a cascade has queued the same triggers again meanwhile.
+    StatementTriggers(TableCommand, Vec<TriggerCall>),
+}
+
+/// Foreign key events that run no user code. The actions come before the checks.
+#[derive(Debug, Default)]
+pub(super) struct ConstraintBatch {
+    /// The removed keys, each followed by its replacement if it was updated.
+    pub actions: BTreeMap<Removal, Vec<Row>>,
+    pub checks: Checks,
+}
+
 /// What is to be checked, each with the values that its subject says.
 pub(super) type Checks = BTreeMap<Subject, Vec<Row>>;
+
+/// A table's OID, and a command on that table.
+type TableCommand = (u32, Command);
 
 /// A foreign key whose referenced rows were changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,45 +83,114 @@ pub(super) struct Removal {
 }
 
 impl Pending {
-    /// Nothing.
+    /// An empty queue.
     pub fn new(memory: &ClientMemory) -> Self {
-        Pending {
-            removals: BTreeMap::new(),
-            checks: Checks::new(),
-            after_rows: Vec::new(),
-            after_statement: Vec::new(),
-            begun: BTreeSet::new(),
-            prefetched: None,
+        let queue = Queue {
+            events: Vec::new(),
+            exclusions: Checks::new(),
+            begun: BTreeMap::new(),
+            runs_user_code: BTreeMap::new(),
             touched: BTreeSet::new(),
             held: memory.nothing(),
-        }
+        };
+        Pending { queue: Arc::new(Mutex::new(queue)), prefetched: None, output: None }
+    }
+
+    /// A handle for another part of the same statement.
+    pub(super) fn share(&self) -> Self {
+        Pending { queue: self.queue.clone(), prefetched: None, output: None }
     }
 
     pub(super) fn check_later(&mut self, subject: Subject, values: Row) -> Result<(), SqlError> {
-        self.held.grow(row_bytes(&values))?;
-        self.checks.entry(subject).or_default().push(values);
+        let queue = &mut *self.queue.lock();
+        queue.held.grow(row_bytes(&values))?;
+
+        let checks =
+            if subject.check == Check::Exclusion { &mut queue.exclusions } else { &mut queue.last_batch()?.checks };
+        checks.entry(subject).or_default().push(values);
         Ok(())
     }
 
-    pub(super) fn act_later(&mut self, removal: Removal, values: Row) -> Result<(), SqlError> {
-        self.held.grow(row_bytes(&values))?;
-        self.removals.entry(removal).or_default().push(values);
+    pub(super) fn act_later(
+        &mut self,
+        removal: Removal,
+        values: Row,
+        runs_user_code: impl FnOnce() -> bool,
+    ) -> Result<(), SqlError> {
+        let queue = &mut *self.queue.lock();
+        queue.held.grow(row_bytes(&values))?;
+
+        if *queue.runs_user_code.entry(removal).or_insert_with(runs_user_code) {
+            return queue.push(Event::Action(removal, values), 0);
+        }
+        queue.last_batch()?.actions.entry(removal).or_default().push(values);
         Ok(())
     }
 
     pub(super) fn fire_later(&mut self, call: TriggerCall) -> Result<(), SqlError> {
-        self.held.grow(size_of::<TriggerCall>() + call.old.heap_bytes() + call.new.heap_bytes())?;
-        self.after_rows.push(call);
-        Ok(())
+        let bytes = call.old.heap_bytes() + call.new.heap_bytes();
+        self.queue.lock().push(Event::RowTrigger(call), bytes)
+    }
+
+    /// Returns whether the statement begins this command for the first time.
+    pub(super) fn begin(&mut self, command: TableCommand) -> bool {
+        let begun = &mut self.queue.lock().begun;
+        let is_first = !begun.contains_key(&command);
+        begun.entry(command).or_default();
+        is_first
+    }
+
+    pub(super) fn fire_after_statement(
+        &mut self,
+        command: TableCommand,
+        calls: Vec<TriggerCall>,
+    ) -> Result<(), SqlError> {
+        let queue = &mut *self.queue.lock();
+        *queue.begun.entry(command).or_default() += 1;
+
+        let bytes = size_of_val(&calls[..]);
+        queue.push(Event::StatementTriggers(command, calls), bytes)
+    }
+
+    /// Notes that an [`Event::StatementTriggers`] is due. Returns whether it is the last one queued for its command.
+    pub(super) fn dequeue_statement_triggers(&mut self, command: TableCommand) -> bool {
+        let queue = &mut *self.queue.lock();
+        let queued = queue.begun.entry(command).or_default();
+        *queued -= 1;
+        *queued == 0
+    }
+
+    /// Takes the exclusion checks and the events queued so far, if there are any.
+    pub(super) fn take(&mut self) -> Option<(Checks, Vec<Event>)> {
+        let Queue { exclusions, events, .. } = &mut *self.queue.lock();
+        (!exclusions.is_empty() || !events.is_empty()).then(|| (std::mem::take(exclusions), std::mem::take(events)))
     }
 
     /// Notes that a row is changed. Answers whether this is the first time.
     pub(super) fn touch(&mut self, key: &Bytes) -> Result<bool, SqlError> {
-        self.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
-        Ok(self.touched.insert(key.clone()))
+        let queue = &mut *self.queue.lock();
+        queue.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
+        Ok(queue.touched.insert(key.clone()))
     }
 
     pub(super) fn is_touched(&self, key: &Bytes) -> bool {
-        self.touched.contains(key)
+        self.queue.lock().touched.contains(key)
+    }
+}
+
+impl Queue {
+    fn push(&mut self, event: Event, heap_bytes: usize) -> Result<(), SqlError> {
+        self.held.grow(size_of::<Event>() + heap_bytes)?;
+        self.events.push(event);
+        Ok(())
+    }
+
+    /// The batch at the end of the queue, which is added if another event is there.
+    fn last_batch(&mut self) -> Result<&mut ConstraintBatch, SqlError> {
+        if !matches!(self.events.last(), Some(Event::Batch(_))) {
+            self.push(Event::Batch(ConstraintBatch::default()), BATCH_OVERHEAD_BYTES)?;
+        }
+        let Some(Event::Batch(batch)) = self.events.last_mut() else { unreachable!("a batch was just added") };
+        Ok(batch)
     }
 }

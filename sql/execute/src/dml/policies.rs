@@ -5,6 +5,7 @@ use sql_catalog::Command;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
 
+use super::batching::is_order_sensitive;
 use crate::Running;
 use crate::executor::Projection;
 
@@ -50,8 +51,17 @@ impl RowCheck {
     /// # Errors
     /// 42501 of policies, 44000 of a view.
     pub async fn verify(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
+        self.violation(running, row).await?.map_or(Ok(()), Err)
+    }
+
+    pub fn is_order_sensitive(&self) -> bool {
+        is_order_sensitive(self.condition.plan())
+    }
+
+    /// The error for a row that fails the check.
+    pub async fn violation(&self, running: &Running, row: &[Datum]) -> Result<Option<SqlError>, SqlError> {
         let holds = self.condition.apply(running, vec![row.to_vec()]).await?[0] == [Datum::Bool(true)];
-        if holds { Ok(()) } else { Err(self.refusal.clone()) }
+        Ok((!holds).then(|| self.refusal.clone()))
     }
 }
 

@@ -13,8 +13,9 @@ use txn::{GetOptions, LockStrength, Transaction};
 /// How much one round reads, about. The keys that it does not come to are read when they are asked for.
 const FETCHED_BYTES: usize = 2 << 20;
 
-/// The values by which new rows refer to others, by the constraint and the key that must exist.
-pub(super) type References = BTreeMap<(u32, Bytes), Row>;
+/// The values by which new rows refer to others, by the constraint and the key that must exist. Each comes with
+/// the index of its first row.
+pub(super) type References = BTreeMap<(u32, Bytes), (usize, Row)>;
 
 /// See the module.
 #[derive(Debug, Default)]

@@ -1,21 +1,27 @@
 //! What a foreign key does to the rows that refer to keys which went. All of them are found before the first is changed, so that a row
 //! whose new key is another's old one is not moved twice.
+//!
+//! An action runs as the owner of the table that it changes, and so do that table's defaults, checks and BEFORE
+//! triggers. Its AFTER triggers join the statement's queue and run as the statement's user, as in PostgreSQL 15.
+
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sql_bind::Binder;
 use sql_bind::tree::Expr;
-use sql_catalog::ReferentialAction;
+use sql_catalog::{Privileges, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
 use super::clauses::Assignments;
-use super::foreign_key::{ForeignKey, by_key};
+use super::error_detail::for_caller;
+use super::foreign_key::{ForeignKey, Keys, action_of, by_key};
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::default_of;
 use crate::Running;
-use crate::deferred::{Check, Subject};
+use crate::deferred::Check;
 use crate::executor::Projection;
 
 /// What a found row takes besides its key's bytes.
@@ -31,11 +37,54 @@ pub(super) async fn act(
     let Some(table) = running.catalog.table(removal.table) else { return Ok(()) };
     let Some(descriptor) = table.foreign_keys.iter().find(|key| key.id == removal.constraint) else { return Ok(()) };
     let (foreign_key, width) = (ForeignKey::new(&running.catalog, table, descriptor)?, descriptor.columns.len());
-    let action = if removal.is_update { descriptor.on_update } else { descriptor.on_delete };
+    let action = action_of(descriptor, removal.is_update);
     let keys = by_key(keys.iter().map(Vec::as_slice), width);
     if !action.writes() {
         return foreign_key.refuse_references(running, Check::Removal, &keys).await;
     }
+
+    // The action is a statement of its own, so even stable functions see the change that caused it.
+    let _nested = running.routines.is_some().then(|| running.transaction.nest());
+    change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &keys, pending)
+        .await
+        .map_err(|error| for_caller(error, &running.catalog, &running.catalog.enabled_in(&running.view)))?;
+
+    if action == ReferentialAction::SetDefault {
+        // The default may be the very key that went.
+        let removed = Vec::from_iter(keys.values().map(|(_, key)| key[..width].to_vec()));
+        foreign_key.check(running, Check::Removal, &Vec::from_iter(&removed)).await?;
+    }
+    Ok(())
+}
+
+fn as_owner(running: &Running, table: &Table) -> Result<Running, SqlError> {
+    let owner = running.catalog.role(table.owner).ok_or_else(|| SqlError::internal("a table has no owner"))?;
+    let mut running = running.clone();
+    let base = Arc::make_mut(&mut Arc::make_mut(&mut running.view).base);
+    base.users = base.users.for_referential_action(owner.user());
+    Ok(running)
+}
+
+async fn change_referring_rows(
+    running: &Running,
+    table: &Arc<Table>,
+    foreign_key: &ForeignKey<'_>,
+    is_update: bool,
+    keys: &Keys<'_>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
+    let action = action_of(foreign_key.descriptor, is_update);
+    let deletes = action == ReferentialAction::Cascade && !is_update;
+    let named = if is_update { &[][..] } else { &foreign_key.descriptor.set_on_delete };
+    let mut set = foreign_key.positions.clone();
+    set.retain(|position| named.is_empty() || named.contains(&table.columns[*position].id));
+
+    let owner = running.catalog.enabled_in(&running.view);
+    match deletes {
+        true => owner.require(table.securable(), Privileges::DELETE)?,
+        false => owner.require_on_columns(table, &set, Privileges::UPDATE)?,
+    }
+
     let found = Mutex::new((Vec::new(), running.memory.nothing()));
     let keep = |row_key: bytes::Bytes, key| {
         let (rows, held) = &mut *found.lock();
@@ -43,33 +92,28 @@ pub(super) async fn act(
         rows.push((bytes::Bytes::copy_from_slice(&row_key), key));
         held.grow(FOUND_BYTES + row_key.len()).map(|()| None::<()>)
     };
-    foreign_key.referring_rows(running, &keys, keep).await?;
-    let (found, _held) = found.into_inner();
-    if found.is_empty() {
+    foreign_key.referring_rows(running, keys, keep).await?;
+    let (mut found, _held) = found.into_inner();
+    // Statement triggers fire even if no row changes.
+    if found.is_empty() && table.triggers.is_empty() {
         return Ok(());
     }
-    let deletes = action == ReferentialAction::Cascade && !removal.is_update;
-    let named = if removal.is_update { &[][..] } else { &descriptor.set_on_delete };
-    let mut set = foreign_key.positions.clone();
-    set.retain(|position| named.is_empty() || named.contains(&table.columns[*position].id));
-    let new_values = new_values(running, &foreign_key, action, &set)?;
-    let assignments = (!deletes).then(|| Assignments::of_columns(&set));
-    let change = RowChange::bind(table, assignments, running.functions())?;
+
+    let width = foreign_key.positions.len();
+    // A row may take the unique key that an earlier one gave up, so they follow the order of the referenced rows.
+    found.sort_by_key(|(_, (order, _))| *order);
+    let new_values = new_values(running, foreign_key, action, &set)?;
+    let change = RowChange::bind(table, (!deletes).then(|| Assignments::of_columns(&set)), running.functions())?;
     change.rules.begin(running, pending).await?;
-    for rows in found.chunks(BATCH_ROWS) {
-        let mut values: Vec<Row> = rows.iter().map(|(_, key)| key[width..].to_vec()).collect();
+    for rows in found.chunks(if change.rules.go_row_by_row() { 1 } else { BATCH_ROWS }) {
+        let mut values: Vec<Row> = rows.iter().map(|(_, (_, key))| key[width..].to_vec()).collect();
         if !deletes {
             values = new_values.apply(running, values).await?;
         }
         let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
-        change.apply(running, change.lock(running, wanted).await?, false, pending).await?;
+        change.apply(running, change.lock_found(running, wanted).await?, false, pending).await?;
     }
-    if action == ReferentialAction::SetDefault {
-        // The default may be the very key that went.
-        let subject = Subject { table: table.id, constraint: descriptor.id, check: Check::Removal };
-        keys.values().try_for_each(|key| pending.check_later(subject, key[..width].to_vec()))?;
-    }
-    Ok(())
+    change.rules.end(running, pending).await
 }
 
 /// Makes the values of the referencing columns at the positions in `set`, of the new key.

@@ -10,6 +10,7 @@ use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use txn::{GetOptions, LockStrength, OwnWrites};
 
+use super::batching::is_row_error;
 use super::clauses::Assignments;
 use super::pending::Pending;
 use super::rules::Rules;
@@ -62,34 +63,27 @@ impl RowChange {
     /// The lock that it needs on a row: as in PostgreSQL, the strongest where a key may go that others can refer to.
     pub fn strength(&self) -> LockStrength {
         let table = &self.rules.table;
-        let keeps_keys = self.assignments.as_ref().is_some_and(|set| {
-            let mut unique = table.indexes.iter().filter(|index| index.unique);
-            !set.touches(&table.primary_positions) && !unique.any(|index| set.touches(&table.index_positions(index)))
-        });
-        LockStrength::of_write(!keeps_keys)
-    }
-
-    /// Locks the rows of these keys, each of which is to get these values. Those that are gone are left out.
-    pub async fn lock(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
-        self.lock_as(running, wanted, OwnWrites::default()).await
-    }
-
-    /// The same for rows that the statement's query has found: each is as that saw it, whatever a routine has made of it since.
-    pub async fn lock_found(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
-        self.lock_as(
-            running,
-            wanted,
-            if running.routines.is_some() { OwnWrites::BeforeStatement } else { OwnWrites::default() },
+        let changes = |positions: &[usize]| positions.iter().any(|position| self.rules.changes(*position));
+        let mut unique = table.indexes.iter().filter(|index| index.unique);
+        LockStrength::of_write(
+            self.assignments.is_none()
+                || changes(&table.primary_positions)
+                || unique.any(|index| changes(&table.index_positions(index))),
         )
-        .await
     }
 
-    async fn lock_as(
-        &self,
-        running: &Running,
-        wanted: Vec<(Bytes, Row)>,
-        own_writes: OwnWrites,
-    ) -> Result<Vec<Found>, SqlError> {
+    /// Whether a row may give up or take a key of a unique index, counting partial and expression indexes.
+    pub fn may_change_unique_entries(&self) -> bool {
+        let table = &self.rules.table;
+        let is_virtual = |id: u32| table.column_by_id(id).is_some_and(|column| column.is_virtual());
+        self.strength() == LockStrength::of_write(true)
+            || table.indexes.iter().any(|index| index.unique && index.column_ids().any(is_virtual))
+    }
+
+    /// Locks the rows of these keys, each of which is to get these values. Those that are gone are left out. Each is
+    /// returned as the statement found it, whatever a routine has made of it since.
+    pub async fn lock_found(&self, running: &Running, wanted: Vec<(Bytes, Row)>) -> Result<Vec<Found>, SqlError> {
+        let own_writes = if running.routines.is_some() { OwnWrites::BeforeStatement } else { OwnWrites::All };
         let keys: Vec<Bytes> = wanted.iter().map(|(key, _)| key.clone()).collect();
         let options = GetOptions { lock: self.strength(), own_writes, ..GetOptions::default() };
         let stored = running.transaction.get_within(&keys, options, usize::MAX).await?;
@@ -100,7 +94,7 @@ impl RowChange {
     }
 
     /// Changes rows. Answers how many: a trigger may leave one as it is. Where it `returns` them, each is as it became, or as it was if
-    /// it is deleted, with the values that were left over.
+    /// it is deleted, with the values that were left over. The rows are written as one batch.
     pub async fn apply(
         &self,
         running: &Running,
@@ -110,12 +104,17 @@ impl RowChange {
     ) -> Result<(u64, Vec<Row>), SqlError> {
         let (mut writer, mut changes, mut returned) =
             (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
-        let (mut count, is_row_by_row, is_stored) = (0, self.rules.go_row_by_row(), !self.rules.table.is_plain_view());
+        let (mut count, is_stored) = (0, !self.rules.table.is_plain_view());
         for Found { key, mut old, values } in found {
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
             let is_wanted = match (&mut new, &self.rules.triggers) {
-                (Some(new), _) => self.rules.admit(running, Some(&old), new).await?,
+                (Some(new), _) => match self.rules.admit(running, Some(&old), new).await {
+                    Err(error) if is_row_error(&error) => {
+                        return Box::pin(writer.update(&mut changes)).await.and(Err(error));
+                    }
+                    admitted => admitted?,
+                },
                 (None, Some(triggers)) => Box::pin(triggers.before_row(running, Some(&old), None)).await?,
                 (None, None) => true,
             };
@@ -129,7 +128,6 @@ impl RowChange {
             returned.extend(returns.then(|| new.as_ref().unwrap_or(&old).iter().cloned().chain(values).collect()));
             match new {
                 _ if !is_stored => {}
-                Some(new) if is_row_by_row => Box::pin(writer.update(&mut [Replacement { key, old, new }])).await?,
                 Some(new) => changes.push(Replacement { key, old, new }),
                 None => Box::pin(writer.delete(&key, &mut old)).await?,
             }

@@ -9,8 +9,9 @@ use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
-use sql_types::{Datum, PgType, to_text};
+use sql_types::{Datum, PgType};
 
+use super::error_detail::with_failing_row;
 use super::pending::Pending;
 use super::policies::RowCheck;
 use super::triggers::Triggers;
@@ -35,6 +36,8 @@ pub struct Rules {
     policies: Option<RowCheck>,
     /// Of the views that the rows are written through.
     check_options: Vec<RowCheck>,
+    /// The positions of the columns that the statement names as targets.
+    pub(super) assigned: Vec<usize>,
 }
 
 impl Rules {
@@ -43,15 +46,41 @@ impl Rules {
         Self::with_checks(table, context, |_| true)
     }
 
-    /// The same with the triggers that fire for a command. `assigned` are the positions of the columns that an UPDATE sets.
+    /// The same with the triggers that fire for a command. `assigned` are the positions of the columns that it sets.
     pub(super) fn for_command(
         table: &Arc<Table>,
         command: Command,
         assigned: &[usize],
         context: FunctionContext<'_>,
     ) -> Result<Rules, SqlError> {
-        let triggers = Some(Triggers::bind(table, command, assigned, context)?).filter(|triggers| !triggers.is_empty());
-        Ok(Rules { triggers, ..Self::bind(table, context)? })
+        let mut rules = Rules { assigned: assigned.to_vec(), ..Self::bind(table, context)? };
+        rules.bind_triggers(command, assigned, context)?;
+        Ok(rules)
+    }
+
+    /// Chooses the triggers for a command that sets these columns.
+    pub(super) fn bind_triggers(
+        &mut self,
+        command: Command,
+        assigned: &[usize],
+        context: FunctionContext<'_>,
+    ) -> Result<(), SqlError> {
+        // UPDATE OF counts a generated column whose inputs are set. A BEFORE trigger may set any of them.
+        let mut row_triggers = self.table.triggers.iter().filter(|trigger| trigger.is_for_each_row);
+        let may_set_all = row_triggers.any(|trigger| trigger.is_before && trigger.events.contains(&Command::Update));
+        let recomputed =
+            self.generated.iter().filter(|(_, value)| may_set_all || value.uses(|id| assigned.contains(&id)));
+        let updated = Vec::from_iter(recomputed.map(|(position, _)| position).chain(assigned).copied());
+
+        self.triggers =
+            Some(Triggers::bind(&self.table, command, &updated, context)?).filter(|triggers| !triggers.is_empty());
+        Ok(())
+    }
+
+    /// Whether the statement sets the column in this position, or an input of it if it is generated.
+    pub(super) fn changes(&self, position: usize) -> bool {
+        let is_assigned = |position: usize| self.assigned.contains(&position);
+        is_assigned(position) || self.generated.iter().any(|(own, value)| *own == position && value.uses(is_assigned))
     }
 
     /// Adds what policies and views demand of the rows that a command writes, which must be there for the commands `seen_by`.
@@ -86,6 +115,7 @@ impl Rules {
             triggers: None,
             policies: None,
             check_options: Vec::new(),
+            assigned: Vec::new(),
         };
         if table.checks.is_empty() && table.columns.iter().all(|column| column.generated.is_none()) {
             return Ok(rules);
@@ -106,7 +136,9 @@ impl Rules {
         let is_predicate = |at: usize| table.indexes.iter().any(|index| index.predicate == Some(table.columns[at].id));
         (rules.predicates, rules.index_expressions) =
             virtual_columns.into_iter().partition(|(at, _)| is_predicate(*at));
-        for check in table.checks.iter().filter(|check| is_wanted(check)) {
+        let mut checks = Vec::from_iter(table.checks.iter().filter(|check| is_wanted(check)));
+        checks.sort_by(|one, other| one.name.cmp(&other.name));
+        for check in checks {
             let expr = parse_expression(&check.expression)?;
             let condition =
                 binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
@@ -127,7 +159,9 @@ impl Rules {
 
     /// Whether each row is to be written before the next is begun, because a routine that is called for that one may read it.
     pub(crate) fn go_row_by_row(&self) -> bool {
-        self.table.names_routines || self.triggers.as_ref().is_some_and(|triggers| triggers.has(true, true))
+        self.table.names_routines
+            || self.triggers.as_ref().is_some_and(Triggers::run_between_rows)
+            || self.policies.iter().chain(&self.check_options).any(RowCheck::is_order_sensitive)
     }
 
     /// The statement that they are for begins.
@@ -138,16 +172,25 @@ impl Rules {
         }
     }
 
+    /// The statement has written its last row.
+    pub(crate) async fn end(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        match &self.triggers {
+            Some(triggers) => Box::pin(triggers.end(running, pending)).await,
+            None => Ok(()),
+        }
+    }
+
     /// Makes a new row, which may replace an old one, ready to be written: fires triggers, computes what is generated, and verifies it.
     /// Answers whether it is to be written.
     ///
     /// # Errors
     /// As [`Rules::verify`]; 42501; 44000; what computing meets.
     pub async fn admit(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<bool, SqlError> {
-        if let Some(triggers) = &self.triggers
-            && !Box::pin(triggers.before_row(running, old, Some(row))).await?
-        {
-            return Ok(false);
+        if let Some(triggers) = &self.triggers {
+            self.generated.iter().for_each(|(position, _)| row[*position] = Datum::Null);
+            if !Box::pin(triggers.before_row(running, old, Some(row))).await? {
+                return Ok(false);
+            }
         }
         let context = running.functions();
         compute(&self.generated, row, FunctionContext { session: &context.session.in_default_style(), ..context })?;
@@ -155,10 +198,21 @@ impl Rules {
             Box::pin(policies.verify(running, row)).await?;
         }
         self.verify(running, row).await?;
-        for check in &self.check_options {
-            Box::pin(check.verify(running, row)).await?;
+        if self.table.is_plain_view() {
+            // Its INSTEAD OF triggers have written the row.
+            self.verify_check_options(running, row).await?;
         }
         self.compute_virtual(row, context).map(|()| true)
+    }
+
+    /// Fails with 44000 if a row that has been written is not visible through a view WITH CHECK OPTION.
+    pub(super) async fn verify_check_options(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
+        for check in &self.check_options {
+            if let Some(error) = Box::pin(check.violation(running, row)).await? {
+                return Err(with_failing_row(error, &self.table, row, &self.assigned, running.functions()));
+            }
+        }
+        Ok(())
     }
 
     /// Gives a stored row the values that its entries in indexes were made of. An expression is left NULL where no index that
@@ -183,10 +237,10 @@ impl Rules {
     /// 23502, 23514.
     pub async fn verify(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
         self.verify_without_routines(row, running.functions())?;
-        let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(running.functions()) });
+
         for (name, check) in &self.waiting_checks {
             if Box::pin(check.apply(running, vec![row.to_vec()])).await?[0] == [Datum::Bool(false)] {
-                return Err(check_violation(table, name, context));
+                return Err(self.check_violation(name, row, running.functions()));
             }
         }
         Ok(())
@@ -197,36 +251,31 @@ impl Rules {
         let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(context) });
         for (column, value) in table.columns.iter().zip(context.row) {
             if value.is_null() && !column.nullable {
-                return Err(SqlError::new(
+                let error = SqlError::new(
                     code::NOT_NULL_VIOLATION,
                     format!(
                         "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
                         column.name, table.name
                     ),
                 )
-                .detail(failing_row(table, context))
-                .table_in(table.schema_id, &table.name)
-                .column(&column.name));
+                .column(&column.name);
+                return Err(with_failing_row(error, table, row, &self.assigned, context.functions));
             }
         }
         for (name, check) in &self.checks {
             // A check that is NULL holds.
             if *check.eval_ref(context)? == Datum::Bool(false) {
-                return Err(check_violation(table, name, context));
+                return Err(self.check_violation(name, row, context.functions));
             }
         }
         Ok(())
     }
-}
 
-fn check_violation(table: &Table, name: &str, context: &EvalContext<'_>) -> SqlError {
-    SqlError::new(
-        code::CHECK_VIOLATION,
-        format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name),
-    )
-    .detail(failing_row(table, context))
-    .table_in(table.schema_id, &table.name)
-    .constraint(name)
+    fn check_violation(&self, name: &str, row: &[Datum], context: FunctionContext<'_>) -> SqlError {
+        let message = format!("new row for relation \"{}\" violates check constraint \"{name}\"", self.table.name);
+        let error = SqlError::new(code::CHECK_VIOLATION, message).constraint(name);
+        with_failing_row(error, &self.table, row, &self.assigned, context)
+    }
 }
 
 fn compute(columns: &[(usize, Expr)], row: &mut [Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
@@ -234,31 +283,6 @@ fn compute(columns: &[(usize, Expr)], row: &mut [Datum], context: FunctionContex
         row[*position] = value.eval(&EvalContext { row, ..EvalContext::new(context) })?;
     }
     Ok(())
-}
-
-fn failing_row(table: &Table, context: &EvalContext<'_>) -> String {
-    let values: Vec<String> = table
-        .visible_positions
-        .iter()
-        .map(|position| {
-            let column = &table.columns[*position];
-            match &context.row[*position] {
-                Datum::Null => "null".to_owned(),
-                value => shown(to_text(value, column.ty, column.typmod, &context.functions.session.types)),
-            }
-        })
-        .collect();
-    format!("Failing row contains ({}).", values.join(", "))
-}
-
-/// As much of a value as an error shows: PostgreSQL's 64 bytes.
-fn shown(mut value: String) -> String {
-    const MAX_SHOWN_BYTES: usize = 64;
-    if value.len() > MAX_SHOWN_BYTES {
-        value.truncate(value.floor_char_boundary(MAX_SHOWN_BYTES));
-        value.push_str("...");
-    }
-    value
 }
 
 /// The expression a column has when none is given.

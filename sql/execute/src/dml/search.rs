@@ -4,10 +4,10 @@
 use bytes::Bytes;
 use futures::future::try_join_all;
 use sql_catalog::{IndexDescriptor, Table};
+use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
-use sql_context::{Row, SessionView};
 use sql_error::SqlError;
-use sql_types::{Datum, to_text};
+use sql_types::Datum;
 use txn::{GetOptions, ReadKind, ScanRequest};
 
 use crate::Running;
@@ -77,17 +77,4 @@ pub(super) async fn first_found<T>(
 /// The values of a row in these positions.
 pub(super) fn values_at(row: &[Datum], positions: &[usize]) -> Row {
     positions.iter().map(|position| row[*position].clone()).collect()
-}
-
-/// `(a, b)=(1, x)`, of the columns in these positions.
-pub(super) fn key_in_words(table: &Table, positions: &[usize], values: &[Datum], view: &SessionView) -> String {
-    let columns = positions.iter().map(|position| &table.columns[*position]);
-    let (names, values): (Vec<_>, Vec<_>) = columns
-        .zip(values)
-        .map(|(column, value)| match value {
-            Datum::Null => (column.label(), "null".to_owned()),
-            value => (column.label(), to_text(value, column.ty, column.typmod, &view.types)),
-        })
-        .unzip();
-    format!("({})=({})", names.join(", "), values.join(", "))
 }

@@ -5,22 +5,36 @@
 use std::sync::Arc;
 
 use sql_bind::{Binder, Clause};
-use sql_catalog::{Command, Firing, RoutineType, Table, TriggerDescriptor};
+use sql_catalog::{BuiltInTrigger, Command, Firing, RoutineType, Table, TriggerDescriptor};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_types::Datum;
 
+use super::batching::is_order_sensitive;
+use super::built_in_trigger;
 use super::pending::Pending;
 use super::search::values_at;
 use crate::Running;
 use crate::executor::Projection;
 use crate::routines::{Invocation, TriggerCall};
 
+/// PostgreSQL enforces foreign keys by AFTER triggers whose names start with this, and fires triggers in name order.
+const FOREIGN_KEY_TRIGGER_PREFIX: &str = "RI_ConstraintTrigger_";
+
+/// Where an AFTER trigger stands among the events of its row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Turn {
+    BeforeForeignKeys,
+    AfterForeignKeys,
+}
+
 /// The triggers of a table that fire when a session's statement does one thing to it.
 #[derive(Debug)]
 pub struct Triggers {
     table: Arc<Table>,
     event: Command,
+    /// The positions of the columns that an UPDATE sets.
+    assigned: Vec<usize>,
     /// Their places in the table, each with its WHEN over the old row and the new.
     firing: Vec<(usize, Option<Projection>)>,
 }
@@ -53,7 +67,7 @@ impl Triggers {
             Ok((place, Some(Projection::new([old, new].concat(), vec![holds], &binder.columns))))
         };
         let firing = table.triggers.iter().enumerate().filter(fires).map(bind).collect::<Result<_, SqlError>>()?;
-        Ok(Triggers { table: table.clone(), event, firing })
+        Ok(Triggers { table: table.clone(), event, assigned: assigned.to_vec(), firing })
     }
 
     /// Whether there is none.
@@ -61,9 +75,15 @@ impl Triggers {
         self.firing.is_empty()
     }
 
-    /// Whether one is of this kind.
-    pub(super) fn has(&self, is_before: bool, is_for_each_row: bool) -> bool {
-        self.of_kind(is_before, is_for_each_row).next().is_some()
+    /// Whether user code runs between two rows, and so may see which of them have been written.
+    pub(super) fn run_between_rows(&self) -> bool {
+        let mut conditions = self.firing.iter().filter_map(|(_, condition)| condition.as_ref());
+        conditions.any(|condition| is_order_sensitive(condition.plan()))
+            || self.of_kind(true, true).any(|(place, _)| self.built_in(*place).is_none())
+    }
+
+    fn built_in(&self, place: usize) -> Option<BuiltInTrigger> {
+        BuiltInTrigger::of_oid(self.table.triggers[place].function)
     }
 
     fn of_kind(&self, is_before: bool, is_for_each_row: bool) -> impl Iterator<Item = &(usize, Option<Projection>)> {
@@ -77,23 +97,24 @@ impl Triggers {
     pub async fn fire_for_statement(&self, running: &Running, is_before: bool) -> Result<(), SqlError> {
         for trigger in self.of_kind(is_before, false) {
             if let Some(call) = self.call(running, trigger, None, None).await? {
-                running.invoke(Invocation::Trigger(call)).await?;
+                fire(running, call).await?;
             }
         }
         Ok(())
     }
 
-    /// A statement begins to do this, unless it has before: fires those BEFORE it, and leaves the others to its end.
-    pub(crate) async fn begin(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
-        if !pending.begun.insert((self.table.id, self.event)) {
-            return Ok(());
+    /// Fires the BEFORE STATEMENT triggers, unless another part of the statement has.
+    pub(super) async fn begin(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        if pending.begin((self.table.id, self.event)) { self.fire_for_statement(running, true).await } else { Ok(()) }
+    }
+
+    /// Queues the AFTER STATEMENT triggers.
+    pub(super) async fn end(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        let mut calls = Vec::new();
+        for trigger in self.of_kind(false, false) {
+            calls.extend(self.call(running, trigger, None, None).await?);
         }
-        self.fire_for_statement(running, true).await?;
-        // Those for what it has begun last fire first.
-        for trigger in self.of_kind(false, false).collect::<Vec<_>>().into_iter().rev() {
-            pending.after_statement.splice(..0, self.call(running, trigger, None, None).await?);
-        }
-        Ok(())
+        if calls.is_empty() { Ok(()) } else { pending.fire_after_statement((self.table.id, self.event), calls) }
     }
 
     /// Fires those BEFORE a row, which may change the new one. Answers whether it is still to be written, or deleted.
@@ -105,8 +126,14 @@ impl Triggers {
     ) -> Result<bool, SqlError> {
         for trigger in self.of_kind(true, true) {
             let Some(call) = self.call(running, trigger, old, new.as_deref()).await? else { continue };
-            let returned = running.invoke(Invocation::Trigger(call)).await?.into_parts().0.concat().pop();
-            let Some(Datum::Record(record)) = returned else { return Ok(false) };
+            if let Some((function, new)) = self.built_in(call.place).zip(new.as_deref_mut()) {
+                match built_in_trigger::before_row(function, &call, &self.assigned, old, new)? {
+                    true => continue,
+                    false => return Ok(false),
+                }
+            }
+
+            let Some(Datum::Record(record)) = fire(running, call).await? else { return Ok(false) };
             if let Some(new) = &mut new {
                 self.table.visible_positions.iter().zip(record.values).for_each(|(at, value)| new[*at] = value);
             }
@@ -118,12 +145,16 @@ impl Triggers {
     pub(super) async fn after_row(
         &self,
         running: &Running,
+        turn: Turn,
         old: Option<&[Datum]>,
         new: Option<&[Datum]>,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         for trigger in self.of_kind(false, true) {
-            if let Some(call) = self.call(running, trigger, old, new).await? {
+            let is_early = self.table.triggers[trigger.0].name.as_str() < FOREIGN_KEY_TRIGGER_PREFIX;
+            if is_early == (turn == Turn::BeforeForeignKeys)
+                && let Some(call) = self.call(running, trigger, old, new).await?
+            {
                 pending.fire_later(call)?;
             }
         }
@@ -158,4 +189,12 @@ impl Triggers {
             new: record(new)?,
         }))
     }
+}
+
+/// Has the session execute a trigger's function, and returns its result.
+pub(super) async fn fire(running: &Running, call: TriggerCall) -> Result<Option<Datum>, SqlError> {
+    if let Some(function) = BuiltInTrigger::of_oid(call.table.triggers[call.place].function) {
+        return Err(built_in_trigger::wrong_event(function));
+    }
+    Ok(running.invoke(Invocation::Trigger(call)).await?.into_parts().0.concat().pop())
 }

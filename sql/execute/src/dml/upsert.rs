@@ -13,8 +13,9 @@ use sql_types::Datum;
 use sqlparser::ast;
 use txn::{LockStrength, Transaction};
 
+use super::batching::is_order_sensitive;
 use super::clauses::{Assignments, Target, find_column};
-use super::foreign_key::find_references;
+use super::foreign_key::missing_references;
 use super::pending::Pending;
 use super::policies::RowCheck;
 use super::prefetch::Prefetched;
@@ -52,7 +53,8 @@ impl OnConflict {
         binder: &mut Binder<'_>,
     ) -> Result<Self, SqlError> {
         let (table, columns) = (written.table(), &row.columns);
-        let arbiters = find_arbiters(conflict.conflict_target.as_ref(), inference, target, binder)?;
+        let mut used = Columns::new();
+        let arbiters = find_arbiters(conflict.conflict_target.as_ref(), inference, target, &mut used, binder)?;
         if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
             let message =
                 "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
@@ -65,7 +67,7 @@ impl OnConflict {
             .iter()
             .filter(|_| conflict.conflict_target.is_some())
             .flat_map(|index| table.index_positions(index));
-        let mut used: Columns = named.filter(|at| !table.columns[*at].hidden).map(|at| columns[at]).collect();
+        used.extend(named.filter(|at| !table.columns[*at].hidden).map(|at| columns[at]));
         let update = match &conflict.action {
             ast::OnConflictAction::DoNothing => None,
             ast::OnConflictAction::DoUpdate(_) if conflict.conflict_target.is_none() => {
@@ -74,10 +76,12 @@ impl OnConflict {
                 ));
             }
             ast::OnConflictAction::DoUpdate(update) => {
-                let excluded = Target::named(written, Some("excluded"), binder)?.row;
+                let excluded = Target::named(written, Some("excluded"), binder)?;
                 let (assignments, values) = Assignments::bind(&update.assignments, written, columns, binder)?;
                 let conditions = binder.conditions(update.selection.as_ref(), Clause::Row("WHERE"))?;
                 used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
+                excluded.require_reading(&used)?;
+                let excluded = excluded.row;
                 let mut change = RowChange::bind_checked(written, Some(assignments), binder)?;
                 change.rules.bind_row_checks(written, Command::Update, &[Command::Select], binder)?;
                 let policies = RowCheck::of_policies(written, None, &[Command::Update, Command::Select], binder)?;
@@ -91,6 +95,15 @@ impl OnConflict {
         };
         let (arbiters, reads) = (arbiters.iter().map(|index| index.id).collect(), target.require_reading(&used)?);
         Ok(OnConflict { table: table.clone(), arbiters, reads, update })
+    }
+
+    pub fn is_order_sensitive(&self) -> bool {
+        self.update.as_ref().is_some_and(|Update { conditions, values, change, policies }| {
+            is_order_sensitive(conditions.plan())
+                || is_order_sensitive(values.plan())
+                || change.rules.go_row_by_row()
+                || policies.as_ref().is_some_and(RowCheck::is_order_sensitive)
+        })
     }
 
     pub fn rules_of_update(&self) -> Option<&Rules> {
@@ -114,7 +127,9 @@ impl OnConflict {
             written.extend(self.upsert(running, rules, row, pending).await?);
         }
         if let Some(prefetched) = pending.prefetched.take() {
-            find_references(running, &self.table, prefetched.references, pending).await?;
+            for (_, subject, key) in missing_references(running, &self.table, prefetched.references).await? {
+                pending.check_later(subject, key)?;
+            }
         }
         Ok(written)
     }
@@ -132,15 +147,7 @@ impl OnConflict {
             return Ok(Some(row));
         };
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
-        if pending.is_touched(&old_key) {
-            return Err(SqlError::new(
-                code::CARDINALITY_VIOLATION,
-                "ON CONFLICT DO UPDATE command cannot affect row a second time",
-            )
-            .hint(
-                "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
-            ));
-        }
+        refuse_second_change(&old_key, pending)?;
         if let Some(policies) = policies {
             policies.verify(running, &old).await?;
         }
@@ -155,6 +162,8 @@ impl OnConflict {
             return Ok(None);
         }
         let found = Found { key: old_key, old, values: values.apply(running, vec![both]).await?.concat() };
+        // A WITH query that the expressions read may have changed the row meanwhile.
+        refuse_second_change(&found.key, pending)?;
         let Some(new) = change.apply(running, vec![found], true, pending).await?.1.pop() else { return Ok(None) };
         pending.touch(&row_key(&self.table, &new)?).map(|_| Some(new))
     }
@@ -231,11 +240,21 @@ impl OnConflict {
     }
 }
 
-/// The indexes that a clause names or describes; all that can be violated if it does neither.
+fn refuse_second_change(key: &Bytes, pending: &Pending) -> Result<(), SqlError> {
+    if !pending.is_touched(key) {
+        return Ok(());
+    }
+    Err(SqlError::new(code::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
+        .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."))
+}
+
+/// The indexes that a clause names or describes; all that can be violated if it does neither. Adds the columns
+/// of the description to `used`.
 fn find_arbiters<'t>(
     written: Option<&ast::ConflictTarget>,
     inference: Option<&Inference>,
     Target { written: relation, rel, row }: &'t Target,
+    used: &mut Columns,
     binder: &mut Binder<'_>,
 ) -> Result<Vec<&'t IndexDescriptor>, SqlError> {
     let table = relation.table();
@@ -264,6 +283,7 @@ fn find_arbiters<'t>(
     }
     let predicate = inference.and_then(|inference| inference.predicate.as_ref());
     let predicate = binder.conditions(predicate, Clause::Plain("index predicate"))?;
+    used.extend(elements.iter().chain(&predicate).flat_map(Expr::columns));
     let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
     let fits = |index: &&IndexDescriptor| {
         let is_among = |expr: &Expr| index.columns.iter().any(|part| scan.is_column(part.column_id, expr));

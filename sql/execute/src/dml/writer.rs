@@ -1,6 +1,6 @@
 //! Rows and their index entries, written.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use clock::TimeSlice;
@@ -11,9 +11,10 @@ use sql_types::Datum;
 
 use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
-use super::foreign_key::{check_references, note_removal};
+use super::foreign_key::{missing_references, new_references, note_removal};
 use super::pending::Pending;
 use super::rules::Rules;
+use super::triggers::Turn;
 use crate::Running;
 use crate::codec::{Entry, index_entries, row_entry};
 use crate::cursor_position::Departure;
@@ -69,7 +70,7 @@ impl<'a> Writer<'a> {
                     .for_each(|entry| add_entry(entry, index, row, &mut claims, &mut puts));
             }
         }
-        if let Some(taken) = self.put(&claims, puts).await? {
+        if let Some(taken) = self.put(&claims, None, puts).await? {
             self.duplicate_at = rows.iter().position(|row| std::ptr::eq(&row[..], taken.row));
             return Err(self.violation(taken));
         }
@@ -92,13 +93,16 @@ impl<'a> Writer<'a> {
         self.relate(rows.iter().map(|row| (None, row))).await
     }
 
-    /// Replaces rows.
+    /// Replaces rows. As in PostgreSQL, a row may take a unique key that an earlier row gave up, but not a later one.
     pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
         let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
         changes
             .iter_mut()
             .try_for_each(|change| self.rules.compute_virtual(&mut change.old, self.running.functions()))?;
+        // The claims of the rows so far, by key, and the first of them whose key a later row still had.
+        let (mut claimed, mut premature) = (BTreeMap::<Bytes, usize>::new(), None);
         for Replacement { key, old, new } in &*changes {
+            let (first_claim, first_stale) = (claims.len(), stale.len());
             let has_moved = self.add_row(new, Some(key), &mut claims, &mut puts)?;
             if has_moved {
                 stale.push(key.clone());
@@ -117,13 +121,17 @@ impl<'a> Writer<'a> {
                 }
                 stale.extend(before.map(|gone| gone.key));
             }
-            note_removal(self.running, self.table, old, Some(new), self.pending)?;
+
+            premature = stale[first_stale..].iter().filter_map(|key| claimed.get(key).copied()).chain(premature).min();
+            for (at, claim) in claims.iter().enumerate().skip(first_claim) {
+                claimed.entry(claim.key.clone()).or_insert(at);
+            }
         }
         for key in stale {
             self.forget(&key);
             self.running.transaction.delete(key).await?;
         }
-        if let Some(taken) = self.put(&claims, puts).await? {
+        if let Some(taken) = self.put(&claims, premature, puts).await? {
             return Err(self.violation(taken));
         }
         self.count(changes.len());
@@ -138,14 +146,12 @@ impl<'a> Writer<'a> {
                 self.running.transaction.delete(entry.key).await?;
             }
         }
-        note_removal(self.running, self.table, row, None, self.pending)?;
         self.tell_cursors(key, Departure::Deleted)?;
         self.count(1);
         self.running.transaction.delete(key.clone()).await?;
-        if let Some(triggers) = &self.rules.triggers {
-            Box::pin(triggers.after_row(self.running, Some(row), None, self.pending)).await?;
-        }
-        Ok(())
+        self.queue_triggers(Turn::BeforeForeignKeys, Some(row), None).await?;
+        note_removal(self.running, self.table, row, None, self.pending)?;
+        self.queue_triggers(Turn::AfterForeignKeys, Some(row), None).await
     }
 
     fn forget(&mut self, key: &Bytes) {
@@ -182,15 +188,19 @@ impl<'a> Writer<'a> {
         Ok(is_new)
     }
 
-    /// Answers a claim whose key exists, or is claimed twice; the statement must fail then.
+    /// Returns the first claim whose key exists, is claimed twice, or is `known_taken`; the statement must fail then.
     async fn put<'c, 'r>(
         &mut self,
         claims: &'c [Claim<'r>],
+        known_taken: Option<usize>,
         mut puts: Vec<(Bytes, Bytes)>,
     ) -> Result<Option<&'c Claim<'r>>, SqlError> {
-        if let Some(twice) = first_repeated(claims) {
-            return Ok(Some(twice));
+        let first_taken = first_repeated(claims).into_iter().chain(known_taken).min();
+        let (claims, rejected) = claims.split_at(first_taken.unwrap_or(claims.len()));
+        if first_taken.is_some() {
+            puts.clear();
         }
+
         let transaction = &self.running.transaction;
         let mut unique = Vec::from_iter(claims.iter().map(|claim| (claim.key.clone(), claim.value.clone())));
         if let Some(known) = &self.pending.prefetched
@@ -200,7 +210,7 @@ impl<'a> Writer<'a> {
         }
         puts.iter().chain(&unique).for_each(|(key, _)| self.forget(key));
         match transaction.insert(unique, puts).await {
-            Ok(()) => Ok(None),
+            Ok(()) => Ok(rejected.first()),
             Err(txn::Error::KeyExists(key)) if let Some(taken) = claims.iter().find(|claim| claim.key == key) => {
                 Ok(Some(taken))
             }
@@ -209,30 +219,56 @@ impl<'a> Writer<'a> {
     }
 
     fn violation(&self, taken: &Claim<'_>) -> SqlError {
-        unique_violation(self.table, taken.index, taken.row, &self.running.view)
+        unique_violation(self.table, taken.index, taken.row, self.running.functions())
     }
 
-    /// Looks for the rows that new ones refer to, and notes the triggers that are to fire for them.
+    /// Verifies the check options of written rows, and queues their foreign key events and AFTER triggers.
     async fn relate<'r>(&mut self, rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>) -> Result<(), SqlError> {
-        if self.table.foreign_keys.is_empty() && self.rules.triggers.is_none() {
-            return Ok(());
-        }
         let rows: Vec<_> = rows.collect();
-        if let Some(triggers) = &self.rules.triggers {
-            for (old, new) in &rows {
-                Box::pin(triggers.after_row(self.running, old.map(Vec::as_slice), Some(new), self.pending)).await?;
-            }
+        let mut wanted = new_references(self.running, self.table, &rows)?;
+        if let Some(prefetched) = &mut self.pending.prefetched {
+            prefetched.references.extend(std::mem::take(&mut wanted));
         }
-        Box::pin(check_references(self.running, self.table, rows, self.pending)).await
+        let missing = match wanted.is_empty() {
+            true => Vec::new(),
+            false => Box::pin(missing_references(self.running, self.table, wanted)).await?,
+        };
+
+        let mut missing = missing.into_iter().peekable();
+        for (at, (old, new)) in rows.into_iter().enumerate() {
+            let old = old.map(Vec::as_slice);
+            self.queue_triggers(Turn::BeforeForeignKeys, old, Some(new)).await?;
+            if let Some(old) = old {
+                note_removal(self.running, self.table, old, Some(new), self.pending)?;
+            }
+            while let Some((_, subject, key)) = missing.next_if(|(row, ..)| *row == at) {
+                self.pending.check_later(subject, key)?;
+            }
+            self.queue_triggers(Turn::AfterForeignKeys, old, Some(new)).await?;
+            self.rules.verify_check_options(self.running, new).await?;
+        }
+        Ok(())
+    }
+
+    async fn queue_triggers(
+        &mut self,
+        turn: Turn,
+        old: Option<&[Datum]>,
+        new: Option<&[Datum]>,
+    ) -> Result<(), SqlError> {
+        match &self.rules.triggers {
+            Some(triggers) => Box::pin(triggers.after_row(self.running, turn, old, new, self.pending)).await,
+            None => Ok(()),
+        }
     }
 }
 
-fn first_repeated<'c, 'r>(claims: &'c [Claim<'r>]) -> Option<&'c Claim<'r>> {
+fn first_repeated(claims: &[Claim<'_>]) -> Option<usize> {
     if claims.len() < 2 {
         return None;
     }
     let mut seen = HashSet::with_capacity_and_hasher(claims.len(), foldhash::fast::RandomState::default());
-    claims.iter().find(|claim| !seen.insert(&claim.key))
+    claims.iter().position(|claim| !seen.insert(&claim.key))
 }
 
 fn add_entry<'r>(

@@ -168,7 +168,7 @@ fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Resul
         Node::Unit => source::unit(),
         Node::Values(ids, rows) => source::values(ids, rows),
         Node::Cte(cte, ids) => source::cte(cte, ids, run),
-        Node::Step(place, _, ids) => source::step(run.running.steps[*place].rows(), ids),
+        Node::Step(place, _, ids) => source::step(&run.running.steps[*place], ids),
         Node::WorkTable(round, ids) => buffer::replay(run.work_tables[round].clone(), ids),
         Node::Filter(conditions) => pipeline::filter(rel, conditions),
         Node::Barrier => Box::new(Cursor::below(rel)),

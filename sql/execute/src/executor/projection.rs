@@ -41,6 +41,10 @@ impl Projection {
         Projection { inputs, computed, plan: QueryPlan::new(Rel::default(), all, columns.to_vec()) }
     }
 
+    pub(crate) fn plan(&self) -> &QueryPlan {
+        &self.plan
+    }
+
     /// What is costly is computed on a thread of its own, which writes nothing, so that it can be left behind at any time.
     pub async fn apply(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>> {
         match self.plan.traits.has(Traits::WAITS | Traits::COSTLY) || !self.computed.is_empty() {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel};
 use sql_catalog::pg_catalog::{SystemTable, pg_locks, pg_stat_activity};
-use sql_context::Row;
 use sql_functions::Rows;
 use sql_types::{Datum, row_bytes};
 
 use super::buffer::{RowBuffer, packed, replay};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
+use crate::step_rows::StepRows;
 
 pub(super) fn unit<'p>() -> Opened<'p> {
     static ONE_ROW: [Vec<Expr>; 1] = [Vec::new()];
@@ -107,18 +107,24 @@ impl<'p> Operator<'p> for Functions {
     }
 }
 
-pub(super) fn step<'p>(rows: &'p [Row], ids: &'p [ColumnId]) -> Opened<'p> {
-    Box::new(Step(ids, rows.iter()))
+pub(super) fn step<'p>(rows: &'p StepRows, ids: &'p [ColumnId]) -> Opened<'p> {
+    Box::new(Step { ids, rows, next: 0 })
 }
 
-struct Step<'p>(&'p [ColumnId], std::slice::Iter<'p, Row>);
+struct Step<'p> {
+    ids: &'p [ColumnId],
+    rows: &'p StepRows,
+    next: usize,
+}
 
 impl<'p> Operator<'p> for Step<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            let Some(row) = self.1.next() else { return Ok(false) };
-            self.0.iter().zip(row).for_each(|(id, value)| run.row[*id].clone_from(value));
-            run.spend(row_bytes(row)).map(|()| true)
+            let Some(row) = self.rows.get(self.next).await? else { return Ok(false) };
+            self.next += 1;
+            run.spend(row_bytes(&row))?;
+            self.ids.iter().zip(row).for_each(|(id, value)| run.row[*id] = value);
+            Ok(true)
         })
     }
 }

@@ -45,7 +45,23 @@ pub(super) fn to_vector(configuration: Configuration, texts: Vec<&str>) -> Resul
         places += u16::from(!more.is_empty());
         all.extend(more);
     }
-    TsVector::normalized(all.into_iter().map(|(word, place)| (word, vec![Position { place, weight: 0 }])))
+    unweighted(all)
+}
+
+/// The vector of texts whose positions run on without a gap.
+///
+/// # Errors
+/// 54000 if the vector is too large.
+pub fn concatenated_tsvector(configuration: Configuration, texts: &[&str]) -> Result<TsVector, SqlError> {
+    let (mut all, mut places) = (Vec::new(), 0);
+    for text in texts {
+        all.extend(lexemes(configuration, text, &mut places)?);
+    }
+    unweighted(all)
+}
+
+fn unweighted(lexemes: Vec<(String, u16)>) -> Result<TsVector, SqlError> {
+    TsVector::normalized(lexemes.into_iter().map(|(word, place)| (word, vec![Position { place, weight: 0 }])))
 }
 
 fn lexeme(configuration: Configuration, token: &str) -> Option<String> {

@@ -1,7 +1,7 @@
 //! Conflicts in the words of their users: the layers below know keys as bytes, and transactions by numbers.
 
 use futures::future::join_all;
-use sql_catalog::{KeyFormatter, RelationRef};
+use sql_catalog::KeyFormatter;
 use sql_error::{SqlError, code, shortened};
 use txn::{Conflict, TxnId};
 
@@ -16,12 +16,6 @@ impl Session {
     pub async fn in_words(&self, mut error: SqlError) -> SqlError {
         if let Some(id) = error.schema_id {
             let catalog = self.catalog();
-            if let Some(RelationRef::Table(table)) = error.table.as_ref().and_then(|name| catalog.relation(id, name))
-                && catalog.table(table).is_some_and(|table| !self.roles().sees_all_of(table))
-            {
-                // It shows the values of a row.
-                error = error.without_detail();
-            }
             error = catalog.schema_by_id(id).into_iter().fold(error, |error, schema| error.schema(&schema.name));
         }
         let Some(conflict) = error.take_conflict() else {

@@ -27,8 +27,10 @@ use sql_bind::tree::RoutineCall;
 use sql_bind::{VariableName, Variables};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Language, Privileges, RoutineDescriptor, RoutineVolatility, Table};
+use sql_context::User;
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
+use sql_execute::dml::error_detail::for_caller;
 use sql_execute::routines::{Invocation, Routines};
 use sql_execute::{KeptRows, Running};
 use sql_parser::Statement;
@@ -111,14 +113,14 @@ impl Session {
     ) -> Result<T, SqlError> {
         let Some(routines) = routines else { return work.await };
         loop {
-            let (invocation, reply) = tokio::select! {
+            let (invocation, owner, reply) = tokio::select! {
                 biased;
                 done = &mut work => return done,
                 next = routines.next() => next,
             };
             let (writes, in_use) = (self.calls.writes, self.calls.in_use.len());
             self.calls.in_use.extend(tables);
-            let values = self.invoke(invocation).await;
+            let values = self.invoke_as(invocation, owner).await;
             self.calls.in_use.truncate(in_use);
             if self.calls.writes != writes {
                 routines.note_writes();
@@ -178,6 +180,19 @@ impl Session {
         }
         self.calls.depth += 1;
         Ok(())
+    }
+
+    /// Executes a routine, as the `owner` of a table if a referential action calls it.
+    async fn invoke_as(&mut self, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
+        let Some(owner) = owner.filter(|owner| self.settings.base().users.referential_owner() != Some(owner)) else {
+            return self.invoke(invocation).await;
+        };
+
+        self.take_asked_settings()?;
+        let entered = self.settings.enter_referential_action(owner);
+        let values = self.invoke(invocation).await;
+        self.settings.leave_referential_action(entered);
+        values.map_err(|error| for_caller(error, &self.catalog(), &self.roles()))
     }
 
     fn invoke(&mut self, invocation: Invocation) -> Boxed<'_, KeptRows> {
@@ -251,11 +266,14 @@ impl Session {
         if let Some(entered) = entered {
             self.settings.leave_routine(entered, &routine.settings);
         }
-        values
+        match values {
+            Err(error) if routine.is_security_definer => Err(for_caller(error, &self.catalog(), &self.roles())),
+            values => values,
+        }
     }
 
     /// The role of this OID, to act as it.
-    pub(super) fn user_of(&self, id: u32) -> Result<sql_context::User, SqlError> {
+    pub(super) fn user_of(&self, id: u32) -> Result<User, SqlError> {
         let user = self.catalog().role(id).map(|role| role.user());
         user.ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("role with OID {id} does not exist")))
     }

@@ -3,6 +3,7 @@
 //! A SET is undone when its transaction rolls back, a SET LOCAL when it ends. What each setting takes is said by
 //! [`sql_context::settings`].
 
+mod owner;
 mod users;
 
 use std::collections::BTreeMap;
@@ -49,6 +50,8 @@ pub(super) struct Settings {
     version: u64,
     /// Above that after a routine with settings of its own has returned.
     newest_version: u64,
+    /// The settings that referential actions last ran with, by the OID of the table owner.
+    referential_owners: BTreeMap<u32, RoutineSettings>,
     /// The last view, and the catalog that it was made for: most transactions see the same, but for their time.
     timeless: Mutex<Option<(Arc<Catalog>, Arc<SessionView>)>>,
 }
@@ -91,6 +94,7 @@ impl Settings {
             first_role: None,
             version: 0,
             newest_version: 0,
+            referential_owners: BTreeMap::new(),
             timeless: Mutex::new(None),
         };
         settings.put_users(Users {

@@ -129,7 +129,10 @@ impl Context {
 
     /// `EXECUTE FUNCTION …`.
     pub(in crate::pg_catalog) fn trigger_action(&self, trigger: &TriggerDescriptor) -> String {
-        let function = self.catalog.routine(trigger.function).map(|routine| self.routine_display_name(routine));
+        let function = match crate::BuiltInTrigger::of_oid(trigger.function) {
+            Some(built_in) => Some(built_in.name().to_owned()),
+            None => self.catalog.routine(trigger.function).map(|routine| self.routine_display_name(routine)),
+        };
         let arguments: Vec<String> = trigger.arguments.iter().map(|argument| literal(argument)).collect();
         format!("EXECUTE FUNCTION {}({})", function.unwrap_or_default(), arguments.join(", "))
     }

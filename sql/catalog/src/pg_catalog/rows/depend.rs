@@ -125,7 +125,9 @@ fn of_definitions(table: &Table, context: &Context, note: Note<'_>) {
     let own = ("pg_class", table.id, 0);
     for trigger in &table.triggers {
         note(("pg_trigger", trigger.id, 0), own, 'a');
-        note(("pg_trigger", trigger.id, 0), ("pg_proc", trigger.function, 0), 'n');
+        if crate::BuiltInTrigger::of_oid(trigger.function).is_none() {
+            note(("pg_trigger", trigger.id, 0), ("pg_proc", trigger.function, 0), 'n');
+        }
     }
     table.row_security.policies.iter().for_each(|policy| note(("pg_policy", policy.id, 0), own, 'a'));
     for object in &table.statistics {

@@ -17,8 +17,15 @@ use super::verify::{Pages, not_created, of_existing_row};
 use crate::session::Session;
 
 impl Session {
-    /// Fills a secondary index that a table has just got.
+    /// Fills a secondary index that a table has just got, as the table's owner.
     pub(super) async fn fill_index(&mut self, table: &Arc<Table>, index: &IndexDescriptor) -> Result<(), SqlError> {
+        let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
+        let filled = self.write_index_entries(table, index).await;
+        self.settings.leave_restricted(&mark, &mut self.parameter_changes);
+        filled
+    }
+
+    async fn write_index_entries(&mut self, table: &Arc<Table>, index: &IndexDescriptor) -> Result<(), SqlError> {
         let running = self.running(Arc::from([]));
         let (rules, mut pages) =
             (Rules::bind(table, running.functions())?, Pages::new(&running, table, &table.primary));

@@ -36,6 +36,7 @@ impl Session {
             Some(false) | None if !is_temporary => return place(&catalog, &view, name),
             _ => self.require_on_database(Privileges::TEMPORARY)?,
         }
+        self.settings.refuse_if_restricted("create temporary table")?;
         self.has_temporary = true;
         if let Some(schema) = catalog.schema(view.database_id, &view.temporary_schema) {
             return Ok((schema.id, own));

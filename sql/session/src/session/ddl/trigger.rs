@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{Binder, Clause, find_relation, name_parts, normalize};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Command, Firing, Privileges, Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition};
+use sql_catalog::{
+    BuiltInTrigger, Command, Firing, Privileges, Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition,
+};
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
 use sql_parser::{NamedPart, NewTrigger, ObjectClass, RoutineName};
-use sqlparser::ast::Ident;
+use sqlparser::ast::{Ident, ObjectName};
 
 use super::kept::functions;
 use crate::session::{Outcome, Session, done};
@@ -34,18 +37,10 @@ impl Session {
             .as_ref()
             .map(|text| condition_of(&self.context(), &table, text, &events, new.is_for_each_row))
             .transpose()?;
-        let function = self.routine_named(&RoutineName {
-            class: ObjectClass::Function,
-            name: new.function.clone(),
-            parameters: Some(Vec::new()),
-        })?;
-        self.roles().require(function.securable(), Privileges::EXECUTE)?;
-        if !function.is_trigger() {
-            return Err(SqlError::new(
-                code::INVALID_OBJECT_DEFINITION,
-                format!("function {} must return type trigger", function.name),
-            ));
+        if let Some(condition) = condition.as_ref().filter(|_| new.is_before) {
+            refuse_new_generated(&self.context(), &table, condition)?;
         }
+        let function = self.trigger_function(&new.function)?;
         let columns = new
             .columns
             .iter()
@@ -59,7 +54,7 @@ impl Session {
             None => self.shared.manager.allocate_id().await?,
         };
         let NewTrigger { is_before, is_instead, is_for_each_row, .. } = *new;
-        let (function, arguments, firing) = (function.id, new.arguments.clone(), Firing::Origin);
+        let (arguments, firing) = (new.arguments.clone(), Firing::Origin);
         descriptor.triggers.push(TriggerDescriptor {
             id,
             name,
@@ -75,6 +70,26 @@ impl Session {
         });
         descriptor.triggers.sort_by(|one, other| one.name.cmp(&other.name));
         self.put_table(descriptor).await.and(done("CREATE TRIGGER"))
+    }
+
+    /// The OID of the function that a new trigger names.
+    fn trigger_function(&mut self, name: &ObjectName) -> Result<u32, SqlError> {
+        let named = RoutineName { class: ObjectClass::Function, name: name.clone(), parameters: Some(Vec::new()) };
+        let function = match (self.routine_named(&named), BuiltInTrigger::named(&name_parts(name)?)) {
+            // A user's function of the same name wins: earlier releases needed it in place of the built-in one.
+            (Err(_), Some(built_in)) => {
+                self.shared.cluster.require(Feature::BUILT_IN_TRIGGERS)?;
+                return Ok(built_in as u32);
+            }
+            (found, _) => found?,
+        };
+
+        self.roles().require(function.securable(), Privileges::EXECUTE)?;
+        if !function.is_trigger() {
+            let message = format!("function {} must return type trigger", function.name);
+            return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+        }
+        Ok(function.id)
     }
 
     /// `words` are those before TRIGGER. ALL is also about what checks foreign keys.
@@ -178,6 +193,20 @@ fn condition_of(
         rows.filter(|(_, lacking)| is_for_each_row && !events.contains(lacking)).map(|(name, _)| name).collect();
     let message = "the WHEN condition of a trigger cannot reference a row that its events do not have";
     define(&there).map(|_| definition).map_err(|_| SqlError::new(code::INVALID_OBJECT_DEFINITION, message))
+}
+
+/// Generated columns are computed after BEFORE triggers, so their conditions cannot use the new values.
+fn refuse_new_generated(context: &Context, table: &Arc<Table>, condition: &ViewDefinition) -> Result<(), SqlError> {
+    let mut binder = Binder::new(functions(context), "", &[]);
+    let (old, new) = (binder.row_of(table), binder.row_of(table));
+    let bound = binder.kept_condition(table, condition, &[("old", &old), ("new", &new)], Clause::Plain("WHEN"))?;
+
+    let used = bound.columns();
+    if table.columns.iter().zip(&new).any(|(column, id)| column.generated.is_some() && used.contains(id)) {
+        let message = "BEFORE trigger's WHEN condition cannot reference NEW generated columns";
+        return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+    }
+    Ok(())
 }
 
 /// A view has triggers INSTEAD OF rows, and around statements; a table has all others.

@@ -124,13 +124,9 @@ impl Session {
 
     /// Gives a materialized view the rows of its query, acting as its owner. Returns how many.
     async fn populate(&mut self, table: Arc<Table>) -> Result<u64, SqlError> {
-        let entered = self.settings.enter_routine(Some(self.user_of(table.owner)?), &[], None)?;
-        let settings = self.settings.mark();
+        let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
         let count = self.insert_rows_of_query(table).await;
-        // What the owner's functions have set is not for whoever refreshes it.
-        self.settings.base().asked_settings.take();
-        self.settings.go_back(&settings, &mut self.parameter_changes);
-        self.settings.leave_routine(entered, &[]);
+        self.settings.leave_restricted(&mark, &mut self.parameter_changes);
         count
     }
 

@@ -156,6 +156,7 @@ impl Session {
         is_volatile: bool,
         wanted: Wanted,
     ) -> Result<Answer, SqlError> {
+        self.settings.check_restrictions(statement)?;
         check_nestable(statement)?;
         if planned.tables.iter().any(|table| self.calls.altered.contains(table)) {
             return Err(SqlError::new(

@@ -12,8 +12,8 @@ use crate::session::Session;
 /// The settings within a routine that has its own, and those around it: each with its version.
 #[derive(Clone)]
 pub(in crate::session) struct RoutineSettings {
-    around: (Arc<SessionBase>, u64),
-    within: (Arc<SessionBase>, u64),
+    pub(super) around: (Arc<SessionBase>, u64),
+    pub(super) within: (Arc<SessionBase>, u64),
 }
 
 impl Session {
@@ -118,7 +118,7 @@ impl Settings {
         self.put_users(Users { definer: mark.base.users.definer.clone(), ..self.base.users.clone() });
     }
 
-    fn stands_at(&self, (base, version): &(Arc<SessionBase>, u64)) -> bool {
+    pub(super) fn stands_at(&self, (base, version): &(Arc<SessionBase>, u64)) -> bool {
         Arc::ptr_eq(&self.base, base) && self.version == *version
     }
 }

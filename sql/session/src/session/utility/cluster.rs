@@ -94,8 +94,11 @@ impl Session {
                 (self.shared.cluster.clocks().await.into_iter().map(clock_row).collect(), "SHOW")
             }
             StatementKind::CheckTable { table } => {
-                let (running, table) = (self.running(params.clone()), self.shown_table(table)?);
-                (check_table(&running, &table).await?, "CHECK TABLE")
+                let table = self.shown_table(table)?;
+                let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
+                let problems = check_table(&self.running(params.clone()), &table).await;
+                self.settings.leave_restricted(&mark, &mut self.parameter_changes);
+                (problems?, "CHECK TABLE")
             }
             StatementKind::CheckReplicas { table } => (self.check_replicas(table.as_ref()).await?, "CHECK REPLICAS"),
             StatementKind::ExplainRange { range_id } => (self.explain_range(*range_id).await?, "SHOW"),

@@ -1,0 +1,100 @@
+//! The rows of a WITH query that is executed apart from its statement.
+//!
+//! ```text
+//!   reader, on any thread ── request ──▶ producer, in the statement's task: writes one more row
+//!                it waits ◀── reply ───┘ and waits for the next request
+//! ```
+//!
+//! Invariant: a producer runs only while a reader waits for it, so one part of a statement runs at a time.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use sql_context::Row;
+use sql_context::memory::ClientMemory;
+use sql_error::SqlError;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::KeptRows;
+
+/// The reply says whether a row was added.
+type Request = oneshot::Sender<bool>;
+
+/// Rows that are either complete or produced on demand.
+#[derive(Debug)]
+pub struct StepRows {
+    rows: Mutex<KeptRows>,
+    requests: Option<mpsc::UnboundedSender<Request>>,
+}
+
+/// The writing end of rows that are produced on demand.
+#[derive(Debug)]
+pub(crate) struct StepProducer {
+    step: Arc<StepRows>,
+    requests: mpsc::UnboundedReceiver<Request>,
+    current: Option<Request>,
+}
+
+impl StepRows {
+    pub(crate) fn complete(rows: KeptRows) -> Arc<Self> {
+        Arc::new(StepRows { rows: Mutex::new(rows), requests: None })
+    }
+
+    pub(crate) fn on_demand(memory: &ClientMemory) -> (Arc<Self>, StepProducer) {
+        let (sender, requests) = mpsc::unbounded_channel();
+        let step = Arc::new(StepRows { rows: Mutex::new(KeptRows::new(memory)), requests: Some(sender) });
+        (step.clone(), StepProducer { step, requests, current: None })
+    }
+
+    pub(crate) fn is_on_demand(&self) -> bool {
+        self.requests.is_some()
+    }
+
+    /// The row at an index, or `None` past the end.
+    pub(crate) async fn get(&self, index: usize) -> Result<Option<Row>, SqlError> {
+        loop {
+            let row = self.rows.lock().rows().get(index).cloned();
+            if row.is_some() || !self.advance().await? {
+                return Ok(row);
+            }
+        }
+    }
+
+    /// Has one more row produced. Returns false at the end.
+    pub(crate) async fn advance(&self) -> Result<bool, SqlError> {
+        let Some(requests) = &self.requests else { return Ok(false) };
+        let (request, reply) = oneshot::channel();
+
+        // The producer is gone only if the statement has ended.
+        requests.send(request).map_err(|_| SqlError::cancelled())?;
+        reply.await.map_err(|_| SqlError::cancelled())
+    }
+}
+
+impl StepProducer {
+    pub async fn wait_for_request(&mut self) {
+        self.current = self.requests.recv().await;
+    }
+
+    /// Hands over a row, and waits until the next one is needed.
+    pub async fn push(&mut self, row: Row) -> Result<(), SqlError> {
+        self.step.rows.lock().push(row)?;
+        self.reply(true).await;
+        Ok(())
+    }
+
+    /// Tells every reader from now on that there are no more rows. Runs until it is dropped.
+    pub async fn finish(&mut self) {
+        while self.current.is_some() {
+            self.reply(false).await;
+        }
+    }
+
+    async fn reply(&mut self, has_row: bool) {
+        if let Some(request) = self.current.take() {
+            // The reader may have been cancelled.
+            let _ = request.send(has_row);
+        }
+        self.wait_for_request().await;
+    }
+}
