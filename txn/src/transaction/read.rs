@@ -112,14 +112,19 @@ impl Transaction {
     /// Any [`Error`]; [`Error::StatementRetry`] asks for the statement to be executed again.
     pub async fn get(&self, key: Bytes, lock: LockStrength) -> Result<Option<Bytes>, Error> {
         self.flush_bulk_before_reading(&key, None).await?;
-        if let Some(own) = self.state.lock().buffer.get(&key) {
-            return Ok(own);
-        }
+        let own = {
+            let state = self.state.lock();
+            match state.buffer.get(&key) {
+                Some(own) if !state.granted.is_weaker_than(&key, lock) => return Ok(own),
+                own => own,
+            }
+        };
         let span = || vec![point(key.clone())];
         let build = || vec![RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()];
         let response = self.read((lock, ReadKind::Snapshot), span, build, |_| (), |_| [point(key.clone())]).await?;
         self.note_granted(lock, [&key]);
-        response.responses.into_iter().next().map_or_else(|| Err(missing()), into_value)
+        let stored = response.responses.into_iter().next().map_or_else(|| Err(missing()), into_value)?;
+        Ok(own.unwrap_or(stored))
     }
 
     /// Reads keys in one batch, or in several when they hold much, in any order; the answers come in the same order.
