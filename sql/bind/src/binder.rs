@@ -15,6 +15,7 @@ mod grouping;
 mod json_record;
 mod literal;
 mod lock;
+mod name_literal;
 mod names;
 mod operator;
 mod order;

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use sql_context::names::{is_named, is_temporary_schema, unaliased_schema};
+use sql_context::names::{is_named, is_temporary_schema, truncated, unaliased_schema};
 use sql_error::{SqlError, code};
 use sql_types::UserTypes;
 
@@ -121,7 +121,8 @@ impl Catalog {
 
     /// The schema of that name in a database.
     pub fn schema(&self, database_id: u32, name: &str) -> Option<&Arc<SchemaDescriptor>> {
-        self.schemas.values().find(|schema| schema.database_id == database_id && is_named(&schema.name, name))
+        let is_it = |own: &str| is_named(own, name) || own == truncated(name);
+        self.schemas.values().find(|schema| schema.database_id == database_id && is_it(&schema.name))
     }
 
     /// The schema with that OID.
@@ -179,9 +180,13 @@ impl Catalog {
     /// What a name in a schema stands for.
     pub fn relation(&self, schema_id: u32, name: &str) -> Option<RelationRef> {
         // Of the names that begin so, the very one comes first; else perhaps one that an earlier build kept whole.
-        let from = (Bound::Included(name), Bound::Unbounded);
-        let (kept, relation) = self.relations.get(&schema_id)?.range::<str, _>(from).next()?;
-        is_named(kept, name).then_some(*relation)
+        let find = |name: &str| {
+            let from = (Bound::Included(name), Bound::Unbounded);
+            let (kept, relation) = self.relations.get(&schema_id)?.range::<str, _>(from).next()?;
+            is_named(kept, name).then_some(*relation)
+        };
+        // A name from a string has not been truncated yet.
+        find(name).or_else(|| Some(truncated(name)).filter(|short| short.len() < name.len()).and_then(find))
     }
 
     /// The names in a schema, in order, with what they stand for.
@@ -206,17 +211,10 @@ impl Catalog {
                     .filter_map(|schema| self.schema(database_id, schema))
                     .find_map(|schema| self.relation(schema.id, name)));
             }
-            [schema, name] => (schema, name),
-            [database, schema, name] => {
-                if self.database_by_id(database_id).is_none_or(|own| own.name != **database) {
-                    return Err(SqlError::unsupported(format!(
-                        "a reference to another database: \"{database}.{schema}.{name}\""
-                    )));
-                }
-                (schema, name)
-            }
-            _ => return Err(SqlError::syntax(format!("improper qualified name: {}", parts.join(".")))),
+            [.., schema, name] => (schema, name),
+            [] => return Ok(None),
         };
+        self.check_database_qualifier(database_id, parts)?;
         if is_temporary_schema(schema_name) && !search_path.iter().any(|own| own == schema_name) {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot access temporary tables of other sessions"));
         }
@@ -243,29 +241,21 @@ impl Catalog {
         }
     }
 
-    /// The sequence of a possibly qualified, possibly quoted name in a text.
+    /// Checks what precedes the schema in an object's name.
     ///
     /// # Errors
-    /// 42P01 when there is no such relation, 42809 when it is no sequence; those of [`Catalog::resolve`].
-    pub fn sequence_named(
+    /// 0A000 for another database than this one, 42601 for more than three parts.
+    pub fn check_database_qualifier(
         &self,
         database_id: u32,
-        search_path: &[String],
-        name: &str,
-    ) -> Result<&Arc<SequenceDescriptor>, SqlError> {
-        let parts: Vec<String> = name
-            .split('.')
-            .map(|part| match part.strip_prefix('"').and_then(|part| part.strip_suffix('"')) {
-                Some(quoted) => quoted.to_owned(),
-                None => part.to_lowercase(),
-            })
-            .collect();
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let unknown = || SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
-        match self.resolve(database_id, search_path, &parts)? {
-            Some(RelationRef::Sequence(id)) => self.sequence(id).ok_or_else(unknown),
-            Some(_) => Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence"))),
-            None => Err(unknown()),
+        parts: &[impl std::borrow::Borrow<str>],
+    ) -> Result<(), SqlError> {
+        match parts {
+            [database, _, _] if self.database_by_id(database_id).is_none_or(|own| own.name != database.borrow()) => {
+                Err(SqlError::unsupported(format!("a reference to another database: \"{}\"", parts.join("."))))
+            }
+            [_, _, _, _, ..] => Err(SqlError::syntax(format!("improper qualified name: {}", parts.join(".")))),
+            _ => Ok(()),
         }
     }
 

@@ -32,12 +32,14 @@ mod full_type;
 pub mod geometry;
 #[cfg(test)]
 mod golden;
+pub mod identifiers;
 mod input;
 pub mod interval;
 pub mod json;
 pub mod json_path;
 mod network;
 pub mod numeric;
+mod object_name;
 mod pg_type;
 pub mod range;
 mod settings;

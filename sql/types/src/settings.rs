@@ -42,6 +42,11 @@ impl std::fmt::Debug for TypeSettings {
 
 /// The catalog's names, as far as text forms need them.
 pub trait Names: Send + Sync {
+    /// Checks the database and the schema in a name, if it has them.
+    ///
+    /// # Errors
+    /// 42601 for too many parts, 0A000 for another database, 3F000 for an unknown schema, 42501 without USAGE on it.
+    fn check_qualifier(&self, parts: &[String]) -> Result<(), sql_error::SqlError>;
     /// The OID of a relation by its possibly qualified, possibly quoted name.
     fn relation_oid(&self, name: &str) -> Option<u32>;
     /// The name of a relation, qualified and quoted as the search path requires.

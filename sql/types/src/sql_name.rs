@@ -3,6 +3,7 @@
 use sql_error::SqlError;
 use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
 
+use super::identifiers::{leading_name, simple_name, split_unquoted};
 use super::interval::Qualifier;
 use super::numeric::{numeric_typmod, precision_and_scale};
 use super::{PgType, TypeSettings};
@@ -15,12 +16,18 @@ const PLACEHOLDER: &str = "type#";
 
 /// A type and its modifier by any of its SQL names without modifiers: `integer`, `_text`, `timestamp with time zone`, `int4[]`.
 pub fn from_sql_name(name: &str) -> Option<PgType> {
-    let lower = name.trim().replace('"', "").to_ascii_lowercase();
-    let lower = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
-    if let Some(element) = lower.strip_suffix("[]") {
+    if let Some(element) = name.trim().strip_suffix("[]") {
         return from_sql_name(element)?.array();
     }
-    Some(match lower {
+
+    let own = match split_unquoted(name, '.').collect::<Vec<_>>()[..] {
+        [own] => own,
+        [schema, own] if simple_name(schema).is_ok_and(|schema| schema == "pg_catalog") => own,
+        _ => return None,
+    };
+    // Stored definitions may have the name in quotes and in any case.
+    let (unquoted, "") = leading_name(own, |_| true)? else { return None };
+    Some(match &*unquoted.to_ascii_lowercase() {
         "boolean" => PgType::Bool,
         "smallint" | "smallserial" | "serial2" => PgType::Int2,
         "int" | "integer" | "serial" | "serial4" => PgType::Int4,

@@ -233,32 +233,9 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
     if trimmed == "-" && ty != PgType::Oid {
         return Ok(0);
     }
-    let names = settings.names.as_deref();
-    let unquoted = || trimmed.trim_matches('"');
     match ty {
-        PgType::Regclass => names
-            .and_then(|names| names.relation_oid(trimmed))
-            .ok_or_else(|| SqlError::new("42P01", format!("relation \"{trimmed}\" does not exist"))),
-        PgType::Regtype => settings
-            .type_oid(trimmed)
-            .ok_or_else(|| SqlError::new("42704", format!("type \"{trimmed}\" does not exist"))),
-        PgType::Regnamespace => names
-            .and_then(|names| names.schema_oid(unquoted()))
-            .ok_or_else(|| SqlError::new("3F000", format!("schema \"{trimmed}\" does not exist"))),
-        PgType::Regrole => names
-            .and_then(|names| names.role_oid(unquoted()))
-            .ok_or_else(|| SqlError::new("42704", format!("role \"{trimmed}\" does not exist"))),
-        PgType::Regproc => names
-            .and_then(|names| names.function_oid(unquoted()))
-            .ok_or_else(|| SqlError::new("42883", format!("function \"{trimmed}\" does not exist"))),
         PgType::Regconfig => Configuration::named(trimmed).map(|found| found as u32),
-        PgType::Regoperator => names
-            .and_then(|names| names.operator_oid(trimmed))
-            .ok_or_else(|| SqlError::new("42883", format!("operator does not exist: {trimmed}"))),
-        PgType::Regprocedure => names
-            .and_then(|names| names.signature_oid(trimmed))
-            .ok_or_else(|| SqlError::new("42883", format!("function \"{trimmed}\" does not exist"))),
-        _ => Err(invalid_syntax(ty.typname(), text)),
+        _ => settings.object_oid(text, ty),
     }
 }
 

@@ -257,9 +257,7 @@ impl Binder<'_> {
         let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(&given, wanted));
         let (_, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
         if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
-            let (catalog, session) = (self.context.catalog, self.context.session);
-            let id = catalog.sequence_named(session.database_id, &session.search_path, sequence)?.id;
-            args[0] = Expr::constant(Datum::Oid(id), PgType::Regclass);
+            args[0] = Expr::constant(Datum::Oid(self.sequence_in_literal(sequence)?), PgType::Regclass);
         }
         if let Some(Datum::Oid(id)) = args.first().and_then(Expr::as_const) {
             self.sequences.insert(*id);
@@ -359,7 +357,10 @@ pub(super) fn types_of(args: &[Expr]) -> Vec<Type> {
 /// The name by which the registry knows a function: with its schema, unless that is `pg_catalog`.
 pub(super) fn function_name(name: &ast::ObjectName) -> Result<String> {
     let parts = name_parts(name)?;
-    Ok(parts[usize::from(parts.len() > 1 && parts[0] == "pg_catalog")..].join("."))
+    let parts = &parts[usize::from(parts.len() > 1 && parts[0] == "pg_catalog")..];
+    let unambiguous =
+        |part: &String| if part.contains('.') { sql_context::names::quote_identifier(part) } else { part.clone() };
+    Ok(parts.iter().map(unambiguous).collect::<Vec<_>>().join("."))
 }
 
 /// What stands behind VARIADIC, if an argument begins with that.

@@ -3,7 +3,7 @@
 use sql_catalog::ColumnDescriptor;
 use sql_error::{SqlError, code};
 use sql_functions::Volatility;
-use sql_types::{CastContext, Datum, PgType, Type, cast_context, common_type, parse_text};
+use sql_types::{CastContext, Datum, PgType, Type, cast_context, common_type};
 use sqlparser::ast;
 
 use super::generated::depends_on_time_zone;
@@ -77,7 +77,7 @@ impl Binder<'_> {
                     if let Datum::Text(text) = value {
                         // The fields of an interval type say what a bare number counts.
                         let typmod = if to.base == PgType::Interval { to.typmod } else { -1 };
-                        *value = parse_text(text, to.base, typmod, &self.context.session.types)?;
+                        *value = self.parse_literal(text, to.base, typmod)?;
                     }
                     expr.ty = Type { typmod: -1, ..to.clone() };
                 }

@@ -8,7 +8,9 @@ mod user_types;
 use std::sync::Arc;
 
 use sql_context::SessionView;
-use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
+use sql_context::names::{is_temporary_schema, may_mention, quote_identifier, unaliased_schema};
+use sql_error::{SqlError, code};
+use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};
 
 use super::rows::{
@@ -170,15 +172,12 @@ impl Context {
 
     /// The name and the OIDs of the types in `name(type, …)`; 0 for NONE.
     fn read_signature<'s>(&self, signature: &'s str) -> Option<(&'s str, Vec<u32>)> {
-        let (name, types) = signature.trim().strip_suffix(')')?.split_once('(')?;
+        let (name, types) = identifiers::signature(signature)?;
         let oid = |ty: &str| match ty.eq_ignore_ascii_case("none") {
             true => Some(0),
             false => self.session.types.type_oid(ty).or_else(|| built_in_type_id(ty)),
         };
-        Some((
-            name.trim(),
-            types.split(',').map(str::trim).filter(|ty| !ty.is_empty()).map(oid).collect::<Option<_>>()?,
-        ))
+        Some((name, types.into_iter().map(oid).collect::<Option<_>>()?))
     }
 
     /// A name behind that of a schema.
@@ -221,8 +220,19 @@ impl Relation {
 }
 
 impl Names for Context {
+    fn check_qualifier(&self, parts: &[String]) -> Result<(), SqlError> {
+        self.catalog.check_database_qualifier(self.session.database_id, parts)?;
+
+        let [.., schema, _] = parts else { return Ok(()) };
+        match self.schema_id_of(schema) {
+            Some(id) => self.catalog.require_schema_usage(&self.roles(), id),
+            None if schema == "pg_temp" => Ok(()),
+            None => Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"))),
+        }
+    }
+
     fn relation_oid(&self, name: &str) -> Option<u32> {
-        self.find_relation(&split_name(name)?)
+        self.find_relation(&qualified_name(name).ok()?)
     }
 
     fn relation_name(&self, oid: u32) -> Option<String> {
@@ -256,12 +266,13 @@ impl Names for Context {
     fn function_oid(&self, name: &str) -> Option<u32> {
         match self.routines_called(name)[..] {
             [only] => Some(only.id),
-            _ => function_id(name),
+            _ => function_id(&built_in_name(name)?),
         }
     }
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
-        let built_in = || self.read_signature(signature).and_then(|(name, types)| function_taking(name, &types));
+        let built_in =
+            || self.read_signature(signature).and_then(|(name, types)| function_taking(&built_in_name(name)?, &types));
         self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in)
     }
 
@@ -334,40 +345,9 @@ pub(super) fn collation_id(ty: PgType) -> u32 {
     }
 }
 
-/// A possibly qualified, possibly quoted name in its parts, as PostgreSQL reads it.
-pub(super) fn split_name(text: &str) -> Option<Vec<String>> {
-    let mut parts = Vec::new();
-    let mut rest = text.trim();
-    loop {
-        let part;
-        if let Some(quoted) = rest.strip_prefix('"') {
-            let mut name = String::new();
-            let mut characters = quoted.char_indices().peekable();
-            let end = loop {
-                match characters.next()? {
-                    (_, '"') if characters.peek().is_some_and(|(_, next)| *next == '"') => {
-                        characters.next();
-                        name.push('"');
-                    }
-                    (at, '"') => break at + 1,
-                    (_, other) => name.push(other),
-                }
-            };
-            part = name;
-            rest = &quoted[end..];
-        } else {
-            let end = rest.find('.').unwrap_or(rest.len());
-            part = rest[..end].trim().to_lowercase();
-            rest = &rest[end..];
-        }
-        if part.is_empty() {
-            return None;
-        }
-        parts.push(part);
-        match rest.strip_prefix('.') {
-            Some(more) => rest = more,
-            None if rest.trim().is_empty() => return Some(parts),
-            None => return None,
-        }
-    }
+/// The name of a built-in function in a text, unless the text names another schema.
+fn built_in_name(text: &str) -> Option<String> {
+    let mut parts = qualified_name(text).ok()?;
+    let name = parts.pop()?;
+    parts.last().is_none_or(|schema| schema == "pg_catalog").then_some(name)
 }

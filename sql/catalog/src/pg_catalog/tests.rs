@@ -4,7 +4,6 @@ use std::sync::Arc;
 use sql_context::{RowIds, SessionBase, SessionView};
 use sql_types::{Datum, Names, PgType, TypeSettings, to_text};
 
-use super::context::split_name;
 use super::functions::compute;
 use super::*;
 use crate::{
@@ -352,7 +351,4 @@ fn the_search_path_decides_what_a_name_means() {
     assert_eq!(context.relation_name(16_430).as_deref(), Some("\"Other\".far"));
     assert_eq!(context.relation_name(16_400).as_deref(), Some("orders"));
     assert_eq!(context.function_oid("array_in"), Some(750));
-    assert_eq!(split_name("a.\"b\"\"c.d\""), Some(vec!["a".into(), "b\"c.d".into()]));
-    assert_eq!(split_name("a..b"), None);
-    assert_eq!(split_name("\"a"), None);
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use sql_types::Names;
 
-use super::{Context, quote_identifier, shown_columns};
+use super::{Context, may_mention, quote_identifier, shown_columns};
 use crate::{Abbreviation, Table, ViewDefinition};
 
 /// The functions whose first argument names a sequence, with what follows their names.
@@ -16,7 +16,7 @@ const REGCLASS_CAST: &str = "::regclass";
 impl Context {
     /// A kept expression as the session would write it: what the search path shows stands without its schema.
     pub fn shown_expression(&self, expression: &str) -> String {
-        let visible = self.types().filter(|ty| expression.contains(&ty.name) && self.is_type_visible(ty));
+        let visible = self.types().filter(|ty| may_mention(expression, &ty.name) && self.is_type_visible(ty));
         let text = visible.fold(self.respell_relations(expression, |oid| self.relation_name(oid)), |text, ty| {
             text.replace(&format!("::{}", self.type_qualified_name(ty)), &format!("::{}", quote_identifier(&ty.name)))
         });

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{Context, Relation, quote_identifier, split_name};
+use sql_types::Names;
+use sql_types::identifiers::{qualified_name, signature};
+
+use super::{Context, Relation, may_mention, quote_identifier};
 use crate::{Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType};
 
 impl Context {
@@ -49,7 +52,7 @@ impl Context {
 
     /// The routines of a possibly qualified, possibly quoted name in a text.
     pub(in crate::pg_catalog) fn routines_called(&self, text: &str) -> Vec<&Arc<RoutineDescriptor>> {
-        match split_name(text).as_deref() {
+        match qualified_name(text).ok().as_deref() {
             Some([name]) => self.catalog.routines_named(&self.function_schemas(), name),
             Some([.., schema, name]) => self.catalog.routines_named(self.schema_id_of(schema).as_slice(), name),
             _ => Vec::new(),
@@ -58,11 +61,12 @@ impl Context {
 
     /// The routine of a name that is followed by the types of its inputs, in parentheses.
     pub(in crate::pg_catalog) fn routine_of_signature(&self, text: &str) -> Option<&Arc<RoutineDescriptor>> {
-        let (name, types) = text.trim().strip_suffix(')')?.split_once('(')?;
-        let types: Vec<&str> = types.split(',').map(str::trim).filter(|ty| !ty.is_empty()).collect();
+        let (name, types) = signature(text)?;
         let is_it = |(ty, written): (RoutineType, &&str)| match ty {
-            RoutineType::Row(id) => split_name(written).and_then(|parts| self.find_relation(&parts)) == Some(id),
-            RoutineType::Plain(ty) => self.session.types.type_oid(written) == Some(ty.oid()),
+            RoutineType::Row(id) => self.relation_oid(written) == Some(id),
+            RoutineType::Plain(ty) => {
+                self.session.types.type_oid(written).or_else(|| self.user_type_oid(written)) == Some(ty.oid())
+            }
         };
         self.routines_called(name).into_iter().find(|routine| {
             routine.inputs().count() == types.len() && routine.signature().into_iter().zip(&types).all(is_it)
@@ -78,7 +82,7 @@ impl Context {
             names.map(|name| (extension.id, extension.schema_id, name))
         });
         of_users.chain(of_extensions).filter(move |(_, schema_id, name)| {
-            expression.contains(name) && expression.contains(&(self.name_in_schema(*schema_id, name) + "("))
+            may_mention(expression, name) && expression.contains(&(self.name_in_schema(*schema_id, name) + "("))
         })
     }
 

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use sql_types::PgType;
+use sql_types::identifiers::qualified_name;
 
-use super::{Context, quote_identifier, split_name};
+use super::{Context, quote_identifier};
 use crate::{PG_CATALOG_OID, TypeDescriptor};
 
 impl Context {
@@ -53,9 +54,10 @@ impl Context {
 
     pub(super) fn find_type(&self, text: &str) -> Option<PgType> {
         let element = text.trim_end_matches("[]");
-        let parts = split_name(element)?;
+        let parts = qualified_name(element).ok()?;
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let found = self.catalog.resolve_type(self.session.database_id, &self.session.search_path, &parts).ok()??;
+        let path = self.catalog.usable_path(&self.session);
+        let found = self.catalog.resolve_type(self.session.database_id, &path, &parts).ok()??;
         if element.len() < text.len() { found.array() } else { Some(found) }
     }
 }
