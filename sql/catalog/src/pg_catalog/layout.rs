@@ -36,7 +36,20 @@ pub struct SystemTable {
 impl SystemTable {
     /// Whether all may read it, not only superusers.
     pub fn is_public(&self) -> bool {
-        !matches!(self.name, "pg_authid" | "pg_shadow")
+        !matches!(
+            self.name,
+            "pg_authid"
+                | "pg_shadow"
+                | "pg_statistic"
+                | "pg_statistic_ext_data"
+                | "pg_user_mapping"
+                | "pg_largeobject"
+                | "pg_config"
+                | "pg_file_settings"
+                | "pg_hba_file_rules"
+                | "pg_ident_file_mappings"
+                | "pg_replication_origin_status"
+        )
     }
 }
 

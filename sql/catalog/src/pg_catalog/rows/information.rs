@@ -7,6 +7,7 @@ mod privileges;
 mod routines;
 mod usage;
 mod user_types;
+mod visibility;
 
 use std::sync::Arc;
 
@@ -123,6 +124,7 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
         "is_trigger_insertable_into",
     ];
     let mut rows = Rows::new(table, names);
+    let roles = context.roles();
     let mut push = |schema: Datum, name: &str, view: Option<&Arc<Table>>| {
         let takes = |command| view.is_some_and(|view| WritePath::of(&context.catalog, view, command, false).is_ok());
         let by_trigger = |command| yes_or_no(view.is_some_and(|view| view.has_instead_of(command)));
@@ -130,7 +132,7 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
             catalog(context),
             schema,
             text(name),
-            optional(view.and_then(|view| context.view_definition(view))),
+            optional(view.filter(|view| roles.has(view.owner)).and_then(|view| context.view_definition(view))),
             text(view.and_then(|view| view.check_option()).unwrap_or("none").to_uppercase()),
             yes_or_no(takes(Command::Update)),
             yes_or_no(takes(Command::Insert)),

@@ -4,6 +4,7 @@ use sql_types::interval::Qualifier;
 use sql_types::numeric::precision_and_scale;
 use sql_types::{PgType, format_type};
 
+use super::visibility::sees_column;
 use super::{
     Context, Datum, Row, Rows, SystemTable, catalog, layout, schema, shown_columns, standard_tables, text, yes_or_no,
 };
@@ -62,10 +63,13 @@ pub(super) fn columns(table: &SystemTable, context: &Context) -> Vec<Row> {
             rows.push(column_row(context, &place, &plain));
         }
     }
+    let roles = context.roles();
     for user in standard_tables(context) {
         let mut place = Place { schema: schema(context, user.schema_id), table: &user.name, updatable: false };
         let path = WritePath::of(&context.catalog, user, Command::Update, false).ok();
-        for (position, column) in shown_columns(user).enumerate() {
+        for (position, column) in
+            shown_columns(user).enumerate().filter(|(_, column)| sees_column(&roles, user, column))
+        {
             place.updatable = path.as_ref().is_some_and(|path| path.positions(position).is_ok());
             rows.push(column_row(context, &place, column));
         }

@@ -2,6 +2,7 @@
 
 use sql_context::names::quote_identifier;
 
+use super::visibility::{modifiable_tables, sees_column};
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
 use crate::pg_catalog::context::{index_columns, shown_indexes};
 use crate::pg_catalog::rows::constraint::mentions;
@@ -46,7 +47,7 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context) -> Vec<R
             "nulls_distinct",
         ],
     );
-    for user in context.tables() {
+    for user in modifiable_tables(context) {
         let mut push = |name: &str, kind: &str, when: Deferrability, nulls_distinct: Option<bool>| {
             let place = schema(context, user.schema_id);
             rows.push([
@@ -97,9 +98,13 @@ pub(super) fn key_column_usage(table: &SystemTable, context: &Context) -> Vec<Ro
             "position_in_unique_constraint",
         ],
     );
+    let roles = context.roles();
     for user in context.tables() {
         let place = schema(context, user.schema_id);
         let mut push = |constraint: &str, at: usize, column_id: u32, in_unique: Option<usize>| {
+            if !user.column_by_id(column_id).is_some_and(|column| sees_column(&roles, user, column)) {
+                return;
+            }
             rows.push([
                 catalog(context),
                 place.clone(),
@@ -139,7 +144,7 @@ pub(super) fn referential_constraints(table: &SystemTable, context: &Context) ->
             "delete_rule",
         ],
     );
-    for user in context.tables() {
+    for user in modifiable_tables(context) {
         for (key, referenced, index) in foreign_keys(context, user) {
             let of_unique = |value: Datum| if index.constraint { value } else { Datum::Null };
             rows.push([
@@ -171,9 +176,13 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
             "constraint_name",
         ],
     );
+    let roles = context.roles();
     for user in context.tables() {
         let place = schema(context, user.schema_id);
         let mut push = |of: &Table, column: &str, constraint: &str| {
+            if !roles.has(of.owner) {
+                return;
+            }
             rows.push([
                 catalog(context),
                 schema(context, of.schema_id),
@@ -210,10 +219,12 @@ pub(super) fn constraint_table_usage(table: &SystemTable, context: &Context) -> 
         table,
         ["table_catalog", "table_schema", "table_name", "constraint_catalog", "constraint_schema", "constraint_name"],
     );
+    let roles = context.roles();
     for user in context.tables() {
         let place = schema(context, user.schema_id);
         let foreign = foreign_keys(context, user).map(|(key, referenced, _)| (referenced, &key.name));
-        for (used, constraint) in keys(user).map(|index| (&**user, &index.name)).chain(foreign) {
+        let all = keys(user).map(|index| (&**user, &index.name)).chain(foreign);
+        for (used, constraint) in all.filter(|(used, _)| roles.has(used.owner)) {
             rows.push([
                 catalog(context),
                 schema(context, used.schema_id),
@@ -229,7 +240,8 @@ pub(super) fn constraint_table_usage(table: &SystemTable, context: &Context) -> 
 
 pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, ["constraint_catalog", "constraint_schema", "constraint_name", "check_clause"]);
-    for user in context.tables() {
+    let roles = context.roles();
+    for user in context.tables().filter(|user| roles.has(user.owner)) {
         let place = schema(context, user.schema_id);
         let mut push = |name: &str, clause: String| {
             rows.push([catalog(context), place.clone(), text(name), text(clause)]);
@@ -242,7 +254,7 @@ pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<R
             push(&not_null_name(user, column.id), clause);
         }
     }
-    for ty in context.types() {
+    for ty in context.types().filter(|ty| roles.has(ty.owner)) {
         for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
             let clause = format!("(({}))", context.shown_expression(&check.expression));
             rows.push([catalog(context), schema(context, ty.schema_id), text(&*check.name), text(clause)]);

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::columns::{data_type, type_identifier};
-use super::{Context, Datum, Row, Rows, SystemTable, catalog, optional, schema, standard_tables, text, yes_or_no};
+use super::visibility::modifiable_tables;
+use super::{Context, Datum, Row, Rows, SystemTable, catalog, optional, schema, text, yes_or_no};
 use crate::pg_catalog::rows::int4;
 use crate::{Command, Language, ParameterMode, Privileges, RoutineDescriptor, RoutineVolatility, TriggerDescriptor};
 
@@ -135,7 +136,8 @@ pub(super) fn triggers(table: &SystemTable, context: &Context) -> Vec<Row> {
         "action_timing",
     ];
     let mut rows = Rows::new(table, names);
-    for user in standard_tables(context) {
+    let roles = context.roles();
+    for user in modifiable_tables(context) {
         for (at, trigger) in user.triggers.iter().enumerate() {
             for event in trigger.events.iter().filter(|event| **event != Command::Truncate) {
                 let is_alike = |other: &&TriggerDescriptor| {
@@ -151,7 +153,13 @@ pub(super) fn triggers(table: &SystemTable, context: &Context) -> Vec<Row> {
                     schema(context, user.schema_id),
                     text(&*user.name),
                     int4(user.triggers[..=at].iter().filter(is_alike).count()),
-                    optional(trigger.condition.as_ref().map(|condition| context.shown_condition(condition))),
+                    optional(
+                        trigger
+                            .condition
+                            .as_ref()
+                            .filter(|_| roles.has(user.owner))
+                            .map(|condition| context.shown_condition(condition)),
+                    ),
                     text(context.trigger_action(trigger)),
                     text(trigger.level()),
                     text(trigger.timing()),

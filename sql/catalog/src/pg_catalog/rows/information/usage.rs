@@ -3,6 +3,7 @@
 use super::super::constraint::mentions;
 use super::columns::type_identifier;
 use super::routines::specific_name;
+use super::visibility::modifiable_tables;
 use super::{Context, Datum, Row, SystemTable, catalog, schema, shown_columns, standard_tables, text};
 use crate::{Table, ViewDefinition};
 
@@ -69,7 +70,7 @@ pub(super) fn column_column_usage(_: &SystemTable, context: &Context) -> Vec<Row
 
 pub(super) fn triggered_update_columns(_: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in standard_tables(context) {
+    for table in modifiable_tables(context) {
         let of_table = identifier(context, table);
         for trigger in &table.triggers {
             for column in trigger.columns.iter().filter_map(|id| table.column_by_id(*id)) {
