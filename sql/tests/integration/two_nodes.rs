@@ -5,6 +5,7 @@ use std::time::Duration;
 use sql::SqlError;
 use sql::types::Datum;
 
+mod access;
 mod notifications;
 mod priorities;
 mod sessions;

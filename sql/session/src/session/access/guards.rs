@@ -81,22 +81,23 @@ fn plain_view(table: &Table) -> Option<&ViewDefinition> {
 
 /// Whether a view may show different rows to different sessions. Errs towards yes.
 fn depends_on_caller(catalog: &Catalog, view: &ViewDefinition) -> bool {
-    let text = view.query.to_lowercase();
     let mut relations = view.reads.iter().filter_map(|read| catalog.table(read.table));
 
-    words(&text).any(|word| IDENTITY_FUNCTIONS.contains(&word) || word.ends_with("_privilege"))
+    names_identity(&view.query)
         || view
             .routines
             .iter()
             .filter_map(|id| catalog.routine(*id))
-            .any(|routine| routine.volatility != RoutineVolatility::Immutable)
+            .any(|routine| routine.volatility != RoutineVolatility::Immutable || names_identity(&routine.body))
         || relations.any(|table| {
             table.row_security.is_enabled || plain_view(table).is_some_and(|inner| depends_on_caller(catalog, inner))
         })
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|character: char| !character.is_alphanumeric() && character != '_')
+fn names_identity(text: &str) -> bool {
+    text.to_lowercase()
+        .split(|character: char| !character.is_alphanumeric() && character != '_')
+        .any(|word| IDENTITY_FUNCTIONS.contains(&word) || word.ends_with("_privilege"))
 }
 
 /// How many FROM items of a view have the name of this relation.

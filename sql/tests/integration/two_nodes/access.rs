@@ -1,0 +1,247 @@
+//! Access that is withdrawn on one node is gone on the other: in open transactions, in historical reads, and in keys.
+
+use sql::{ExecuteOptions, Session, SqlNode};
+
+use crate::support::{in_runtime, run, session, two_nodes};
+
+const SCHEMA: &str = "CREATE TABLE docs (id int PRIMARY KEY, body text); INSERT INTO docs VALUES (1, 'hidden');
+    CREATE TABLE members (name text); INSERT INTO members VALUES ('reader'); GRANT SELECT ON members TO reader;
+    CREATE FUNCTION is_member() RETURNS bool LANGUAGE sql AS 'SELECT count(*) > 0 FROM members';
+    CREATE SCHEMA vault";
+
+/// The statements that give access, a FROM item that then shows a value, and the statements that withdraw the access.
+type Withdrawal = (&'static str, &'static str, &'static str);
+
+/// These do not wait for open transactions.
+const OF_ROLES_AND_ROUTINES: &[Withdrawal] = &[
+    ("ALTER ROLE reader SUPERUSER", "docs", "ALTER ROLE reader NOSUPERUSER"),
+    ("GRANT pg_read_all_data TO reader", "docs", "REVOKE pg_read_all_data FROM reader"),
+    (
+        "ALTER ROLE reader BYPASSRLS;
+         GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (false)",
+        "docs",
+        "ALTER ROLE reader NOBYPASSRLS",
+    ),
+    ("GRANT SELECT ON docs TO reader", "public.docs", "REVOKE USAGE ON SCHEMA public FROM PUBLIC"),
+    (
+        "CREATE FUNCTION f() RETURNS text LANGUAGE sql SECURITY DEFINER
+         AS 'SELECT body FROM docs WHERE is_member()'",
+        "f()",
+        "REVOKE EXECUTE ON FUNCTION f FROM PUBLIC",
+    ),
+    (
+        "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (is_member())",
+        "docs",
+        "CREATE OR REPLACE FUNCTION is_member() RETURNS bool LANGUAGE sql AS 'SELECT false'",
+    ),
+];
+
+const OF_RELATIONS: &[Withdrawal] = &[
+    ("GRANT SELECT ON docs TO reader", "docs", "REVOKE SELECT ON docs FROM reader"),
+    ("GRANT SELECT ON docs TO reader", "docs", "ALTER TABLE docs DROP body"),
+    ("GRANT SELECT ON docs TO reader", "docs", "ALTER TABLE docs SET SCHEMA vault"),
+    ("GRANT SELECT ON docs TO reader", "docs", "DROP TABLE docs"),
+    ("GRANT SELECT ON docs TO reader", "docs", "ALTER TABLE docs ENABLE ROW LEVEL SECURITY"),
+    (
+        "ALTER TABLE docs OWNER TO reader",
+        "docs",
+        "ALTER TABLE docs OWNER TO postgres; COMMIT; SELECT pg_sleep(0.01); COMMIT; DROP TABLE docs",
+    ),
+    (
+        "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (true)",
+        "docs",
+        "ALTER POLICY p ON docs USING (id = 2)",
+    ),
+    (
+        "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (current_user IN (TABLE members))",
+        "docs",
+        "DELETE FROM members",
+    ),
+    (
+        "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (current_user IN (TABLE members))",
+        "docs",
+        "TRUNCATE members",
+    ),
+    (
+        "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (is_member())",
+        "docs",
+        "DELETE FROM members",
+    ),
+    (
+        "GRANT SELECT ON docs TO reader; ALTER TABLE docs ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON docs USING (is_member())",
+        "docs",
+        "CREATE OR REPLACE FUNCTION is_member() RETURNS bool LANGUAGE sql AS 'SELECT false'",
+    ),
+    (
+        "CREATE VIEW v AS TABLE docs;
+         GRANT SELECT ON v TO reader",
+        "v",
+        "ALTER VIEW v SET (security_invoker = true)",
+    ),
+    (
+        "CREATE VIEW below AS SELECT body FROM docs; CREATE VIEW v AS TABLE below;
+         GRANT SELECT ON v TO reader",
+        "v",
+        "CREATE OR REPLACE VIEW below AS SELECT '***' AS body",
+    ),
+    (
+        "CREATE VIEW v AS SELECT body FROM docs JOIN members ON name = current_user;
+         GRANT SELECT ON v TO reader",
+        "v",
+        "DELETE FROM members",
+    ),
+    (
+        "CREATE FUNCTION f() RETURNS text LANGUAGE sql SECURITY DEFINER
+         AS 'SELECT body FROM docs WHERE is_member()'",
+        "f()",
+        "DELETE FROM members",
+    ),
+    (
+        "CREATE FUNCTION f() RETURNS text LANGUAGE sql SECURITY DEFINER
+         AS 'SELECT body FROM docs WHERE is_member()'",
+        "f()",
+        "CREATE OR REPLACE FUNCTION is_member() RETURNS bool LANGUAGE sql AS 'SELECT false'",
+    ),
+    (
+        "CREATE FUNCTION f() RETURNS text LANGUAGE sql SECURITY DEFINER
+         AS 'SELECT body FROM docs WHERE is_member()'",
+        "f()",
+        "DROP FUNCTION f",
+    ),
+    (
+        "CREATE FUNCTION f() RETURNS text LANGUAGE sql SECURITY DEFINER
+         AS 'SELECT body FROM docs WHERE is_member()'",
+        "f()",
+        "ALTER FUNCTION f SECURITY INVOKER",
+    ),
+];
+
+/// A superuser's session on the first node, and a reader's on the second.
+async fn admin_and_reader([one, two]: &[SqlNode; 2], grant: &str) -> (Session, Session) {
+    let (mut admin, mut reader) = (session(one).await, session(two).await);
+    // A change of roles returns only when both nodes have the whole catalog.
+    for statements in ["CREATE ROLE reader", SCHEMA, grant, "ALTER ROLE reader LOGIN"] {
+        run(&mut admin, statements).await.expect(statements);
+    }
+    run(&mut reader, "SET ROLE reader").await.expect("the role is known");
+    // Advances the clock, so that a read of the recent past finds the tables.
+    run(&mut admin, "SELECT pg_sleep(0.01)").await.expect("slept");
+    (admin, reader)
+}
+
+/// Whether a query shows the protected value. It may fail only by being refused.
+async fn shows_value(session: &mut Session, query: &str) -> bool {
+    match run(session, query).await {
+        Ok(rows) => rows.iter().flatten().any(|value| value.as_str().is_some_and(|text| text.contains("hidden"))),
+        Err(error) => {
+            assert!(matches!(error.code, "42501" | "42883"), "{query}: {error:?}");
+            false
+        }
+    }
+}
+
+/// A query of a FROM item as it is at this moment.
+async fn as_of_now(admin: &mut Session, source: &str) -> String {
+    let now = run(admin, "SELECT now()::text, pg_sleep(0.01)").await.expect("the time");
+    format!("SELECT * FROM {source} AS OF SYSTEM TIME '{}'", now[0][0].as_str().expect("text"))
+}
+
+#[test]
+fn a_historical_read_does_not_undo_a_withdrawal() {
+    for (grant, source, withdrawal) in OF_RELATIONS.iter().chain(OF_ROLES_AND_ROUTINES) {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let (mut admin, mut reader) = admin_and_reader(&nodes, grant).await;
+            let query = as_of_now(&mut admin, source).await;
+            run(&mut admin, "CREATE ROLE unrelated").await.expect("created");
+            assert!(shows_value(&mut reader, &query).await, "after {grant}");
+
+            run(&mut admin, withdrawal).await.expect(withdrawal);
+            match run(&mut reader, &query).await {
+                Ok(rows) => assert!(rows.iter().flatten().all(|value| value.is_null()), "{withdrawal}: {rows:?}"),
+                // These nodes clear dropped and truncated tables at once, which gives 55000.
+                Err(error) => assert!(matches!(error.code, "42501" | "42883" | "55000"), "{withdrawal}: {error:?}"),
+            }
+        });
+    }
+}
+
+#[test]
+fn a_withdrawal_applies_to_the_next_statement_of_an_open_block() {
+    for (grant, source, withdrawal) in OF_ROLES_AND_ROUTINES {
+        for begin in ["BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN", "BEGIN AS OF SYSTEM TIME '-1us'"] {
+            in_runtime(async {
+                let nodes = two_nodes().await;
+                let (mut admin, mut reader) = admin_and_reader(&nodes, grant).await;
+                let query = format!("SELECT * FROM {source}");
+                run(&mut reader, begin).await.expect(begin);
+                assert!(shows_value(&mut reader, &query).await, "{begin} after {grant}");
+
+                run(&mut admin, withdrawal).await.expect(withdrawal);
+                assert!(!shows_value(&mut reader, &query).await, "{begin}, then {withdrawal}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_demoted_superuser_regains_nothing_by_a_cached_plan_or_a_savepoint() {
+    for begin in ["BEGIN; SAVEPOINT s", "BEGIN; CREATE TABLE own (); SAVEPOINT s"] {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let (mut admin, mut reader) = admin_and_reader(&nodes, "ALTER ROLE reader SUPERUSER").await;
+            let options = ExecuteOptions::default();
+            let statements = reader.parse("UPDATE docs SET body = ''").expect("parsed");
+            let update = reader.prepare(&statements[0], &[], &options).await.expect("prepared");
+            run(&mut reader, begin).await.expect(begin);
+
+            run(&mut admin, "ALTER ROLE reader NOSUPERUSER").await.expect("demoted");
+            let result = reader.execute(&update, Vec::new(), options).await;
+            assert_eq!(result.err().map(|error| error.code), Some("42501"));
+
+            for statement in ["CREATE ROLE extra SUPERUSER", "SET session_replication_role = replica", "SHOW LOCKS"] {
+                run(&mut reader, "ROLLBACK TO s").await.expect("rolled back");
+                assert_eq!(run(&mut reader, statement).await.expect_err(statement).code, "42501");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_lock_conflict_shows_the_key_only_to_those_who_may_read_it() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let grant = "CREATE TABLE logins (token text PRIMARY KEY, uses int); INSERT INTO logins VALUES ('hidden', 0);
+            GRANT SELECT (uses), UPDATE ON logins TO reader";
+        let (mut admin, mut reader) = admin_and_reader(&nodes, grant).await;
+        run(&mut admin, "BEGIN; SELECT FROM logins FOR UPDATE").await.expect("locked");
+        run(&mut reader, "SET lock_timeout = '50ms'").await.expect("set");
+
+        for (role, is_shown) in [("reader", false), ("NONE", true)] {
+            run(&mut reader, &format!("SET ROLE {role}")).await.expect("set");
+            let error = run(&mut reader, "SELECT uses FROM logins FOR UPDATE").await.expect_err("it is locked");
+            assert_eq!(error.detail.as_deref().expect("a detail").contains("hidden"), is_shown, "{error:?}");
+        }
+    });
+}
+
+#[test]
+fn a_range_bound_shows_values_only_to_those_who_may_read_every_row() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let (_, mut reader) = admin_and_reader(&nodes, "ALTER TABLE docs OWNER TO reader").await;
+
+        for (change, shown) in [("ENABLE", "7"), ("FORCE", "<redacted>")] {
+            run(&mut reader, &format!("ALTER TABLE docs {change} ROW LEVEL SECURITY")).await.expect("altered");
+            let bounds = run(&mut reader, "ALTER TABLE docs SPLIT AT VALUES (7)").await.expect("split");
+            assert_eq!(bounds[0][0].as_str(), Some(&*format!("/Table/docs/docs_pkey/{shown}")));
+        }
+    });
+}
