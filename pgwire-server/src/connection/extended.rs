@@ -192,12 +192,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     ) -> Result<(), Failure> {
         // A statement that is directly followed by Sync may commit with its own work, in one round.
         let end_of_implicit = self.framed.peek_kind() == Some(b'S');
+        let row_limit = (max_rows > 0).then_some(max_rows as usize);
+        let options = sql::ExecuteOptions { row_limit, ..self.options(end_of_implicit, cancel) };
+        if let Progress::Running(Running { rows, .. }) = &mut portal.progress
+            && rows.suspended.is_some()
+        {
+            Box::pin(self.shield_portals(cancel)).await?;
+            watched(&mut self.framed, cancel, Box::pin(self.session.resume(rows, &options)).as_mut()).await?;
+        }
         if matches!(portal.progress, Progress::Bound) {
             if !self.portals.is_empty() {
                 Box::pin(self.ready_portals_for(&portal.prepared, cancel)).await?;
             }
             let params = std::mem::take(&mut portal.params);
-            let options = self.options(end_of_implicit, cancel);
             portal.progress = Progress::Done;
             let outcome =
                 watched(&mut self.framed, cancel, pin!(self.session.execute(&portal.prepared, params, options))).await;

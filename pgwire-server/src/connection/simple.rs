@@ -68,7 +68,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// How the statement at hand is executed.
     pub(super) fn options(&self, end_of_implicit: bool, cancel: &sql::CancelToken) -> ExecuteOptions {
-        ExecuteOptions { end_of_implicit, cancel: cancel.clone(), begun: Some(self.begun) }
+        ExecuteOptions { end_of_implicit, cancel: cancel.clone(), begun: Some(self.begun), row_limit: None }
     }
 
     async fn send_outcome(

@@ -87,6 +87,8 @@ pub struct Binder<'a> {
     pub routines: BTreeSet<u32>,
     /// Whether one of them is left to be called when it is executed.
     pub calls_routines: bool,
+    /// Whether it calls a built-in function that changes a setting.
+    pub changes_settings: bool,
     /// The variable that each parameter stands for, where it is part of a routine.
     pub used_variables: Vec<usize>,
     /// Whether a WITH query changes rows.
@@ -129,6 +131,7 @@ impl<'a> Binder<'a> {
             uses_advisory_locks: false,
             routines: BTreeSet::new(),
             calls_routines: false,
+            changes_settings: false,
             used_variables: Vec::new(),
             has_steps: false,
             rights: rights::Rights::of_session(context),

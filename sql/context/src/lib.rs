@@ -5,6 +5,7 @@
 pub mod activity;
 pub mod apart;
 mod cancel;
+mod changed_view;
 mod column;
 pub mod interrupt;
 pub mod memory;
@@ -15,6 +16,7 @@ mod user;
 mod view;
 
 pub use cancel::CancelToken;
+pub use changed_view::ChangedView;
 pub use column::{Column, Row};
 pub use timeouts::{Deadline, Timeouts};
 pub use user::{User, Users};

@@ -22,6 +22,7 @@ mod aggregate;
 mod buffer;
 mod column_scan;
 mod cursor;
+mod demand;
 mod distributed;
 mod explain;
 mod expression;
@@ -47,13 +48,14 @@ mod sum;
 mod vectorized;
 mod window;
 
+pub use demand::{Demand, has_effects, has_effects_after_first_row};
 pub use distributed::serve_fragment;
 pub use explain::{analyze, explain};
 pub(crate) use expression::all_hold;
 pub use flow::set_up_flow;
 pub(crate) use point::PointRead;
 pub use projection::Projection;
-pub use query::execute;
+pub use query::{execute, execute_for};
 pub use reader::Reader;
 
 use std::collections::BTreeMap;
@@ -84,6 +86,8 @@ pub struct Execution<'p> {
     steps: usize,
     looked_at: usize,
     budget: usize,
+    /// How many more rows of the result may be needed.
+    rows_left: usize,
     /// Whether DataFusion takes what it may.
     vectorizes: bool,
     /// Its statement has not written anything yet, and will not before this is over.
@@ -117,6 +121,7 @@ impl<'p> Execution<'p> {
             steps: 0,
             looked_at: 0,
             budget: usize::MAX,
+            rows_left: usize::MAX,
             vectorizes: false,
             is_before_writes: false,
             account: None,

@@ -36,6 +36,6 @@ pub use column_cache::{ColumnCacheSize, ColumnFileRoom};
 pub use columns::ColumnRows;
 pub use cursor_position::{CursorPosition, CursorTargets};
 pub use index_load::{Duplicate, IndexLoad};
-pub use rows::{Batch, Cell, KeptRows, RowStream, Rows};
+pub use rows::{Batch, Cell, KeptRows, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
 pub use sequences::{NodeSequences, SessionSequences};

@@ -29,6 +29,8 @@ pub enum Invocation {
     Routine(Arc<RoutineCall>, Vec<Datum>),
     /// The function of a trigger.
     Trigger(TriggerCall),
+    /// The changes that `set_config` has requested.
+    Settings,
 }
 
 /// Why a trigger fires.
@@ -54,6 +56,8 @@ pub type Reply = oneshot::Sender<Result<KeptRows, SqlError>>;
 pub struct Routines {
     waiting: Mutex<VecDeque<(Invocation, Option<User>, Reply)>>,
     arrived: Notify,
+    /// The settings, once an invocation has changed them.
+    pub changed_view: sql_context::ChangedView,
     has_written: AtomicBool,
 }
 

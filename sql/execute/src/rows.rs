@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
 use sql_context::Row;
@@ -16,6 +17,22 @@ pub struct RowStream {
     source: RowSource,
     /// Of the batch that was given last.
     held: Option<Hold>,
+    /// The rest of the query, which follows these rows once its session resumes it.
+    pub suspended: Option<Box<SuspendedQuery>>,
+}
+
+/// A query that has stopped between two rows, and needs its session to compute more.
+pub struct SuspendedQuery {
+    /// Gives one row per request.
+    pub rows: RowStream,
+    /// The data that it sees.
+    pub view: txn::StatementView,
+    /// The transaction that it belongs to.
+    pub transaction: std::sync::Weak<txn::Transaction>,
+    /// Its calls to the session.
+    pub routines: Arc<crate::routines::Routines>,
+    /// The tables that it uses, by ID.
+    pub tables: Vec<u32>,
 }
 
 /// Where rows come from.
@@ -190,7 +207,7 @@ impl RowStream {
     }
 
     fn from(source: RowSource) -> Self {
-        RowStream { source, held: None }
+        RowStream { source, held: None, suspended: None }
     }
 
     /// Whether all rows are here.

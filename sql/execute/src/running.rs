@@ -1,5 +1,6 @@
 //! What a statement runs in: handed down to whatever executes it, cheap to clone into streams.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_bind::tree::{EvalContext, Expr};
@@ -113,7 +114,14 @@ pub struct Running {
 impl Running {
     /// For expressions over no row yet.
     pub fn eval_context(&self) -> EvalContext<'_> {
-        EvalContext { params: &self.params, ..EvalContext::new(self.functions()) }
+        let changed_view = self.routines.as_ref().map(|routines| &routines.changed_view);
+        EvalContext { params: &self.params, changed_view, ..EvalContext::new(self.functions()) }
+    }
+
+    /// Itself with the settings that the statement has changed so far.
+    pub(crate) fn with_current_settings(&self) -> Cow<'_, Running> {
+        let changed = self.routines.as_ref().and_then(|routines| routines.changed_view.replacing(&self.view));
+        changed.map_or(Cow::Borrowed(self), |view| Cow::Owned(Running { view, ..self.clone() }))
     }
 
     /// What functions know of where they are called.

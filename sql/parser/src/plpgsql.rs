@@ -17,7 +17,9 @@ pub const CASE_OPERAND: &str = "case operand";
 #[derive(Debug)]
 pub struct Program {
     /// `#variable_conflict`.
-    pub conflict: NameConflict,
+    pub conflict: Option<NameConflict>,
+    /// `#print_strict_params`.
+    pub prints_strict_params: Option<bool>,
     /// The outermost block.
     pub block: Block,
 }

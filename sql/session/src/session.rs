@@ -18,6 +18,7 @@ mod plan;
 mod planning;
 mod prepared;
 mod routine;
+mod row_limit;
 mod savepoint;
 mod settings;
 mod signals;
@@ -87,6 +88,8 @@ pub struct ExecuteOptions {
     pub cancel: CancelToken,
     /// When the client asked for it, from which its time counts; now if it is not given.
     pub begun: Option<tokio::time::Instant>,
+    /// The rows that the client asks for at first. If the result is then suspended, [`Session::resume`] computes more.
+    pub row_limit: Option<usize>,
 }
 
 /// Where a session's transaction stands, as ReadyForQuery tells it.

@@ -40,14 +40,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if starts_write || statement.may_change_rows() {
             self.shield_portals(cancel).await?;
         }
-        match fetched {
-            Some(name) => self.hand_over(name, cancel).await,
-            None => Ok(()),
-        }
+        let Some(name) = fetched else { return Ok(()) };
+        self.hand_over(name.clone(), cancel).await?;
+        self.shield_portals_from(&name, cancel).await
+    }
+
+    /// Before a fetch from a cursor, whose routines may write.
+    async fn shield_portals_from(&mut self, cursor: &str, cancel: &CancelToken) -> Result<(), Failure> {
+        if self.session.is_cursor_suspended(cursor) { self.shield_portals(cancel).await } else { Ok(()) }
     }
 
     /// Hides the writes that follow from open portals. The session does that for its cursors.
-    async fn shield_portals(&mut self, cancel: &CancelToken) -> Result<(), Failure> {
+    pub(super) async fn shield_portals(&mut self, cancel: &CancelToken) -> Result<(), Failure> {
         let will_read = |portal: &Portal| match &portal.progress {
             Progress::Bound => portal.prepared.is_pure_query(),
             Progress::Running(running) => !running.rows.is_ready(),
@@ -104,6 +108,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let options = self.options(false, cancel);
         let limit = if max_rows == 0 { u64::MAX } else { u64::from(max_rows) };
 
+        self.shield_portals_from(name, cancel).await?;
         let mut count = 0;
         while count < limit {
             let wanted = FETCHED_ROWS.min(limit - count);

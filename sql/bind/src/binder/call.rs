@@ -245,6 +245,7 @@ impl Binder<'_> {
     fn call_of(&mut self, function: Resolved, args: Vec<Expr>) -> Result<Expr> {
         let args = self.coerce_all(args, function.argument_types())?;
         let ty = function.result.clone();
+        self.changes_settings |= function.volatility() == sql_functions::Volatility::Effects;
         self.make(Op::Call(Arc::new(function)), args, ty)
     }
 

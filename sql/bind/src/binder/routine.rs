@@ -197,7 +197,9 @@ impl Binder<'_> {
             }
         }
         self.routines.insert(call.routine.id);
-        if let Some(body) = self.inlined(&call, &values) {
+        // In FROM, the call gives its column the name of its OUT parameter.
+        let names_column = call.column_name().is_some() && self.scope().clause.name() == "FROM";
+        if !names_column && let Some(body) = self.inlined(&call, &values) {
             return Ok(body);
         }
         self.calls_routines = true;

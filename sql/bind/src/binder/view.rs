@@ -206,6 +206,7 @@ impl Binder<'_> {
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
         self.uses_advisory_locks |= inner.uses_advisory_locks;
         self.calls_routines |= inner.calls_routines;
+        self.changes_settings |= inner.changes_settings;
         self.view_levels = self.view_levels.max(inner.view_levels);
         // A place in the kept text is none in the statement's.
         bound.map_err(SqlError::without_position)

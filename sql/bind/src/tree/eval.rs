@@ -3,6 +3,7 @@
 use std::borrow::{Borrow, Cow};
 use std::cmp::Ordering;
 
+use sql_context::ChangedView;
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -21,6 +22,8 @@ pub struct EvalContext<'a> {
     pub operands: &'a [Datum],
     /// What functions know of where they are called.
     pub functions: FunctionContext<'a>,
+    /// Overrides the settings in `functions`, in a statement that can change them.
+    pub changed_view: Option<&'a ChangedView>,
 }
 
 /// How an expression goes on that computes only the arguments which it reaches.
@@ -34,7 +37,7 @@ pub enum Step {
 impl<'a> EvalContext<'a> {
     /// Without a row and parameters.
     pub fn new(functions: FunctionContext<'a>) -> Self {
-        EvalContext { row: &[], params: &[], operands: &[], functions }
+        EvalContext { row: &[], params: &[], operands: &[], functions, changed_view: None }
     }
 }
 
@@ -108,6 +111,14 @@ impl Expr {
 
     /// The value, given those of [`Expr::operands`].
     pub fn apply(&self, values: &mut [Cow<'_, Datum>], context: &EvalContext<'_>) -> Result<Datum, SqlError> {
+        let Some(view) = context.changed_view.and_then(|changed| changed.replacing(context.functions.session)) else {
+            return self.apply_in(values, context);
+        };
+        let functions = FunctionContext { session: &view, ..context.functions };
+        self.apply_in(values, &EvalContext { functions, ..*context })
+    }
+
+    fn apply_in(&self, values: &mut [Cow<'_, Datum>], context: &EvalContext<'_>) -> Result<Datum, SqlError> {
         let settings = &context.functions.session.types;
         let take = |value: &mut Cow<'_, Datum>| std::mem::take(value).into_owned();
         let take_all = |values: &mut [Cow<'_, Datum>]| values.iter_mut().map(take).collect::<Vec<_>>();

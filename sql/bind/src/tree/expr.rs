@@ -264,7 +264,7 @@ impl Traits {
     pub const COSTLY: Traits = Traits(8);
     /// It has a subquery.
     pub const SUBQUERY: Traits = Traits(16);
-    /// It calls a routine that may read what its own statement has written so far.
+    /// It calls a routine that may read what its own statement has written so far, or changes a setting that later rows depend on.
     pub const SEES_WRITES: Traits = Traits(32);
 
     /// Whether it has any of these.
@@ -297,7 +297,8 @@ impl Op {
             Op::Call(function) => {
                 Traits::COSTLY.when(!function.is_cheap())
                     | Traits::VOLATILE.when(function.volatility() >= Volatility::Volatile)
-                    | Traits::EFFECTS.when(function.volatility() == Volatility::Effects)
+                    | (Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES)
+                        .when(function.volatility() == Volatility::Effects)
             }
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
             Op::Constrain(constraints) => constraints.traits,

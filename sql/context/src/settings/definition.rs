@@ -102,6 +102,7 @@ impl Definition {
     /// Whether SET may give it several values.
     pub fn is_list(&self) -> bool {
         matches!(self.name, "DateStyle" | "search_path" | "temp_tablespaces" | "restrict_nonsystem_relation_kind")
+            || self.name.starts_with("plpgsql.extra_")
             || self.name.ends_with("_preload_libraries")
     }
 

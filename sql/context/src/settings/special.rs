@@ -36,6 +36,9 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
             let found = Configuration::named(&value).ok().and_then(|found| Configuration::of_oid(found as u32));
             value = format!("pg_catalog.{}", found.ok_or_else(|| known.invalid(&value))?.1);
         }
+        "plpgsql.extra_errors" | "plpgsql.extra_warnings" if !is_list_of_checks(&value) => {
+            return Err(known.invalid(&value));
+        }
         "xmloption" => settings.style.xml_is_document = value == "document",
         "bytea_output" => settings.style.escapes_bytea = value == "escape",
         "extra_float_digits" => {
@@ -63,6 +66,14 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
         _ => {}
     }
     Ok(value)
+}
+
+/// Whether a value names optional checks of PL/pgSQL.
+fn is_list_of_checks(value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    let is_check =
+        |word: &str| matches!(word.trim(), "shadowed_variables" | "strict_multi_assignment" | "too_many_rows");
+    matches!(&*value, "" | "all" | "none") || value.split(',').all(is_check)
 }
 
 /// A value of DateStyle names a style, an order, or both. What it does not name stays.

@@ -10,6 +10,7 @@ use sql_catalog::Privileges;
 use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
 use sql_error::stack::level_async;
+use sql_functions::Volatility;
 use sql_types::{Datum, PgType};
 
 use super::{Execution, Result, aside, aside_async};
@@ -128,7 +129,16 @@ impl<'p> Execution<'p> {
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
                 Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
-                Op::Effect(effect) => Box::pin(effect_of(self.running, *effect, &values)).await,
+                Op::Effect(effect) => {
+                    Box::pin(effect_of(&self.running.with_current_settings(), *effect, &values)).await
+                }
+                Op::Call(function)
+                    if function.volatility() == Volatility::Effects && self.running.routines.is_some() =>
+                {
+                    let value = function.call(self.running.with_current_settings().functions(), &values)?;
+                    aside_async(self.account.as_deref(), self.running.invoke(Invocation::Settings)).await?;
+                    Ok(value)
+                }
                 _ => expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands)),
             }
         })

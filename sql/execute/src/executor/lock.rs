@@ -31,12 +31,13 @@ pub(super) fn open<'p>(
 ) -> Result<Opened<'p>> {
     let skipping = tables.iter().filter(|locked| locked.wait == LockWait::SkipLocked);
     run.skipping.extend(skipping.flat_map(|locked| &locked.key));
+    let demanded = if super::demand::feeds_result(rel, run.plan) { run.rows_left } else { usize::MAX };
     Ok(Box::new(LockRows {
         input: Cursor::below(rel),
         columns: &rel.columns,
         tables,
         snapshot: run.running.transaction.read_timestamp(),
-        wanted: run.row_count(wanted)?.unwrap_or(usize::MAX),
+        wanted: run.row_count(wanted)?.unwrap_or(usize::MAX).min(demanded),
         rows: RowBuffer::default(),
         locked: Vec::new().into_iter(),
         left_off_at: Vec::new(),

@@ -17,7 +17,8 @@ use tokio::sync::Semaphore;
 use txn::LockStrength;
 
 use super::cursor::{Cursor, opens_with_batches};
-use super::{Execution, PointRead, Result, aside};
+use super::demand::{Demand, has_effects};
+use super::{Execution, PointRead, Result, aside, is_row_error};
 use crate::columns::{BatchBuilder, ColumnRows};
 use crate::{Batch, RowStream, Running};
 
@@ -28,35 +29,53 @@ const BUDGET_STEPS: usize = 10_000;
 const SENT_BYTES: usize = PIECE_BYTES / 2;
 
 /// Starts a query.
-pub async fn execute(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
+pub fn execute(plan: &Arc<QueryPlan>, running: &Running) -> impl Future<Output = Result<RowStream>> {
+    execute_for(plan, running, Demand::All)
+}
+
+/// Starts a query whose rows may not all be needed.
+pub async fn execute_for(plan: &Arc<QueryPlan>, running: &Running, demand: Demand) -> Result<RowStream> {
     let Some(point) =
         PointRead::of(plan).filter(|_| is_before_writes(running) && vectorize(running) != Vectorize::Always)
     else {
-        return Box::pin(start_operators(plan, running)).await;
+        return Box::pin(start_operators(plan, running, demand)).await;
     };
     let Some(stored) = point.get(LockStrength::None, running).await? else { return Ok(RowStream::empty()) };
     let rows = point.output(&stored.value, running)?.map_or_else(Vec::new, |row| vec![row]);
     Ok(RowStream::ready(Batch::counted(rows, &running.memory)?))
 }
 
-async fn start_operators(plan: &Arc<QueryPlan>, running: &Running) -> Result<RowStream> {
-    if let Some(mut run) = here(plan, running) {
-        match run.rows(&mut Cursor::new(&plan.rel), usize::MAX).await {
+async fn start_operators(plan: &Arc<QueryPlan>, running: &Running, demand: Demand) -> Result<RowStream> {
+    let is_paced = is_paced(plan, demand);
+    if !is_paced && let Some(mut run) = here(plan, running) {
+        run.rows_left = demand.rows_max();
+        let mut rows = Vec::new();
+        match run.add_rows(&mut Cursor::new(&plan.rel), usize::MAX, &mut rows).await {
+            Ok(()) => return Ok(RowStream::ready(Batch::counted(rows, &running.memory)?)),
             Err(_) if run.is_over_budget() => {}
-            rows => return Ok(RowStream::ready(Batch::counted(rows?, &running.memory)?)),
+            Err(error) if demand == Demand::Incremental && is_row_error(&error) => {
+                return Ok(RowStream::stream(stream::iter([Batch::counted(rows, &running.memory), Err(error)])));
+            }
+            Err(error) => return Err(error),
         }
     }
-    let asked = running.routines.as_ref().map(|_| Arc::new(Semaphore::new(0)));
+
+    let asked = (is_paced || running.routines.is_some()).then(|| Arc::new(Semaphore::new(0)));
     let (plan, owned, permits) = (plan.clone(), running.clone(), asked.clone());
     let items = running.resources.apart.stream(|token| async move {
         let work = owned.resources.apart.work(token, &owned.resources.memory);
-        Ok(batches(plan, owned, work, permits))
+        Ok(batches(plan, owned, work, permits, demand))
     });
     let Some(asked) = asked else { return Ok(RowStream::stream(items)) };
     Ok(RowStream::stream(stream::unfold(items, move |mut items| {
         asked.add_permits(1);
         async move { items.next().await.map(|item| (item, items)) }
     })))
+}
+
+/// Whether each row is computed only when it is asked for.
+fn is_paced(plan: &QueryPlan, demand: Demand) -> bool {
+    demand == Demand::Incremental && has_effects(plan)
 }
 
 /// An execution on the session's thread, if one is worth a try. One that could not be begun again must be known to be small.
@@ -103,20 +122,37 @@ pub(super) fn apart<'p>(plan: &'p QueryPlan, running: &'p Running, work: &Work) 
 }
 
 /// With `asked`, each batch is computed only for a permit.
-fn batches(plan: Arc<QueryPlan>, running: Running, work: Work, asked: Option<Arc<Semaphore>>) -> Items<Batch> {
+fn batches(
+    plan: Arc<QueryPlan>,
+    running: Running,
+    work: Work,
+    asked: Option<Arc<Semaphore>>,
+    demand: Demand,
+) -> Items<Batch> {
     let ((mut sender, receiver), levels) = (futures::channel::mpsc::channel(0), running.levels);
     let producer = interrupt::scope(work.clone(), async move {
         let (mut run, mut cursor) = (apart(&plan, &running, &work), Cursor::new(&plan.rel));
-        let mut columns = ColumnOutput::of(&run);
+        run.rows_left = demand.rows_max();
+        let mut columns = ColumnOutput::of(&run).filter(|_| !matches!(demand, Demand::First(_)));
+        let mut pending_error = None;
         // Whoever writes the rows does so before the next call, which may read them.
-        let bytes_max = if plan.traits.has(Traits::SEES_WRITES) { 1 } else { SENT_BYTES };
+        let bytes_max = if plan.traits.has(Traits::SEES_WRITES) || is_paced(&plan, demand) { 1 } else { SENT_BYTES };
         loop {
             if let Some(asked) = &asked {
                 asked.acquire().await.into_iter().for_each(|permit| permit.forget());
             }
             let batch = match &mut columns {
                 Some(columns) => columns.next(&mut cursor, &mut run).await,
-                None => run.rows(&mut cursor, bytes_max).await.and_then(|rows| Batch::counted(rows, &running.memory)),
+                None if let Some(error) = pending_error.take() => Err(error),
+                None => {
+                    let mut rows = Vec::new();
+                    pending_error = run.add_rows(&mut cursor, bytes_max, &mut rows).await.err();
+                    let may_wait = demand == Demand::Incremental && !rows.is_empty();
+                    match pending_error.take_if(|error| !(may_wait && is_row_error(error))) {
+                        Some(error) => Err(error),
+                        None => Batch::counted(rows, &running.memory),
+                    }
+                }
             };
             let is_last = !batch.as_ref().is_ok_and(|batch| !batch.rows.is_empty());
             if sender.send(batch).await.is_err() || is_last {
@@ -133,11 +169,12 @@ fn vectorize(running: &Running) -> Vectorize {
 }
 
 impl<'p> Execution<'p> {
-    /// The next rows of the plan, until they take so many bytes. Whoever gets them frees them.
-    async fn rows(&mut self, cursor: &mut Cursor<'p>, bytes_max: usize) -> Result<Vec<Row>> {
-        let (mut rows, mut bytes, outputs) = (Vec::new(), 0, &self.plan.outputs);
+    /// Adds the next rows of the plan, until they take so many bytes. Whoever gets them frees them.
+    async fn add_rows(&mut self, cursor: &mut Cursor<'p>, bytes_max: usize, rows: &mut Vec<Row>) -> Result<()> {
+        let (mut bytes, outputs) = (0, &self.plan.outputs);
         let columns: Option<Vec<_>> = outputs.iter().map(Expr::as_column).collect();
-        while bytes < bytes_max && cursor.next(self).await? {
+        while bytes < bytes_max && self.rows_left > 0 && cursor.next(self).await? {
+            self.rows_left -= 1;
             let row = match &columns {
                 Some(columns) => self.values(columns).cloned().collect(),
                 None => self.eval_all(outputs).await?,
@@ -150,7 +187,7 @@ impl<'p> Execution<'p> {
                 None => rows.push(row),
             }
         }
-        Ok(rows)
+        Ok(())
     }
 }
 

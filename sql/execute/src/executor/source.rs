@@ -42,7 +42,7 @@ pub(super) async fn system<'p>(
     first: ColumnId,
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
-    let (context, peers) = (run.running.functions().to_owned(), &run.running.resources.peers);
+    let (context, peers) = (run.running.with_current_settings().functions().to_owned(), &run.running.resources.peers);
     let whole = match table.name {
         "pg_stat_activity" => {
             let (sessions, locks) = futures::join!(peers.sessions(&context.session.activity), peers.locks(None, true));
@@ -70,7 +70,8 @@ pub(super) async fn functions<'p>(
     for (id, call) in calls {
         let rows: Rows = match &call.op {
             Op::Call(function) if function.returns_set() => {
-                function.rows(run.running.functions(), &run.eval_all(&call.args).await?)?
+                let args = run.eval_all(&call.args).await?;
+                function.rows(run.running.with_current_settings().functions(), &args)?
             }
             Op::Routine(routine) if call.returns_set() => {
                 let args = run.eval_all(&call.args).await?;

@@ -40,15 +40,23 @@ impl<'g> Grammar<'g, '_> {
             ("use_variable", NameConflict::UseVariable),
             ("use_column", NameConflict::UseColumn),
         ];
-        let conflict =
-            self.behind("# variable_conflict", |grammar| grammar.one_of(choices))?.unwrap_or(NameConflict::Error);
+        let (mut conflict, mut prints_strict_params) = (None, None);
+        while self.take("#") {
+            if self.take("print_strict_params") {
+                prints_strict_params = Some(self.one_of([("on", true), ("off", false)])?);
+            } else {
+                self.expect("variable_conflict")?;
+                conflict = Some(self.one_of(choices)?);
+            }
+        }
+
         let (mut body, label) = (Body::default(), self.block_label()?);
         let block = self.block(label, &mut body)?;
         self.take(";");
         if self.peek() != END || self.dialect.lexemes.error.is_some() {
             return self.unexpected();
         }
-        Ok((Program { conflict, block }, body.texts))
+        Ok((Program { conflict, prints_strict_params, block }, body.texts))
     }
 
     fn block_label(&mut self) -> Result<Option<String>> {

@@ -13,7 +13,7 @@
 //!   reads on no statement is ([`txn::Transaction::read_on`]); and FETCH itself never is.
 //!
 //! As in PostgreSQL, going back to a savepoint undoes neither FETCH nor CLOSE, and a cursor in which FETCH has failed can only be
-//! closed. Unlike there, rows are computed in batches and ahead of FETCH, and FOR UPDATE locks all of them at once.
+//! closed. Unlike there, FOR UPDATE locks all rows at once. For queries that call volatile routines, see [`super::row_limit`].
 //!
 //! Source: the PostgreSQL 15 manual on these statements.
 
@@ -37,6 +37,7 @@ use sqlparser::ast;
 use txn::CommitOutcome;
 
 use super::plan::{CursorPlan, Planned};
+use super::row_limit::RowLimit;
 use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, done};
 use rows::CursorRows;
 
@@ -145,20 +146,26 @@ impl Session {
         let hold = self.memory.hold(CURSOR_BYTES + statement.text.len() + sql_types::row_bytes(params))?;
         let running = Running { cursors: Vec::new(), ..self.running_plan(planned, params) };
         let streaming = self.open.cursors.values().filter(|cursor| cursor.rows.is_streaming()).count();
-        let streams = self.open.explicit && !planned.is_eager && streaming < STREAMING_MAX;
-        // From before its first read: the query goes on by itself, and is not there to be executed again when it meets a conflict.
-        let read_on = streams.then(|| running.transaction.read_on());
-        let begun = Box::pin(async {
-            let mut rows = executor::execute(query, &running).await?;
-            if planned.calls_routines {
-                rows.materialize(&running.memory).await?;
+        let may_wait = self.open.explicit && streaming < STREAMING_MAX;
+        let streams = may_wait && !planned.is_eager;
+        let limit = RowLimit::Resumable(0);
+        let stream = if may_wait && limit.suspends_after(planned, query).is_some() {
+            Ok(self.start_suspended(query, running, &planned.tables, 0).await?)
+        } else {
+            // From before its first read: the query goes on by itself, and cannot be retried after a conflict.
+            let read_on = streams.then(|| running.transaction.read_on());
+            let begun = Box::pin(async {
+                let mut rows = executor::execute_for(query, &running, limit.demand(planned, query)).await?;
+                if planned.calls_session {
+                    rows.materialize(&running.memory).await?;
+                }
+                Ok(rows.holding((read_on, statement.hold.clone())))
+            });
+            match self.serve(running.routines.clone(), &planned.tables, begun).await {
+                // What they have written is undone only if the statement fails.
+                Err(error) if planned.calls_session => return Err(error),
+                stream => stream,
             }
-            Ok(rows.holding((read_on, statement.hold.clone())))
-        });
-        let stream = match self.serve(running.routines.clone(), &planned.tables, begun).await {
-            // What they have written is undone only if the statement fails.
-            Err(error) if planned.calls_routines => return Err(error),
-            stream => stream,
         };
         let streams = streams && stream.as_ref().is_ok_and(|rows| !rows.is_ready());
         let scrolls = options.scrolls.or(targets.are_locked.then_some(false));
@@ -213,7 +220,26 @@ impl Session {
         self.held_cursors.clear();
     }
 
+    /// Whether fetching from a cursor may execute routines.
+    pub fn is_cursor_suspended(&self, name: &str) -> bool {
+        self.cursor(name).is_some_and(|cursor| cursor.rows.is_suspended())
+    }
+
+    /// Computes the rows that a suspended cursor needs for a move.
+    async fn resume_cursor(&mut self, name: &str, direction: Direction) -> Result<(), SqlError> {
+        let Some(cursor) = self.open.cursors.get_mut(name).filter(|cursor| !cursor.is_failed) else { return Ok(()) };
+        let Some((query, count)) = cursor.rows.take_suspended(direction) else { return Ok(()) };
+        cursor.is_failed = true;
+
+        let rows = Box::pin(self.resume_query(*query, count)).await?;
+        let cursor = self.open.cursors.get_mut(name).ok_or_else(|| SqlError::no_cursor(name))?;
+        cursor.rows.refill(rows);
+        cursor.is_failed = false;
+        Ok(())
+    }
+
     async fn fetch(&mut self, name: &str, direction: Direction, is_move: bool) -> Result<Outcome, SqlError> {
+        self.resume_cursor(name, direction).await?;
         let cursor = self.open.cursors.get_mut(name).or_else(|| self.held_cursors.get_mut(name));
         let cursor = cursor.ok_or_else(|| SqlError::no_cursor(name))?;
         if std::mem::replace(&mut cursor.is_failed, true) {
@@ -271,7 +297,11 @@ impl Session {
     pub(super) async fn complete_holdable_cursors(&mut self, options: &ExecuteOptions) -> Result<(), SqlError> {
         let mut deadline = self.deadline(options);
         self.open.cursors.retain(|_, cursor| cursor.options.is_holdable && !cursor.is_failed);
+        let names: Vec<String> = self.open.cursors.keys().cloned().collect();
         let complete = async {
+            for name in names {
+                self.resume_cursor(&name, Direction::Forward(u64::MAX)).await?;
+            }
             for cursor in self.open.cursors.values_mut() {
                 cursor.rows.complete().await?;
             }

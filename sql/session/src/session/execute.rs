@@ -17,6 +17,7 @@ use sql_types::Datum;
 use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
+use super::row_limit::RowLimit;
 use super::transaction::Open;
 use super::utility::explain;
 use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session};
@@ -247,6 +248,7 @@ impl Session {
             }
             // Only the first statement of a transaction stands for all of it.
             let first = self.open.statements == 0;
+            let settings = prepared.planned.load().calls_session.then(|| Box::new(self.settings.mark()));
             let result = self.once(prepared, &params, options, &mut deadline).await;
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
@@ -287,6 +289,9 @@ impl Session {
             }
             tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
             self.notices.truncate(notices);
+            if let Some(settings) = settings {
+                self.settings.go_back(&settings, &mut self.parameter_changes);
+            }
             if error.retry == RetryScope::Transaction {
                 let attempts = self.open.attempts + 1;
                 let handle = self.open.handle.take();
@@ -320,9 +325,9 @@ impl Session {
         let planned = deadline.hold(&options.cancel, pin!(self.begin(prepared))).await?;
         if !self.open.cursors.is_empty()
             && self.modes().isolation.runs_as == txn::Isolation::ReadCommitted
-            && (planned.calls_routines || planned.writes(&prepared.statement).is_some())
+            && (planned.locks_or_calls() || planned.writes(&prepared.statement).is_some())
         {
-            // The snapshot stays while a cursor reads on. A query can live with that; a write would meet conflicts.
+            // The snapshot stays while a cursor reads on. A query can live with that; a write or a lock cannot.
             deadline.hold(&options.cancel, Box::pin(self.read_cursors_ahead(|_| true))).await?;
         }
         let reread = prepared.reread(params, || self.view())?;
@@ -341,8 +346,9 @@ impl Session {
         transaction.set_non_blocking(may_push && is_query);
         let writer = handle.ddl.as_ref().map(|ddl| ddl.writer.clone());
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
+        let limit = RowLimit::of_portal(options, self.open.explicit);
         let mut result = {
-            let run = pin!(self.run(&planned, &prepared.statement, params));
+            let run = pin!(self.run_limited(&planned, &prepared.statement, params, limit));
             deadline.hold(&options.cancel, contained_async(planned.levels, run)).await
         };
         // Also the last look at the token and the time, which the statement may have computed past.
@@ -396,11 +402,22 @@ impl Session {
     }
 
     /// Runs a plan: of the statement in hand, or of one within it, as EXECUTE and EXPLAIN ANALYZE have.
-    pub(super) async fn run(
+    pub(super) fn run(
         &mut self,
         planned: &Planned,
         statement: &Statement,
         params: &Arc<[Datum]>,
+    ) -> impl Future<Output = Result<Outcome, SqlError>> {
+        self.run_limited(planned, statement, params, RowLimit::None)
+    }
+
+    /// The same with a limit on the rows of a query.
+    pub(super) async fn run_limited(
+        &mut self,
+        planned: &Planned,
+        statement: &Statement,
+        params: &Arc<[Datum]>,
+        limit: RowLimit,
     ) -> Result<Outcome, SqlError> {
         self.check_writable(planned, statement)?;
         if !self.open.cursors.is_empty() {
@@ -410,16 +427,25 @@ impl Session {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
             Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
-            Plan::Rows(_) | Plan::Modify(_) if planned.calls_routines => {
+            Plan::Rows(query) if let Some(count) = limit.suspends_after(planned, query) => {
+                let running = self.running_plan(planned, params);
+                let rows = Box::pin(self.start_suspended(query, running, &planned.tables, count)).await?;
+                Ok(Outcome::Rows {
+                    columns: planned.columns.clone().unwrap_or_default(),
+                    rows,
+                    tag: RowsTag::Counted("SELECT"),
+                })
+            }
+            Plan::Rows(_) | Plan::Modify(_) if planned.calls_session => {
                 let running = self.running_plan(planned, params);
                 Box::pin(self.serve(
                     running.routines.clone(),
                     &planned.tables,
-                    Box::pin(read_or_write(planned, running)),
+                    Box::pin(read_or_write(planned, running, limit)),
                 ))
                 .await
             }
-            Plan::Rows(_) | Plan::Modify(_) => read_or_write(planned, self.running_plan(planned, params)).await,
+            Plan::Rows(_) | Plan::Modify(_) => read_or_write(planned, self.running_plan(planned, params), limit).await,
         }
     }
 
@@ -439,7 +465,7 @@ impl Session {
             may_load: planned.only_inserts
                 && matches!(&planned.plan, Plan::Modify(insert) if self.may_load(insert.parts().0)),
             levels: planned.levels,
-            routines: planned.calls_routines.then(Arc::default),
+            routines: planned.calls_session.then(Arc::default),
             ..self.running(params.clone())
         }
     }
@@ -457,7 +483,7 @@ impl Session {
 }
 
 /// Executes a query, CALL, or a statement that changes rows.
-async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcome, SqlError> {
+async fn read_or_write(planned: &Planned, mut running: Running, limit: RowLimit) -> Result<Outcome, SqlError> {
     let source = match &planned.plan {
         Plan::Rows(source) => source,
         Plan::Modify(modification) => {
@@ -472,7 +498,7 @@ async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcom
     if !planned.with.is_empty() {
         Box::pin(planned.with.before_query(&mut running)).await?;
     }
-    let mut rows = sql_execute::executor::execute(source, &running).await?;
+    let mut rows = sql_execute::executor::execute_for(source, &running, limit.demand(planned, source)).await?;
     if !rows.is_ready() {
         // Until the first rows are there, the statement can still be executed again.
         rows.prime().await?;
@@ -480,7 +506,7 @@ async fn read_or_write(planned: &Planned, mut running: Running) -> Result<Outcom
             Box::pin(rows.materialize(&running.memory)).await?;
         }
         // A client may have other statements executed before it has taken them all.
-        rows = rows.holding(running.transaction.read_on());
+        rows = rows.holding(running.is_outermost.then(|| running.transaction.read_on()));
     }
     let Some(columns) = planned.columns.clone() else { return super::done("CALL") };
     let tag = if planned.call_targets.is_some() { RowsTag::Fixed("CALL") } else { RowsTag::Counted("SELECT") };

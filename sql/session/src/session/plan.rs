@@ -47,6 +47,8 @@ pub(crate) struct Planned {
     pub only_inserts: bool,
     /// It may call functions that users have made, or fire triggers; or it is DO.
     pub calls_routines: bool,
+    /// It calls routines or `set_config`, which its session executes while it runs.
+    pub calls_session: bool,
     /// Of CALL: see [`ProcedureCall::targets`].
     pub call_targets: Option<Vec<Option<usize>>>,
     /// Within a routine: the variable that each parameter stands for.
@@ -133,7 +135,7 @@ impl Planned {
             let calls_routines = binder.calls_routines
                 || (!changed.is_empty() && binder.tables.iter().any(fires))
                 || matches!(**statement.kind, StatementKind::Do { .. });
-            let is_eager = binder.has_effects() || calls_routines;
+            let is_eager = binder.has_effects() || calls_routines || binder.changes_settings;
             Ok(Planned {
                 row_modes: row_modes(&changed, &binder),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
@@ -144,6 +146,7 @@ impl Planned {
                 writes_only_temporary,
                 is_eager,
                 calls_routines,
+                calls_session: calls_routines || binder.changes_settings,
                 call_targets,
                 used_variables: binder.used_variables,
                 params: binder.params.finish()?,
@@ -236,6 +239,11 @@ fn plan_modification(statement: &ast::Statement, binder: &mut Binder<'_>) -> Res
 }
 
 impl Planned {
+    /// Whether it may take locks or call routines, after which a READ COMMITTED transaction needs a new snapshot.
+    pub(super) fn locks_or_calls(&self) -> bool {
+        self.calls_routines || (self.is_eager && !self.calls_session)
+    }
+
     /// Whether the statement looks for tables and their like only as it is executed.
     pub(super) fn resolves_names_late(&self, statement: &Statement) -> bool {
         use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};

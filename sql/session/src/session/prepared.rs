@@ -83,9 +83,10 @@ impl Prepared {
         matches!(planned.plan, Plan::Rows(_)) && !planned.is_eager && planned.query_writes.is_none()
     }
 
-    /// Whether executing it may change rows that other statements of its transaction are still reading.
+    /// Whether executing it may change rows that other statements of its transaction are still reading, or need a newer snapshot than theirs.
     pub fn may_change_rows(&self) -> bool {
-        self.planned.load().may_change_rows(&self.statement)
+        let planned = self.planned.load();
+        planned.may_change_rows(&self.statement) || planned.locks_or_calls()
     }
 }
 

@@ -7,10 +7,9 @@
 //! ```
 //!
 //! Invariants:
-//! - Nothing that a routine does is begun anew by itself. A conflict goes past all handlers of exceptions to the outermost statement,
-//!   which is executed again as a whole or fails with 40001.
-//! - So all statements of a routine read at the snapshot of the outermost one, at READ COMMITTED too. Those of a VOLATILE routine
-//!   also see all that was written before them; those of any other see what the statement that calls it does.
+//! - Each statement of a VOLATILE routine sees all that was written before it, and at READ COMMITTED has its own snapshot
+//!   (`nested_snapshot_is_fresh`). The statements of any other routine see what the calling statement sees.
+//! - A conflict retries the innermost statement that has its own snapshot, or fails with 40001. No exception handler sees it.
 //!
 //! Source: PostgreSQL 15 manual, chapters 38 (extending SQL), 39 (triggers) and 43 (PL/pgSQL).
 
@@ -119,11 +118,15 @@ impl Session {
                 next = routines.next() => next,
             };
             let (writes, in_use) = (self.calls.writes, self.calls.in_use.len());
+            let settings_version = self.settings.version();
             self.calls.in_use.extend(tables);
             let values = self.invoke_as(invocation, owner).await;
             self.calls.in_use.truncate(in_use);
             if self.calls.writes != writes {
                 routines.note_writes();
+            }
+            if self.settings.version() != settings_version {
+                routines.changed_view.publish(self.view());
             }
             // The statement may have ended without them.
             let _ = reply.send(Ok(values?));
@@ -197,6 +200,10 @@ impl Session {
 
     fn invoke(&mut self, invocation: Invocation) -> Boxed<'_, KeptRows> {
         Box::pin(level_async(Box::pin(async move {
+            if matches!(invocation, Invocation::Settings) {
+                return self.take_asked_settings().map(|()| KeptRows::new(&self.memory));
+            }
+
             let (routine, table_id) = self.routine_of(&invocation)?;
             let body = self.body_of(&routine, table_id)?;
             self.take_asked_settings()?;
@@ -213,6 +220,7 @@ impl Session {
             Invocation::Routine(call, _) => {
                 self.roles().require(call.routine.securable(), Privileges::EXECUTE).map(|()| (call.routine.clone(), 0))
             }
+            Invocation::Settings => Err(SqlError::internal("a change of settings has no routine")),
             Invocation::Trigger(call) => {
                 let routine = self.catalog().routine(call.table.triggers[call.place].function).cloned();
                 Ok((
@@ -256,6 +264,7 @@ impl Session {
                 self.run_sql_routine(body, &call, args).await
             }
             Invocation::Routine(call, args) => self.run_plpgsql_routine(body, &call, args).await,
+            Invocation::Settings => Err(SqlError::internal("a change of settings has no routine")),
             Invocation::Trigger(call) => {
                 self.activity.state.lock().trigger_depth += 1;
                 let values = self.run_trigger(body, routine, call).await;
@@ -294,7 +303,7 @@ impl Session {
         for place in 0..body.statements.len() {
             let wanted = match gives_rows && place + 1 == body.statements.len() {
                 true if routine.returns_set => Wanted::All,
-                true => Wanted::FirstTwo,
+                true => Wanted::First(1),
                 false => Wanted::Count,
             };
             let context =
@@ -318,6 +327,10 @@ impl Session {
     /// Refuses a routine whose body has a mistake that shows without running it.
     pub(super) async fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> Result<(), SqlError> {
         let body = Body::parse(routine.language, &routine.body, &self.memory)?;
+        if let Some(program) = &body.program {
+            let warnings = plpgsql::check_shadowing(program, &routine, &self.settings.base().settings)?;
+            warnings.into_iter().for_each(|warning| self.warning(warning));
+        }
         if routine.language == Language::Plpgsql || routine.types().any(|ty| ty.is_polymorphic()) {
             return Ok(());
         }

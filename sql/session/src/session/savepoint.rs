@@ -75,6 +75,8 @@ impl Session {
         let at = self.find_savepoint(name)?;
         let mark = self.open.savepoints[at].writes;
         self.handle().await?.transaction.release(mark)?;
+        // READ ONLY ends with the subtransaction that set it.
+        self.force_read_only(self.open.savepoints[at].session.read_only);
         self.open.savepoints.truncate(at);
         super::done("RELEASE")
     }

@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
-use sql_execute::RowStream;
+use sql_execute::executor::is_row_error;
+use sql_execute::{RowStream, SuspendedQuery};
 use sql_parser::Direction;
 use sql_types::{Datum, row_bytes};
 
@@ -74,6 +75,29 @@ impl CursorRows {
         matches!(self.rest, Rest::Coming(_))
     }
 
+    /// Whether its session has to compute its further rows.
+    pub fn is_suspended(&self) -> bool {
+        matches!(&self.rest, Rest::Coming(rows) if rows.lock().suspended.is_some())
+    }
+
+    /// Takes its suspended query if a move needs more rows, with their number. [`CursorRows::refill`] has to follow.
+    pub fn take_suspended(&mut self, direction: Direction) -> Option<(Box<SuspendedQuery>, usize)> {
+        let last = match direction {
+            Direction::Forward(rows) => self.position.saturating_add(rows),
+            Direction::Backward(_) => 0,
+            Direction::Absolute(number) => u64::try_from(number).unwrap_or(u64::MAX),
+            Direction::Relative(rows) => self.position.saturating_add_signed(rows),
+        };
+        let missing = usize::try_from(last.saturating_sub(self.known())).unwrap_or(usize::MAX);
+        let Rest::Coming(rows) = &mut self.rest else { return None };
+        Some((rows.get_mut().suspended.take_if(|_| missing > 0)?, missing))
+    }
+
+    /// Continues with the rows that its resumed query has given.
+    pub fn refill(&mut self, rows: RowStream) {
+        self.rest = Rest::Coming(Mutex::new(rows));
+    }
+
     /// The row at hand.
     pub fn current(&self) -> Option<&Row> {
         self.kept.get(usize::try_from(self.position.checked_sub(self.forgotten + 1)?).ok()?)
@@ -91,7 +115,7 @@ impl CursorRows {
     /// The same, but an error in the values of a row waits for whoever fetches that far.
     pub async fn read_ahead(&mut self) -> Result<(), SqlError> {
         match self.complete().await {
-            Err(error) if error.code.starts_with("22") || error.code == code::CARDINALITY_VIOLATION => Ok(()),
+            Err(error) if is_row_error(&error) => Ok(()),
             done => done,
         }
     }
@@ -190,6 +214,7 @@ impl CursorRows {
         });
         match &kept {
             Ok(true) => {}
+            Ok(false) if self.is_suspended() => {}
             Ok(false) => self.rest = Rest::Nothing,
             Err(error) => self.rest = Rest::Error(error.clone()),
         }

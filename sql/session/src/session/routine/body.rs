@@ -7,8 +7,8 @@ use sql_catalog::{Catalog, Language};
 use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::stack::contained_async;
-use sql_error::{SqlError, code};
-use sql_execute::KeptRows;
+use sql_error::{RetryScope, SqlError, code};
+use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::plpgsql::{NameConflict, Program, Sql};
 use sql_parser::{Statement, StatementKind, parse, parse_plpgsql};
 use sql_types::{Datum, Field, Type};
@@ -17,11 +17,15 @@ use sqlparser::ast;
 use super::frame::Frame;
 use super::values::fields_of;
 use crate::session::plan::{Plan, Planned};
+use crate::session::row_limit::RowLimit;
 use crate::session::settings::RoutineSettings;
 use crate::session::{Outcome, Session};
 
 /// What the trees and plans of a body take for each byte of its text, roughly.
 const BYTES_PER_BYTE: usize = 100;
+
+/// How often a statement with its own snapshot is tried before its transaction fails.
+const ATTEMPTS_MAX: u32 = 64;
 
 /// A parsed body.
 pub(super) struct Body {
@@ -43,12 +47,17 @@ type KnownPlan = (Arc<Planned>, Weak<Catalog>, Vec<Type>);
 pub(super) enum Wanted {
     /// None: only how many there are.
     Count,
-    /// The first, and whether there is another.
-    FirstTwo,
+    /// The first, and how many there are.
+    FirstAndCount,
+    /// So many. A query stops there.
+    First(usize),
+    /// So many for now, if computing more has effects; otherwise all.
+    Batch(usize),
     All,
 }
 
 /// What a statement has come to.
+#[derive(Default)]
 pub(super) struct Answer {
     /// What its rows consist of; none if it gives none.
     pub fields: Option<Arc<[Field]>>,
@@ -57,6 +66,10 @@ pub(super) struct Answer {
     pub count: Option<u64>,
     /// Of CALL: the variable that each output goes to.
     pub targets: Option<Vec<Option<usize>>>,
+    /// The variables that a statement used, where one row was expected and it gave another number.
+    pub parameters: Vec<(String, Datum, Type)>,
+    /// The rest of a query after [`Wanted::Batch`].
+    pub suspended: Option<Box<SuspendedQuery>>,
     _hold: Option<Hold>,
 }
 
@@ -139,7 +152,7 @@ impl Session {
         for (number, (value, ty)) in (1..).zip(params) {
             frame.declare(None, &format!("${number}"), ty, value);
         }
-        let mut answer = Answer { fields: None, rows: Vec::new(), count: None, targets: None, _hold: None };
+        let mut answer = Answer::default();
         for statement in statements_of(text)? {
             self.follow_access();
             let planned = self.plan_in(&statement, &frame).await?;
@@ -177,10 +190,13 @@ impl Session {
         self.handle().await?;
         self.use_planned(planned).await?;
         let params = planned.used_variables.iter().map(|at| frame.value(*at).clone()).collect();
-        let nested = is_volatile.then(|| self.open_handle().transaction.nest());
-        let outcome = contained_async(planned.levels, Box::pin(self.run(planned, statement, &params))).await;
-        let mut answer = self.answer_of(outcome.map_err(SqlError::without_position)?, wanted).await?;
-        drop(nested);
+        let mut answer = match is_volatile {
+            true => self.run_volatile(planned, statement, &params, wanted).await?,
+            false => self.run_for_answer(planned, statement, &params, wanted).await?,
+        };
+        if matches!(wanted, Wanted::First(2) | Wanted::FirstAndCount) && answer.count != Some(1) {
+            answer.parameters = frame.named_values(&planned.used_variables);
+        }
         let variable = |target: &Option<usize>| planned.used_variables.get((*target)?).copied();
         answer.targets = planned.call_targets.as_ref().map(|targets| targets.iter().map(variable).collect());
         self.report = None;
@@ -191,35 +207,87 @@ impl Session {
         Ok(answer)
     }
 
-    async fn answer_of(&self, outcome: Outcome, wanted: Wanted) -> Result<Answer, SqlError> {
-        let Outcome::Rows { columns, mut rows, .. } = outcome else {
-            let count = if let Outcome::Command { tag } = outcome {
-                tag.rsplit(' ').next().and_then(|last| last.parse().ok())
-            } else {
-                None
-            };
-            return Ok(Answer { fields: None, rows: Vec::new(), count, targets: None, _hold: None });
-        };
-        let (mut kept, mut count) = (KeptRows::new(&self.memory), 0);
-        while (wanted != Wanted::FirstTwo || count < 2)
-            && let Some(batch) = rows.next().await?
-        {
-            count += batch.len() as u64;
-            let room = match wanted {
-                Wanted::Count => 0,
-                Wanted::FirstTwo => 2,
-                Wanted::All => usize::MAX,
-            };
-            batch.into_iter().take(room).try_for_each(|row| kept.push(row))?;
+    /// Executes a statement of a volatile routine. At READ COMMITTED it has its own snapshot, and is retried after a conflict.
+    async fn run_volatile(
+        &mut self,
+        planned: &Planned,
+        statement: &Statement,
+        params: &Arc<[Datum]>,
+        wanted: Wanted,
+    ) -> Result<Answer, SqlError> {
+        let transaction = self.open_handle().transaction.clone();
+        let is_expression =
+            matches!(planned.plan, Plan::Rows(_)) && planned.tables.is_empty() && !planned.calls_routines;
+        if is_expression || transaction.isolation() != txn::Isolation::ReadCommitted {
+            let _nested = transaction.nest();
+            return self.run_for_answer(planned, statement, params, wanted).await;
         }
-        let (rows, hold) = kept.into_parts();
-        Ok(Answer {
-            fields: Some(fields_of(&self.names(), &columns)?),
-            rows,
-            count: Some(count),
-            targets: None,
-            _hold: Some(hold),
+
+        let mark = self.mark();
+        let advisory_mark = self.advisory_locks.mark();
+        let notices = self.notices.len();
+        let mut attempts = 0;
+        loop {
+            let nested = transaction.nest_with_snapshot();
+            let error = match self.run_for_answer(planned, statement, params, wanted).await {
+                Err(error) if error.retry == RetryScope::Statement && nested.can_rewind() => error,
+                answer => return answer,
+            };
+
+            attempts += 1;
+            if attempts == ATTEMPTS_MAX || !Box::pin(self.advisory_locks.undo(advisory_mark)).await {
+                return Err(error.retrying(RetryScope::Transaction));
+            }
+            nested.rewind()?;
+            self.notices.truncate(notices);
+            Box::pin(self.go_back(&mark)).await;
+        }
+    }
+
+    async fn run_for_answer(
+        &mut self,
+        planned: &Planned,
+        statement: &Statement,
+        params: &Arc<[Datum]>,
+        wanted: Wanted,
+    ) -> Result<Answer, SqlError> {
+        let limit = match wanted {
+            Wanted::First(rows) => RowLimit::Final(rows),
+            Wanted::Batch(rows) if planned.is_eager => RowLimit::Resumable(rows),
+            _ => RowLimit::None,
+        };
+        let run = Box::pin(self.run_limited(planned, statement, params, limit));
+        Ok(match contained_async(planned.levels, run).await.map_err(SqlError::without_position)? {
+            Outcome::Rows { columns, rows, .. } => {
+                let answer = Answer::of_rows(rows, wanted, &self.memory).await?;
+                Answer { fields: Some(fields_of(&self.names(), &columns)?), ..answer }
+            }
+            Outcome::Command { tag } => {
+                Answer { count: tag.rsplit(' ').next().and_then(|last| last.parse().ok()), ..Answer::default() }
+            }
+            _ => Answer::default(),
         })
+    }
+}
+
+impl Answer {
+    /// Counts rows, and keeps those that are wanted.
+    pub async fn of_rows(mut stream: RowStream, wanted: Wanted, memory: &ClientMemory) -> Result<Answer, SqlError> {
+        let kept_max = match wanted {
+            Wanted::Count => 0,
+            Wanted::FirstAndCount => 1,
+            Wanted::First(rows) => rows,
+            Wanted::Batch(_) | Wanted::All => usize::MAX,
+        };
+        let mut kept = KeptRows::new(memory);
+        let mut count = 0;
+        while let Some(batch) = stream.next().await? {
+            count += batch.len() as u64;
+            batch.into_iter().take(kept_max - kept.rows().len()).try_for_each(|row| kept.push(row))?;
+        }
+
+        let (rows, hold) = kept.into_parts();
+        Ok(Answer { rows, count: Some(count), suspended: stream.suspended, _hold: Some(hold), ..Answer::default() })
     }
 }
 

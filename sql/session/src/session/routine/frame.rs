@@ -81,6 +81,16 @@ impl Frame {
         &self.slots[variable].value
     }
 
+    /// The names, values and types of these variables, in the order of their declarations.
+    pub fn named_values(&self, variables: &[usize]) -> Vec<(String, Datum, Type)> {
+        let named = |variable: usize| {
+            let known =
+                self.variables.names.iter().find(|known| known.variable == variable && !known.name.is_empty())?;
+            Some((known.name.clone(), self.value(variable).clone(), self.variables.types[variable].clone()))
+        };
+        (0..self.slots.len()).filter(|variable| variables.contains(variable)).filter_map(named).collect()
+    }
+
     /// Gives a variable a value that is of its type, and small.
     pub fn set(&mut self, variable: usize, value: Datum) {
         self.slots[variable].value = value;

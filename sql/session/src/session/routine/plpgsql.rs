@@ -1,7 +1,10 @@
 //! The interpreter of PL/pgSQL: how a routine begins and returns, and what goes from one statement to another.
 
+mod checks;
 mod errors;
 mod rows;
+
+pub(super) use checks::check_shadowing;
 
 use sql_bind::name_parts;
 use sql_bind::tree::RoutineCall;
@@ -17,7 +20,7 @@ use sql_types::{Datum, Dimension, PgType, Type};
 use super::Boxed;
 use super::body::Body;
 use super::frame::Frame;
-use super::values::{convert, fields_of_type, routine_type, void};
+use super::values::{check_structure, convert, fields_of_type, routine_type, void};
 use crate::session::Session;
 
 /// After so many steps others get their turn, and it is looked whether the statement was cancelled.
@@ -128,7 +131,8 @@ impl<'a> Interpreter<'a> {
         result: Type,
     ) -> Result<Self, SqlError> {
         let program = body.program.as_ref().ok_or_else(|| SqlError::internal("a body is not in PL/pgSQL"))?;
-        let (mut frame, returned) = (Frame::new(program.conflict), KeptRows::new(&session.memory));
+        let mut frame = Frame::new(checks::name_conflict(program, &session.settings.base().settings));
+        let returned = KeptRows::new(&session.memory);
         let found = frame.declare(routine.map(|routine| &*routine.name), "found", PgType::Bool, Datum::Bool(false));
         let (outputs, handled) = (Vec::new(), Vec::new());
         Ok(Interpreter {
@@ -328,6 +332,11 @@ impl<'a> Interpreter<'a> {
                 let ((value, ty), names) = (self.value(value).await?, self.session.names());
                 if fields_of_type(&names, &self.result).is_some() && !matches!(value, Datum::Null | Datum::Record(_)) {
                     return refuse("cannot return non-composite value from function returning composite type");
+                }
+                if let Datum::Record(row) = &value
+                    && self.result.base.is_row()
+                {
+                    check_structure(&names, &row.fields, &self.result)?;
                 }
                 convert(&names, value, &ty, &self.result)?
             }

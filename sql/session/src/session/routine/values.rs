@@ -76,6 +76,30 @@ pub(super) fn of_row(
     convert(names, Datum::record(fields.clone(), row)?, &PgType::Record.into(), to)
 }
 
+/// Refuses the rows of RETURN QUERY, or a returned row, unless they have the declared types. PL/pgSQL does not cast them.
+pub(super) fn check_structure(names: &Context, fields: &[Field], to: &Type) -> Result<(), SqlError> {
+    let wanted = match fields_of_type(names, to) {
+        _ if !to.base.is_row() => vec![to.base],
+        Some(wanted) if !is_one_value(names, fields, to) => wanted.iter().map(|field| field.ty.base).collect(),
+        _ => return Ok(()),
+    };
+    if wanted.len() != fields.len() {
+        return Err(other_structure(fields.len(), wanted.len()));
+    }
+
+    for (column, (field, wanted)) in (1_usize..).zip(fields.iter().zip(wanted)) {
+        let given = field.ty.base;
+        if given != wanted && !(given.is_row() && wanted.is_row()) {
+            return Err(SqlError::new(
+                code::DATATYPE_MISMATCH,
+                "structure of query does not match function result type",
+            )
+            .detail(format!("Returned type {given} does not match expected type {wanted} in column {column}.")));
+        }
+    }
+    Ok(())
+}
+
 /// A value as one of another type: by a cast where an assignment would use one, else by its text.
 pub(super) fn convert(names: &Context, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
     let value = match (value, fields_of_type(names, to)) {

@@ -113,7 +113,7 @@ impl<'a> Interpreter<'a> {
     }
 
     pub(super) async fn assert(&mut self, condition: Sql, message: Option<Sql>) -> Result<(), SqlError> {
-        if self.holds(Some(condition)).await? {
+        if self.settings().changed("plpgsql.check_asserts").is_some() || self.holds(Some(condition)).await? {
             return Ok(());
         }
         let message = if let Some(message) = message { self.text(message).await? } else { None };

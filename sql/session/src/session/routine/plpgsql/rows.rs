@@ -10,14 +10,18 @@ use sql_types::{Datum, Field, PgType, Type};
 use super::Interpreter;
 use crate::session::routine::body::{Answer, Wanted};
 use crate::session::routine::frame::Place;
-use crate::session::routine::values::{convert, evaluate, fields_of_type, is_one_value, of_row};
+use crate::session::routine::values::{check_structure, convert, evaluate, fields_of_type, is_one_value, of_row};
+
+/// The rows that PostgreSQL's FOR loop fetches at first, and each time after that. A query with effects makes them visible.
+const FIRST_BATCH_ROWS: usize = 10;
+const LATER_BATCH_ROWS: usize = 50;
 
 /// What is left of a loop.
 pub(super) enum Rounds<'a> {
     While(Option<Sql>),
     /// The variable, its next value, its last one, and the step.
     Integers(usize, i64, i64, i64),
-    /// The rows are all computed beforehand, and kept last first.
+    /// The rows that are computed so far, last first.
     Rows(&'a [Target], Arc<[Field]>, Answer),
     /// The elements likewise, and their type.
     Elements(&'a [Target], Vec<Datum>, Type),
@@ -31,7 +35,7 @@ impl<'a> Interpreter<'a> {
 
     /// The value of an expression, and its type.
     pub(super) async fn value(&mut self, sql: Sql) -> Result<(Datum, Type), SqlError> {
-        let mut answer = self.written(sql, Wanted::FirstTwo).await?;
+        let mut answer = self.written(sql, Wanted::First(2)).await?;
         match (answer.fields.as_deref().unwrap_or_default(), answer.rows.len()) {
             ([only], 0 | 1) => {
                 Ok((answer.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default(), only.ty.clone()))
@@ -97,9 +101,28 @@ impl<'a> Interpreter<'a> {
             .map_err(|error| in_statement(error, text))
     }
 
-    /// All rows of a query, and what they consist of.
-    async fn query(&mut self, source: &Source) -> Result<(Arc<[Field]>, Answer), SqlError> {
-        let mut answer = self.answer(source, Wanted::All).await?;
+    /// The rows that a FOR loop fetches at once. PostgreSQL fetches one at a time where the routine could commit.
+    fn batch_rows(&self, usual: usize) -> usize {
+        let is_top_level = !self.session.open.explicit && self.session.calls.depth == 1;
+        if is_top_level && self.routine.is_none_or(|routine| routine.is_procedure) { 1 } else { usual }
+    }
+
+    /// The next row of a FOR loop.
+    async fn next_row(&mut self, answer: &mut Answer) -> Result<Option<Vec<Datum>>, SqlError> {
+        if answer.rows.is_empty()
+            && let Some(query) = answer.suspended.take()
+        {
+            let count = self.batch_rows(LATER_BATCH_ROWS);
+            let rows = Box::pin(self.session.resume_query(*query, count)).await?;
+            *answer = Answer::of_rows(rows, Wanted::All, &self.session.memory).await?;
+            answer.rows.reverse();
+        }
+        Ok(answer.rows.pop())
+    }
+
+    /// The rows of a query, and what they consist of.
+    async fn query(&mut self, source: &Source, wanted: Wanted) -> Result<(Arc<[Field]>, Answer), SqlError> {
+        let mut answer = self.answer(source, wanted).await?;
         let no_query =
             || SqlError::new(code::INVALID_CURSOR_DEFINITION, "cannot open a statement that returns no rows as cursor");
         Ok((answer.fields.take().ok_or_else(no_query)?, answer))
@@ -120,7 +143,8 @@ impl<'a> Interpreter<'a> {
         if !self.returns_set() {
             return Err(SqlError::new(code::DATATYPE_MISMATCH, "cannot use RETURN QUERY in a non-SETOF function"));
         }
-        let ((fields, answer), names) = (self.query(source).await?, self.session.names());
+        let ((fields, answer), names) = (self.query(source, Wanted::All).await?, self.session.names());
+        check_structure(&names, &fields, &self.result)?;
         self.count(answer.rows.len() as u64);
         answer
             .rows
@@ -131,13 +155,19 @@ impl<'a> Interpreter<'a> {
     /// A statement of SQL, or EXECUTE.
     pub(super) async fn run_sql(&mut self, source: &Source, into: &[Target], is_strict: bool) -> Result<(), SqlError> {
         let written = if let Source::Written(sql) = source { Some(&self.body.statements[*sql]) } else { None };
-        let wanted = if into.is_empty() && written.is_none() { Wanted::Count } else { Wanted::FirstTwo };
+        let wanted = match written {
+            None if into.is_empty() => Wanted::Count,
+            // EXECUTE runs its query to the end.
+            None => Wanted::FirstAndCount,
+            Some(_) if is_strict || self.is_checked("too_many_rows") => Wanted::First(2),
+            Some(_) => Wanted::First(1),
+        };
         let mut answer = self.answer(source, wanted).await?;
         let (row, count) = (answer.rows.drain(..).next(), answer.count.unwrap_or_default());
         if let Some(targets) = answer.targets.filter(|_| written.is_some() && into.is_empty()) {
             return self.take_outputs(&targets, row.unwrap_or_default(), &answer.fields.unwrap_or_default());
         }
-        self.row_count = if into.is_empty() { count } else { count.min(1) };
+        self.row_count = count;
         if written.is_some() && answer.count.is_some() {
             self.count(self.row_count);
         }
@@ -148,13 +178,15 @@ impl<'a> Interpreter<'a> {
                 .hint("If you want to discard the results of a SELECT, use PERFORM instead.")),
             (_, true) => Ok(()),
             (None, false) => Err(SqlError::syntax("INTO used with a command that cannot return data")),
-            (Some(_), false) if is_strict && count == 0 => {
-                Err(SqlError::new(code::NO_DATA_FOUND, "query returned no rows"))
+            (Some(_), false) if (is_strict && count != 1) || (changes_rows && count > 1) => {
+                Err(self.not_one_row(count, &answer.parameters))
             }
-            (Some(_), false) if (is_strict || changes_rows) && count > 1 => {
-                Err(SqlError::new(code::TOO_MANY_ROWS, "query returned more than one row"))
+            (Some(fields), false) => {
+                if written.is_some() && count > 1 {
+                    self.report("too_many_rows", self.not_one_row(count, &answer.parameters))?;
+                }
+                self.spread(into, row.unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields)
             }
-            (Some(fields), false) => self.spread(into, row.unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields),
         }
     }
 
@@ -186,9 +218,13 @@ impl<'a> Interpreter<'a> {
             && (only.ty.base == PgType::Record || !is_one_value(&names, fields, &only.ty))
         {
             let count = fields_of_type(&names, &only.ty).map_or(fields.len(), |wanted| wanted.len());
+            self.check_field_counts(fields.len(), count)?;
             row.resize(count, Datum::Null);
             return self
                 .assign(only, (Datum::record(padded.take(count).cloned().collect(), row)?, PgType::Record.into()));
+        }
+        if !fields.is_empty() {
+            self.check_field_counts(fields.len(), places.len())?;
         }
         row.resize(places.len(), Datum::Null);
         places
@@ -219,7 +255,9 @@ impl<'a> Interpreter<'a> {
                 Rounds::Integers(variable, from, to, if *is_reverse { -by } else { by })
             }
             Iteration::Rows(targets, source) => {
-                let (fields, mut answer) = self.query(source).await?;
+                let wanted =
+                    if self.is_volatile() { Wanted::Batch(self.batch_rows(FIRST_BATCH_ROWS)) } else { Wanted::All };
+                let (fields, mut answer) = self.query(source, wanted).await?;
                 answer.rows.reverse();
                 if answer.rows.is_empty() {
                     self.spread(targets, vec![Datum::Null; fields.len()], &fields)?;
@@ -255,7 +293,7 @@ impl<'a> Interpreter<'a> {
                 self.frame.set(*variable, Datum::Int4(*next as i32));
                 *next += *step;
             }
-            Rounds::Rows(targets, fields, answer) => match answer.rows.pop() {
+            Rounds::Rows(targets, fields, answer) => match self.next_row(answer).await? {
                 Some(row) => self.spread(targets, row, fields)?,
                 None => return Ok(false),
             },

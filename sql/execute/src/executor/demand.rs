@@ -1,0 +1,57 @@
+//! How many rows of a query are needed. Rows that nobody asks for must cause neither effects nor errors.
+
+use sql_bind::tree::{Node, Rel, Traits};
+use sql_plan::QueryPlan;
+
+/// The rows that the caller of a query will take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    /// All of them.
+    All,
+    /// At most so many.
+    First(usize),
+    /// An unknown number, as of a cursor. A query with effects computes one row per request. Any other may read ahead, and reports an
+    /// error after the rows before it.
+    Incremental,
+}
+
+impl Demand {
+    pub(super) fn rows_max(self) -> usize {
+        if let Demand::First(rows) = self { rows } else { usize::MAX }
+    }
+}
+
+/// Whether computing a query's rows may change anything.
+pub fn has_effects(plan: &QueryPlan) -> bool {
+    are_effects(plan.traits)
+}
+
+/// Whether a query may have more effects after it has given its first row.
+pub fn has_effects_after_first_row(plan: &QueryPlan) -> bool {
+    let mut per_row = plan.outputs.iter().fold(Traits::default(), |traits, output| traits | output.traits);
+    let mut rel = &plan.rel;
+    while passes_rows(rel) {
+        rel.node.for_each_expr(|expr| per_row = per_row | expr.traits);
+        rel = &rel.inputs[0];
+    }
+    match &rel.node {
+        Node::Unit => false,
+        Node::Scan(scan) if scan.access.is_point(&scan.table) => false,
+        Node::Functions(..) | Node::Sort(..) | Node::Aggregate(_) => are_effects(per_row),
+        _ => has_effects(plan),
+    }
+}
+
+/// Whether an operator's rows go straight to the result, so that the demand applies to it too.
+pub(super) fn feeds_result(operator: &Rel, plan: &QueryPlan) -> bool {
+    let mut pipeline = std::iter::successors(Some(&plan.rel), |rel| rel.inputs.first().filter(|_| passes_rows(rel)));
+    pipeline.any(|rel| std::ptr::eq(rel, operator))
+}
+
+fn passes_rows(rel: &Rel) -> bool {
+    matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Limit(..))
+}
+
+fn are_effects(traits: Traits) -> bool {
+    traits.has(Traits::VOLATILE) && traits.has(Traits::EFFECTS)
+}

@@ -1,0 +1,129 @@
+//! The `plpgsql.*` settings: name conflicts, the optional checks, and the parameters in the errors of INTO STRICT.
+
+use sql_catalog::RoutineDescriptor;
+use sql_context::settings::Settings;
+use sql_error::{SqlError, code};
+use sql_parser::plpgsql::{Action, Block, Iteration, NameConflict, Program, Step};
+use sql_types::{Datum, Type};
+
+use super::Interpreter;
+use crate::session::routine::values::text_of;
+
+const ERRORS: &str = "plpgsql.extra_errors";
+const WARNINGS: &str = "plpgsql.extra_warnings";
+
+/// The meaning of a name that is both a column and a variable.
+pub(super) fn name_conflict(program: &Program, settings: &Settings) -> NameConflict {
+    program.conflict.unwrap_or_else(|| match settings.changed("plpgsql.variable_conflict") {
+        Some("use_variable") => NameConflict::UseVariable,
+        Some("use_column") => NameConflict::UseColumn,
+        _ => NameConflict::Error,
+    })
+}
+
+/// The setting that enables an optional check, if any does.
+fn enabled_by(settings: &Settings, check: &str) -> Option<&'static str> {
+    let names_it = |word: &str| ["all", check].iter().any(|name| word.trim().eq_ignore_ascii_case(name));
+    [ERRORS, WARNINGS].into_iter().find(|name| settings.changed(name).is_some_and(|list| list.split(',').any(names_it)))
+}
+
+/// The `shadowed_variables` check of a new routine. Returns its warnings.
+pub(in crate::session::routine) fn check_shadowing(
+    program: &Program,
+    routine: &RoutineDescriptor,
+    settings: &Settings,
+) -> Result<Vec<SqlError>, SqlError> {
+    let Some(setting) = enabled_by(settings, "shadowed_variables") else { return Ok(Vec::new()) };
+    let visible = routine.parameters.iter().map(|parameter| parameter.name.as_str()).chain(["found"]).collect();
+    let mut search = Shadowing { visible, found: Vec::new() };
+    search.block(&program.block);
+    if setting == ERRORS && !search.found.is_empty() { Err(search.found.remove(0)) } else { Ok(search.found) }
+}
+
+/// A search for declarations that hide a variable.
+struct Shadowing<'a> {
+    visible: Vec<&'a str>,
+    found: Vec<SqlError>,
+}
+
+impl<'a> Shadowing<'a> {
+    fn block(&mut self, block: &'a Block) {
+        for (name, _) in &block.declarations {
+            if self.visible.contains(&name.as_str()) {
+                let message = format!("variable \"{name}\" shadows a previously defined variable");
+                self.found.push(SqlError::new(code::DUPLICATE_ALIAS, message));
+            }
+            self.visible.push(name);
+        }
+        self.steps(&block.steps);
+        block.handlers.iter().for_each(|(_, steps)| self.steps(steps));
+    }
+
+    fn steps(&mut self, steps: &'a [Step]) {
+        let outer = self.visible.len();
+        for step in steps {
+            match &step.action {
+                Action::Block(block) => self.block(block),
+                Action::Choose { branches, otherwise, .. } => {
+                    branches.iter().map(|(_, steps)| steps).chain(otherwise).for_each(|steps| self.steps(steps));
+                }
+                Action::Loop { iteration, steps, .. } => {
+                    if let Iteration::Integers { name, .. } = iteration {
+                        self.visible.push(name);
+                    }
+                    self.steps(steps);
+                }
+                _ => {}
+            }
+            self.visible.truncate(outer);
+        }
+    }
+}
+
+impl Interpreter<'_> {
+    pub(super) fn settings(&self) -> &Settings {
+        &self.session.settings.base().settings
+    }
+
+    pub(super) fn is_checked(&self, check: &str) -> bool {
+        enabled_by(self.settings(), check).is_some()
+    }
+
+    /// Reports the failure of an optional check as an error, as a warning, or not at all.
+    pub(super) fn report(&mut self, check: &str, error: SqlError) -> Result<(), SqlError> {
+        match enabled_by(self.settings(), check) {
+            Some(ERRORS) => return Err(error),
+            Some(_) => self.session.warning(error),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// The `strict_multi_assignment` check.
+    pub(super) fn check_field_counts(&mut self, sources: usize, targets: usize) -> Result<(), SqlError> {
+        if sources == targets {
+            return Ok(());
+        }
+        let message = "number of source and target fields in assignment does not match";
+        self.report("strict_multi_assignment", SqlError::new(code::DATATYPE_MISMATCH, message))
+    }
+
+    /// The error of a statement that gave `count` rows instead of one.
+    pub(super) fn not_one_row(&self, count: u64, parameters: &[(String, Datum, Type)]) -> SqlError {
+        let error = match count {
+            0 => SqlError::new(code::NO_DATA_FOUND, "query returned no rows"),
+            _ => SqlError::new(code::TOO_MANY_ROWS, "query returned more than one row"),
+        };
+        let by_setting = self.settings().changed("plpgsql.print_strict_params").is_some();
+        if parameters.is_empty() || !self.program.prints_strict_params.unwrap_or(by_setting) {
+            return error;
+        }
+
+        let names = self.session.names();
+        let shown = parameters.iter().map(|(name, value, ty)| match value {
+            Datum::Null => format!("{name} = NULL"),
+            _ => format!("{name} = '{}'", text_of(&names, value, ty).replace('\'', "''")),
+        });
+        error.detail(format!("parameters: {}", shown.collect::<Vec<_>>().join(", ")))
+    }
+}
