@@ -85,6 +85,8 @@ pub enum StatementKind {
     ExplainRange { range_id: u64 },
     /// `SHOW CLOCK`.
     ShowClock,
+    /// `SHOW TIME ZONE RULES`.
+    ShowTimeZoneRules,
     /// `SHOW NODES`.
     ShowNodes,
     /// `CHECK REPLICAS [FROM TABLE t]`.
@@ -264,6 +266,7 @@ impl Statement {
             | StatementKind::Sessions(_)
             | StatementKind::ShowCluster
             | StatementKind::ShowClock
+            | StatementKind::ShowTimeZoneRules
             | StatementKind::ExplainRange { .. }
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::SetTransactionTime

@@ -60,6 +60,7 @@ impl Grammar<'_, '_> {
             _ if self.take("cluster setting") => StatementKind::ShowClusterSettings { name: Some(self.dotted_name()?) },
             _ if self.take("cluster") => StatementKind::ShowCluster,
             _ if self.take("clock") => StatementKind::ShowClock,
+            _ if self.take("time zone rules") => StatementKind::ShowTimeZoneRules,
             _ if self.take("nodes") => StatementKind::ShowNodes,
             _ if self.take("sessions") => StatementKind::Sessions(SessionsStatement::ShowSessions),
             _ if self.take("locks") => StatementKind::Sessions(SessionsStatement::ShowLocks),

@@ -38,6 +38,12 @@ pub(super) fn columns(kind: &StatementKind) -> Option<Arc<[Column]>> {
                 ["error_bound", "commit_wait", "clock_offset"].map(|name| Column::computed(name, PgType::Interval));
             Some([number("node_id"), text("source")].into_iter().chain(spans).collect())
         }
+        StatementKind::ShowTimeZoneRules => Some(Arc::from([
+            number("node_id"),
+            text("version"),
+            text("source"),
+            Column::computed("agrees", PgType::Bool),
+        ])),
         StatementKind::CheckTable { .. } => Some(["problem", "key", "detail"].map(text).into()),
         StatementKind::CheckReplicas { .. } => {
             Some(Arc::from([number("range_id"), text("start_key"), text("end_key"), text("status"), text("detail")]))
@@ -93,6 +99,7 @@ impl Session {
             StatementKind::ShowClock => {
                 (self.shared.cluster.clocks().await.into_iter().map(clock_row).collect(), "SHOW")
             }
+            StatementKind::ShowTimeZoneRules => (self.time_zone_rules().await, "SHOW"),
             StatementKind::CheckTable { table } => {
                 let table = self.shown_table(table)?;
                 let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
@@ -115,6 +122,25 @@ impl Session {
         };
         let (columns, rows) = (columns(kind).unwrap_or_else(|| Arc::from([])), RowStream::few(rows));
         Ok(Outcome::Rows { columns, rows, tag: RowsTag::Fixed(tag) })
+    }
+
+    /// A node that does not answer has NULLs, and is named in a warning.
+    async fn time_zone_rules(&self) -> Vec<Row> {
+        let mut rows = Vec::new();
+        for (node_id, rules) in self.shared.resources.peers.time_zone_rules().await {
+            let node_id = Datum::Int8(node_id as i64);
+            rows.push(match rules {
+                Ok(rules) => {
+                    let agrees = Datum::Bool(rules.agrees());
+                    vec![node_id, Datum::Text(rules.version), Datum::Text(rules.source), agrees]
+                }
+                Err(error) => {
+                    self.activity.warn(error);
+                    vec![node_id, Datum::Null, Datum::Null, Datum::Null]
+                }
+            });
+        }
+        rows
     }
 
     async fn check_replicas(&mut self, table: Option<&ast::ObjectName>) -> Result<Vec<Row>, SqlError> {

@@ -32,6 +32,7 @@ impl Session {
             | StatementKind::ShowCluster
             | StatementKind::ShowClusterSettings { .. }
             | StatementKind::ShowClock
+            | StatementKind::ShowTimeZoneRules
             | StatementKind::ShowNodes
             | StatementKind::Sessions(SessionsStatement::ShowLocks)
                 if !self.roles().has(READ_ALL_STATS_OID) =>
