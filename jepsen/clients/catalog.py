@@ -75,6 +75,7 @@ def write_all():
         "pg_amop": f"amopfamily {families} AND amopopr {known}",
     }
     named = taken["pg_proc"] | column(ours, "SELECT amhandler::oid FROM pg_am")
+    named |= column(ours, "SELECT oid FROM pg_proc WHERE oid < 10000 AND prorettype = 2279")  # Trigger functions
     for table, condition in {**tables, "pg_range": "true"}.items():
         for name in (name for name, ty in columns_of(table) if ty == "regproc" or name == "castfunc"):
             named |= column(theirs, f"SELECT {name}::oid FROM {table} WHERE {condition}")

@@ -97,6 +97,8 @@ pub struct Running {
     pub is_read_only: bool,
     /// It is no statement of a routine.
     pub is_outermost: bool,
+    /// Its transaction is known to have other statements, or it is part of a routine.
+    pub is_one_of_several: bool,
     /// It inserts into a table that nobody else can see, and does not read it: see [`crate::dml::bulk_load`].
     pub may_load: bool,
     /// The rows of its WITH queries that are executed apart from it.

@@ -10,14 +10,11 @@ use sql_bind::tree::{Expr, Traits};
 use sql_error::{SqlError, code};
 use sql_plan::QueryPlan;
 
-/// Whether a plan reads or changes state that other stages share: table rows, sequences, settings or locks.
-pub(super) fn is_order_sensitive(plan: &QueryPlan) -> bool {
-    plan.traits.has(Traits::VOLATILE) && plan.traits.has(Traits::EFFECTS)
-}
+use crate::executor::has_effects;
 
 /// Whether the results of two stages may depend on how their rows are interleaved.
 pub(super) fn interfere(one: &QueryPlan, other: &QueryPlan) -> bool {
-    if !is_order_sensitive(one) || !is_order_sensitive(other) {
+    if !has_effects(one) || !has_effects(other) {
         return false;
     }
     let sequences = drawn_sequences(one).zip(drawn_sequences(other));

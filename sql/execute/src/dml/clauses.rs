@@ -10,11 +10,10 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Field};
 use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr};
 
-use super::batching::is_order_sensitive;
 use super::foreign_key::related_tables;
 use super::pending::Pending;
 use super::rules::{default_of, refuse_generated_update};
-use crate::executor::Projection;
+use crate::executor::{Projection, has_effects};
 use crate::{KeptRows, Running};
 
 /// The relation that a statement changes, made known to its binder.
@@ -312,7 +311,7 @@ pub struct Returning {
 
 impl Returning {
     pub(super) fn is_order_sensitive(&self) -> bool {
-        is_order_sensitive(self.projection.plan())
+        has_effects(self.projection.plan())
     }
 
     pub(super) fn bind(

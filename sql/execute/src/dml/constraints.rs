@@ -7,7 +7,7 @@ use futures::FutureExt;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::LockStrength;
+use txn::{LockStrength, WaitPolicy};
 
 use super::exclusion::ExclusionCheck;
 use super::foreign_key::ForeignKey;
@@ -26,6 +26,13 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
         check_or_defer(running, exclusions).boxed().await?;
         for event in events {
             process(running, event, &mut pending).boxed().await?;
+        }
+    }
+
+    // The loss of an unreplicated lock is noticed only by a write of its key. Later statements may rely on these.
+    for (strength, keys) in pending.take_skipped() {
+        for keys in Vec::from_iter(keys).chunks(BATCH_ROWS) {
+            Box::pin(running.transaction.lock(keys, strength, WaitPolicy::Wait)).await?;
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use sql_plan::QueryPlan;
 use sql_types::{Datum, row_bytes};
 use sqlparser::ast::{self, SetExpr, TableObject};
 
-use super::batching::{fetch_row_by_row, interfere, is_order_sensitive, is_row_error};
+use super::batching::{fetch_row_by_row, interfere, is_row_error};
 use super::bulk_load::BulkLoad;
 use super::clauses::{Changed, Part, Returning, Target, TargetColumn, is_default, target_column, written};
 use super::pending::Pending;
@@ -24,7 +24,7 @@ use super::rules::{Rules, default_of, refuse_generated};
 use super::upsert::OnConflict;
 use super::writer::Writer;
 use crate::codec::row_key;
-use crate::executor::{Projection, execute};
+use crate::executor::{Projection, execute, has_effects};
 use crate::{RowStream, Running};
 
 /// Whether so many rows, of so many bytes, are as many as are written at a time by a large statement: enough to be
@@ -101,7 +101,7 @@ impl NewRows {
     }
 
     pub(super) fn has_order_sensitive_defaults(&self) -> bool {
-        self.projection.as_ref().is_some_and(|defaults| is_order_sensitive(defaults.plan()))
+        self.projection.as_ref().is_some_and(|defaults| has_effects(defaults.plan()))
     }
 
     /// Whether the rows of this source must be written one at a time.

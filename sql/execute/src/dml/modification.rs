@@ -18,14 +18,13 @@ use sql_plan::QueryPlan;
 use sql_types::Field;
 use sqlparser::ast;
 
-use super::batching::is_order_sensitive;
 use super::change::ChangePlan;
 use super::clauses::{Changed, Returning};
 use super::constraints::end_statement;
 use super::insert::InsertPlan;
 use super::merge::MergePlan;
 use super::pending::Pending;
-use crate::executor::{execute, explain};
+use crate::executor::{Demand, execute, execute_for, explain, has_effects};
 use crate::report::{PlanNode, modifying};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
@@ -86,7 +85,7 @@ impl Modification {
 
     /// Whether it could tell in which order the parts of its statement write their rows.
     fn is_order_sensitive(&self) -> bool {
-        is_order_sensitive(self.parts().1)
+        has_effects(self.parts().1)
             || match self {
                 Modification::Insert(plan) => plan.is_order_sensitive(),
                 Modification::Change(plan) => plan.is_order_sensitive(),
@@ -119,7 +118,7 @@ enum Step {
 impl Step {
     fn is_order_sensitive(&self) -> bool {
         match self {
-            Step::Query(plan) => is_order_sensitive(plan),
+            Step::Query(plan) => has_effects(plan),
             Step::Change(change) => change.is_order_sensitive(),
         }
     }
@@ -191,15 +190,20 @@ impl WithSteps {
     }
 
     /// Executes them with a query, and returns its rows. After an error the caller takes back what was written.
-    pub async fn query(&self, running: &mut Running, plan: &Arc<QueryPlan>) -> Result<RowStream, SqlError> {
-        if !self.must_interleave(running, is_order_sensitive(plan)) {
+    pub async fn query(
+        &self,
+        running: &mut Running,
+        plan: &Arc<QueryPlan>,
+        demand: Demand,
+    ) -> Result<RowStream, SqlError> {
+        if !self.must_interleave(running, has_effects(plan)) {
             self.before_query(running).await?;
-            return execute(plan, running).await;
+            return execute_for(plan, running, demand).await;
         }
 
         let outputs = self.open_on_demand(running);
         let running = &*running;
-        let query = Box::pin(async move { execute(plan, running).await?.keep(&running.memory).await });
+        let query = Box::pin(async move { execute_for(plan, running, demand).await?.keep(&running.memory).await });
         self.interleave(running, outputs, Pending::new(&running.memory), query).await.map(RowStream::kept)
     }
 

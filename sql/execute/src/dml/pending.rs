@@ -13,6 +13,7 @@ use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
+use txn::LockStrength;
 
 use super::prefetch::Prefetched;
 use crate::deferred::{Check, Subject};
@@ -46,6 +47,8 @@ struct Queue {
     runs_user_code: BTreeMap<Removal, bool>,
     /// The keys of the rows that must not be changed a second time.
     touched: BTreeSet<Bytes>,
+    /// The keys of the rows that were locked, but not written.
+    skipped: BTreeMap<LockStrength, BTreeSet<Bytes>>,
     held: Hold,
 }
 
@@ -91,6 +94,7 @@ impl Pending {
             begun: BTreeMap::new(),
             runs_user_code: BTreeMap::new(),
             touched: BTreeSet::new(),
+            skipped: BTreeMap::new(),
             held: memory.nothing(),
         };
         Pending { queue: Arc::new(Mutex::new(queue)), prefetched: None, output: None }
@@ -171,6 +175,18 @@ impl Pending {
         let queue = &mut *self.queue.lock();
         queue.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
         Ok(queue.touched.insert(key.clone()))
+    }
+
+    /// Notes that a locked row was left unchanged by a trigger, or by the condition of ON CONFLICT.
+    pub(super) fn skip(&mut self, key: &[u8], strength: LockStrength) -> Result<(), SqlError> {
+        let queue = &mut *self.queue.lock();
+        queue.held.grow(KEY_OVERHEAD_BYTES + key.len())?;
+        queue.skipped.entry(strength).or_default().insert(Bytes::copy_from_slice(key));
+        Ok(())
+    }
+
+    pub(super) fn take_skipped(&mut self) -> BTreeMap<LockStrength, BTreeSet<Bytes>> {
+        std::mem::take(&mut self.queue.lock().skipped)
     }
 
     pub(super) fn is_touched(&self, key: &Bytes) -> bool {

@@ -5,9 +5,8 @@ use sql_catalog::Command;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
 
-use super::batching::is_order_sensitive;
 use crate::Running;
-use crate::executor::Projection;
+use crate::executor::{Projection, has_effects};
 
 #[derive(Debug)]
 pub(super) struct RowCheck {
@@ -55,7 +54,7 @@ impl RowCheck {
     }
 
     pub fn is_order_sensitive(&self) -> bool {
-        is_order_sensitive(self.condition.plan())
+        has_effects(self.condition.plan())
     }
 
     /// The error for a row that fails the check.

@@ -11,6 +11,7 @@ use sql_bind::Binder;
 use sql_bind::tree::Expr;
 use sql_catalog::{Privileges, ReferentialAction, Table};
 use sql_context::Row;
+use sql_context::activity::Activity;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
@@ -45,6 +46,7 @@ pub(super) async fn act(
 
     // The action is a statement of its own, so even stable functions see the change that caused it.
     let _nested = running.routines.is_some().then(|| running.transaction.nest());
+    let _level = TriggerLevel::enter(&running.view.activity);
     change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &keys, pending)
         .await
         .map_err(|error| for_caller(error, &running.catalog, &running.catalog.enabled_in(&running.view)))?;
@@ -57,9 +59,26 @@ pub(super) async fn act(
     Ok(())
 }
 
+/// Counts an action in `pg_trigger_depth()`, by which triggers tell a cascade from a direct change.
+struct TriggerLevel<'a>(&'a Activity);
+
+impl<'a> TriggerLevel<'a> {
+    fn enter(activity: &'a Activity) -> Self {
+        activity.state.lock().trigger_depth += 1;
+        TriggerLevel(activity)
+    }
+}
+
+impl Drop for TriggerLevel<'_> {
+    fn drop(&mut self) {
+        let mut state = self.0.state.lock();
+        state.trigger_depth = state.trigger_depth.saturating_sub(1);
+    }
+}
+
 fn as_owner(running: &Running, table: &Table) -> Result<Running, SqlError> {
     let owner = running.catalog.role(table.owner).ok_or_else(|| SqlError::internal("a table has no owner"))?;
-    let mut running = running.clone();
+    let mut running = running.with_current_settings().into_owned();
     let base = Arc::make_mut(&mut Arc::make_mut(&mut running.view).base);
     base.users = base.users.for_referential_action(owner.user());
     Ok(running)

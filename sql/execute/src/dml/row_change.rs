@@ -105,6 +105,7 @@ impl RowChange {
         let (mut writer, mut changes, mut returned) =
             (Writer::new(running, &self.rules, pending), Vec::new(), Vec::new());
         let (mut count, is_stored) = (0, !self.rules.table.is_plain_view());
+        let mut skipped = Vec::new();
         for Found { key, mut old, values } in found {
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
@@ -119,6 +120,7 @@ impl RowChange {
                 (None, None) => true,
             };
             if !is_wanted {
+                skipped.extend((is_stored && running.is_one_of_several).then_some(key));
                 continue;
             }
             if is_stored && running.routines.as_ref().is_some_and(|routines| routines.has_written()) {
@@ -132,7 +134,10 @@ impl RowChange {
                 None => Box::pin(writer.delete(&key, &mut old)).await?,
             }
         }
-        writer.update(&mut changes).await.map(|()| (count, returned))
+        writer.update(&mut changes).await?;
+
+        skipped.iter().try_for_each(|key: &Bytes| pending.skip(key, self.strength()))?;
+        Ok((count, returned))
     }
 
     /// Refuses to overwrite what a routine of the statement has made of a row since that was found.

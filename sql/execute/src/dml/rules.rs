@@ -236,7 +236,7 @@ impl Rules {
     /// # Errors
     /// 23502, 23514.
     pub async fn verify(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
-        self.verify_without_routines(row, running.functions())?;
+        self.verify_without_routines(row, running.with_current_settings().functions())?;
 
         for (name, check) in &self.waiting_checks {
             if Box::pin(check.apply(running, vec![row.to_vec()])).await?[0] == [Datum::Bool(false)] {

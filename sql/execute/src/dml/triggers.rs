@@ -10,12 +10,11 @@ use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_types::Datum;
 
-use super::batching::is_order_sensitive;
 use super::built_in_trigger;
 use super::pending::Pending;
 use super::search::values_at;
 use crate::Running;
-use crate::executor::Projection;
+use crate::executor::{Projection, has_effects};
 use crate::routines::{Invocation, TriggerCall};
 
 /// PostgreSQL enforces foreign keys by AFTER triggers whose names start with this, and fires triggers in name order.
@@ -78,7 +77,7 @@ impl Triggers {
     /// Whether user code runs between two rows, and so may see which of them have been written.
     pub(super) fn run_between_rows(&self) -> bool {
         let mut conditions = self.firing.iter().filter_map(|(_, condition)| condition.as_ref());
-        conditions.any(|condition| is_order_sensitive(condition.plan()))
+        conditions.any(|condition| has_effects(condition.plan()))
             || self.of_kind(true, true).any(|(place, _)| self.built_in(*place).is_none())
     }
 

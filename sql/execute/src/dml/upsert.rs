@@ -13,7 +13,6 @@ use sql_types::Datum;
 use sqlparser::ast;
 use txn::{LockStrength, Transaction};
 
-use super::batching::is_order_sensitive;
 use super::clauses::{Assignments, Target, find_column};
 use super::foreign_key::missing_references;
 use super::pending::Pending;
@@ -24,7 +23,7 @@ use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
 use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
-use crate::executor::Projection;
+use crate::executor::{Projection, has_effects};
 
 pub(super) struct OnConflict {
     table: Arc<Table>,
@@ -99,8 +98,8 @@ impl OnConflict {
 
     pub fn is_order_sensitive(&self) -> bool {
         self.update.as_ref().is_some_and(|Update { conditions, values, change, policies }| {
-            is_order_sensitive(conditions.plan())
-                || is_order_sensitive(values.plan())
+            has_effects(conditions.plan())
+                || has_effects(values.plan())
                 || change.rules.go_row_by_row()
                 || policies.as_ref().is_some_and(RowCheck::is_order_sensitive)
         })
@@ -159,6 +158,9 @@ impl OnConflict {
             .flatten()
             .any(|holds| *holds != Datum::Bool(true))
         {
+            if running.is_one_of_several {
+                pending.skip(&old_key, change.strength())?;
+            }
             return Ok(None);
         }
         let found = Found { key: old_key, old, values: values.apply(running, vec![both]).await?.concat() };

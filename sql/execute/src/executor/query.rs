@@ -60,7 +60,8 @@ async fn start_operators(plan: &Arc<QueryPlan>, running: &Running, demand: Deman
         }
     }
 
-    let asked = (is_paced || running.routines.is_some()).then(|| Arc::new(Semaphore::new(0)));
+    let asked = (is_paced || running.routines.is_some() || plan.traits.has(Traits::SEES_WRITES))
+        .then(|| Arc::new(Semaphore::new(0)));
     let (plan, owned, permits) = (plan.clone(), running.clone(), asked.clone());
     let items = running.resources.apart.stream(|token| async move {
         let work = owned.resources.apart.work(token, &owned.resources.memory);
@@ -86,7 +87,10 @@ pub(super) fn here<'p>(plan: &'p QueryPlan, running: &'p Running) -> Option<Exec
             node => matches!(node, Node::Unit),
         };
     let may_try = is_small
-        || (!plan.traits.has(Traits::EFFECTS) && vectorize(running) != Vectorize::Always && !is_known_large(&plan.rel));
+        || (!plan.traits.has(Traits::EFFECTS)
+            && !running.interleaves_steps()
+            && vectorize(running) != Vectorize::Always
+            && !is_known_large(&plan.rel));
     let budget = if is_small { usize::MAX } else { BUDGET_STEPS };
     (may_try && !plan.traits.has(Traits::COSTLY)).then(|| Execution {
         budget,
@@ -136,7 +140,8 @@ fn batches(
         let mut columns = ColumnOutput::of(&run).filter(|_| !matches!(demand, Demand::First(_)));
         let mut pending_error = None;
         // Whoever writes the rows does so before the next call, which may read them.
-        let bytes_max = if plan.traits.has(Traits::SEES_WRITES) || is_paced(&plan, demand) { 1 } else { SENT_BYTES };
+        let sees_writes = plan.traits.has(Traits::SEES_WRITES) || running.interleaves_steps();
+        let bytes_max = if sees_writes || is_paced(&plan, demand) { 1 } else { SENT_BYTES };
         loop {
             if let Some(asked) = &asked {
                 asked.acquire().await.into_iter().for_each(|permit| permit.forget());

@@ -129,6 +129,7 @@ impl Session {
     /// Something of the conversation failed: ends the implicit transaction, or marks the explicit one as failed.
     pub async fn fail(&mut self) {
         self.calls.abandon();
+        self.activity.state.lock().trigger_depth = 0;
         self.settings.base().asked_settings.take();
         if self.open.explicit {
             if self.open.savepoints.is_empty() {
@@ -495,10 +496,11 @@ async fn read_or_write(planned: &Planned, mut running: Running, limit: RowLimit)
         }
         _ => return Err(SqlError::internal("a plan neither reads nor writes")),
     };
-    if !planned.with.is_empty() {
-        Box::pin(planned.with.before_query(&mut running)).await?;
-    }
-    let mut rows = sql_execute::executor::execute_for(source, &running, limit.demand(planned, source)).await?;
+    let demand = limit.demand(planned, source);
+    let mut rows = match planned.with.is_empty() {
+        true => sql_execute::executor::execute_for(source, &running, demand).await?,
+        false => Box::pin(planned.with.query(&mut running, source, demand)).await?,
+    };
     if !rows.is_ready() {
         // Until the first rows are there, the statement can still be executed again.
         rows.prime().await?;

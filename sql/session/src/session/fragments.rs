@@ -47,6 +47,7 @@ fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
         advisory_locks: Arc::default(),
         cursors: Vec::new(),
         is_read_only: true,
+        is_one_of_several: false,
         is_outermost: true,
         may_load: false,
         steps: Vec::new(),

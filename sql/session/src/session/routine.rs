@@ -177,10 +177,6 @@ impl Session {
             return Err(SqlError::new(code::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
                 .hint(format!("Routines may call each other {DEPTH_MAX} levels deep.")));
         }
-        if self.calls.depth == 0 {
-            // It may not have come down from a routine that was cut short.
-            self.activity.state.lock().trigger_depth = 0;
-        }
         self.calls.depth += 1;
         Ok(())
     }

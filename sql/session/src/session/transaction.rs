@@ -207,6 +207,7 @@ impl Session {
             advisory_locks: self.advisory_locks.clone(),
             cursors: self.cursor_positions(),
             is_read_only: self.modes().is_read_only,
+            is_one_of_several: self.open.has_several_statements() || self.calls.is_within(),
             is_outermost: !self.calls.is_within(),
             may_load: false,
             steps: Vec::new(),
