@@ -29,7 +29,7 @@ mod startup;
 mod testing;
 
 use std::future::Future;
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -124,10 +124,11 @@ struct Connection<S> {
 }
 
 /// Serves the client at an address until it leaves.
-pub async fn serve(socket: impl startup::Socket, address: IpAddr, shared: Arc<Shared>) {
+pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: SocketAddr, shared: Arc<Shared>) {
     let mut shutdown_listener = shared.shutdown.listen();
-    let started = Box::pin(startup::start(Box::new(socket), address, &shared, &mut shutdown_listener)).await;
+    let started = Box::pin(startup::start(Box::new(socket), client.ip(), &shared, &mut shutdown_listener)).await;
     let Some((mut framed, session)) = started else { return };
+    session.set_addresses(client, server);
     framed.give_up_at(session.termination().clone());
     let (mut shutdown, termination) = (shared.shutdown.listen(), session.termination().clone());
     let dismissals =

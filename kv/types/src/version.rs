@@ -47,6 +47,13 @@ pub struct Feature {
 }
 
 impl Feature {
+    /// Older nodes expect stored `bpchar` values to have no trailing blanks, and would compute wrong index keys.
+    pub const BPCHAR_BLANKS: Feature =
+        Feature { name: "storing trailing blanks in a bpchar without a length", since: ClusterVersion(5) };
+
+    /// Older nodes ignore collations, and drop them from the descriptors that they rewrite.
+    pub const STORED_COLLATIONS: Feature = Feature { name: "storing a collation or locale", since: ClusterVersion(5) };
+
     /// Older nodes would drop these fields when they rewrite a table's descriptor.
     pub const STORED_TUNING_HINTS: Feature =
         Feature { name: "storing UNLOGGED, index parameters or column options", since: ClusterVersion(5) };

@@ -48,7 +48,10 @@ impl Client {
     /// Connects, and says nothing.
     pub fn knock(shared: &Arc<Shared>) -> Client {
         let (near, far) = tokio::io::duplex(64 << 10);
-        drop(shared.tasks.spawn("connection", serve(far, [127, 0, 0, 1].into(), Arc::clone(shared))));
+        drop(shared.tasks.spawn(
+            "connection",
+            serve(far, ([127, 0, 0, 1], 50_000).into(), ([127, 0, 0, 1], 5432).into(), Arc::clone(shared)),
+        ));
         Client(near)
     }
 

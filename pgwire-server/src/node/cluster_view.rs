@@ -72,6 +72,15 @@ impl PeerNetwork for View {
         self.0.upgrade()?.believed_leaseholder(key)
     }
 
+    fn require(&self, feature: Feature) -> Result<(), SqlError> {
+        Ok(self.admin()?.require(feature)?)
+    }
+
+    async fn range_sizes(&self, span: Span) -> Result<Vec<(Span, u64)>, SqlError> {
+        let ranges = self.ranges(span.start, span.end).await?.into_iter();
+        Ok(ranges.filter_map(|RangeView { start, end, bytes, .. }| Some((Span { start, end }, bytes?))).collect())
+    }
+
     fn set_peer_handler(&self, handler: PeerHandler) {
         if let Ok(admin) = self.admin() {
             admin.set_peer_handler(handler);
@@ -195,10 +204,6 @@ impl ClusterView for View {
             detail: range.detail,
         };
         Ok(checked.map_err(|error| SqlError::from(txn::Error::from(error)))?.into_iter().map(view).collect())
-    }
-
-    fn require(&self, feature: Feature) -> Result<(), SqlError> {
-        Ok(self.admin()?.require(feature)?)
     }
 
     fn settings(&self) -> Vec<SettingView> {

@@ -62,12 +62,12 @@ pub(super) fn serve(listener: TcpListener, shared: Arc<Shared>) -> JoinHandle<()
 }
 
 async fn serve_one(socket: tokio::net::TcpStream, peer: SocketAddr, shared: Arc<Shared>) {
-    if let Err(error) = socket.set_nodelay(true) {
-        tracing::debug!(%error, "a client left at once");
-        return;
-    }
+    let local = match socket.set_nodelay(true).and_then(|()| socket.local_addr()) {
+        Ok(local) => local,
+        Err(error) => return tracing::debug!(%error, "a client left at once"),
+    };
     let metrics = Arc::clone(&shared.metrics);
     metrics.connection_opened();
-    connection::serve(socket, peer.ip(), shared).await;
+    connection::serve(socket, peer, local, shared).await;
     metrics.connection_closed();
 }

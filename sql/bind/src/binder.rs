@@ -4,6 +4,7 @@ mod aggregate;
 mod array;
 mod call;
 mod coerce;
+mod collation;
 mod column_name;
 mod composite;
 mod conditional;
@@ -37,7 +38,8 @@ mod with;
 mod written;
 
 pub use call::is_built_in;
-pub use names::{check_collation, find_relation, find_table, name_parts, normalize};
+pub use collation::find_collation;
+pub use names::{find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare};
 pub use references::{Examined, Qualifier, Reference};
 pub use routine::ProcedureCall;
@@ -100,6 +102,8 @@ pub struct Binder<'a> {
     references: Option<RefCell<references::References>>,
     /// See [`Binder::for_stored_text`].
     is_stored_text: bool,
+    /// See [`sql_catalog::ColumnDescriptor::applies_collations`].
+    applies_collations: bool,
     /// See [`Binder::has_same_named_tables`].
     has_same_named_tables: Cell<bool>,
     rights: rights::Rights,
@@ -140,6 +144,7 @@ impl<'a> Binder<'a> {
             views: Default::default(),
             references: None,
             is_stored_text: false,
+            applies_collations: true,
             has_same_named_tables: Cell::new(false),
             scopes: vec![Scope::default()],
             named: Vec::new(),

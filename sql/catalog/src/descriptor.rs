@@ -3,12 +3,13 @@
 use kv_types::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
-use sql_types::{Domain, PgType, Type};
+use sql_types::{Collation, Domain, PgType, Type};
 
 mod acl;
 mod constraint;
 mod index;
 mod index_method;
+mod locale;
 mod ownership;
 mod role;
 mod routine;
@@ -23,6 +24,7 @@ pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, S
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
+pub use locale::Locale;
 pub use role::{
     DATABASE_OWNER_OID, Membership, READ_ALL_DATA_OID, READ_ALL_STATS_OID, RoleDescriptor, SIGNAL_BACKEND_OID,
     SUPERUSER_OID, WRITE_ALL_DATA_OID,
@@ -85,6 +87,9 @@ pub struct DatabaseDescriptor {
     /// What its zone sets.
     #[serde(rename = "zone", default, skip_serializing_if = "ZoneOptions::is_empty")]
     pub zone: ZoneOptions,
+    /// Its `LC_COLLATE` and `LC_CTYPE`.
+    #[serde(rename = "locale", default, skip_serializing_if = "Locale::is_default")]
+    pub locale: Locale,
     /// What its sessions begin with: settings and their values.
     #[serde(rename = "settings", default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
@@ -272,6 +277,13 @@ pub struct ColumnDescriptor {
     /// PostgreSQL's type modifier; -1 for none.
     #[serde(rename = "typmod")]
     pub typmod: i32,
+    /// The declared collation, or that of its domain.
+    #[serde(rename = "collation", default, skip_serializing_if = "Collation::is_default")]
+    pub collation: Collation,
+    /// Whether this index expression is computed with collations. Indexes built at cluster version 4 ignored them, and must
+    /// go on doing so to find their entries.
+    #[serde(rename = "applies_collations", default, skip_serializing_if = "std::ops::Not::not")]
+    pub applies_collations: bool,
     /// Whether NULL is allowed.
     #[serde(rename = "nullable")]
     pub nullable: bool,
@@ -341,6 +353,7 @@ impl DatabaseDescriptor {
             acl: Acl::default(),
             settings: Vec::new(),
             default_privileges: Vec::new(),
+            locale: Locale::default(),
             zone: ZoneOptions::default(),
             comment: None,
         }
@@ -379,7 +392,12 @@ impl TableDescriptor {
     pub fn add_virtual_column(&mut self, expression: String, ty: &Type) -> u32 {
         let id = self.columns.iter().map(|column| column.id + 1).fold(FIRST_VIRTUAL_COLUMN_ID, u32::max);
         let column = ColumnDescriptor::new(id, "", ty);
-        self.columns.push(ColumnDescriptor { generated: Some(expression), hidden: true, ..column });
+        self.columns.push(ColumnDescriptor {
+            generated: Some(expression),
+            hidden: true,
+            applies_collations: true,
+            ..column
+        });
         id
     }
 
@@ -509,6 +527,8 @@ impl ColumnDescriptor {
             ty: ty.base,
             domain: ty.domain,
             typmod: ty.typmod,
+            collation: ty.collation,
+            applies_collations: false,
             nullable: true,
             default: None,
             missing: None,
@@ -538,6 +558,6 @@ impl ColumnDescriptor {
 
     /// Its type with its modifier.
     pub fn full_type(&self) -> Type {
-        Type { domain: self.domain, ..Type::new(self.ty, self.typmod) }
+        Type { domain: self.domain, collation: self.collation, ..Type::new(self.ty, self.typmod) }
     }
 }

@@ -28,7 +28,9 @@ impl EntryColumns {
         let exact = |&IndexColumn { column_id, descending, nulls_first }: &IndexColumn| {
             let position = table.position_of_id(column_id)?;
             let ty = table.columns[position].ty;
-            key_keeps_value(ty).then_some((position, KeyColumn { ty, descending, nulls_first }))
+            // The row codec restores the padding of a character(n).
+            let has_fixed_length = ty.is_blank_padded() && table.columns[position].typmod >= 0;
+            (key_keeps_value(ty) || has_fixed_length).then_some((position, KeyColumn { ty, descending, nulls_first }))
         };
         EntryColumns {
             prefix_len: table.keys(index).prefix().len(),

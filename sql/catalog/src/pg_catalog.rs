@@ -19,11 +19,13 @@
 
 mod context;
 mod define;
+mod extent;
 mod functions;
 mod layout;
 mod rows;
 
 pub use context::Context;
+pub use extent::{Counted, Extent, SizeFunction};
 pub use functions::{Definition, functions};
 pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
 pub use rows::{Operator, OperatorClass, acl_item_in, operators, taken_as};

@@ -48,6 +48,7 @@ impl Table {
         let codec = RowCodec::new(stored.map(|(column, missing)| StoredColumn {
             id: column.id,
             ty: column.ty,
+            typmod: column.typmod,
             missing: missing.clone(),
         }))
         .with_types(settings.user_types)

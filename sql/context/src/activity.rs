@@ -87,6 +87,8 @@ pub struct State {
     pub termination_reason: Option<SqlError>,
     /// What its statement warns of, until the session takes it.
     pub warnings: Vec<SqlError>,
+    /// The client's and the server's end of its connection.
+    pub addresses: Option<[std::net::SocketAddr; 2]>,
     /// How many functions of triggers run, one within the other.
     pub trigger_depth: u16,
 }

@@ -64,6 +64,10 @@ impl ColumnKey {
     pub fn of(column: &StoredColumn) -> Option<ColumnKey> {
         let mut missing = Vec::new();
         pack(&mut missing, &column.missing);
+        if column.ty.is_blank_padded() {
+            // Decoding depends on the length. Nodes of cluster version 4 do not pad, and refuse a fragment with this key.
+            missing.extend(column.typmod.to_be_bytes());
+        }
         column.ty.user_oid().is_none().then(|| ColumnKey(column.id, column.ty.code(), missing))
     }
 }

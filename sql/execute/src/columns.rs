@@ -7,6 +7,8 @@
 //!   all others                              Binary      packed; only carried along
 //! ```
 //!
+//! A `bpchar` is not plain, because its Utf8 includes the trailing blanks that comparisons ignore.
+//!
 //! A stored row becomes part of a batch, and a batch part of a message to the client, without a row of values between.
 
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use datafusion::arrow::buffer::OffsetBuffer;
 use datafusion::arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use sql_error::SqlError;
 use sql_storage::{Decimal, RowCodec, StoredValue, integer_datum, pack, unpack};
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, PgType, Type};
 
 type Result<T> = std::result::Result<T, SqlError>;
 
@@ -37,7 +39,12 @@ pub(crate) fn data_type(ty: PgType) -> DataType {
 }
 
 pub(crate) fn is_plain(ty: PgType) -> bool {
-    data_type(ty) != DataType::Binary
+    data_type(ty) != DataType::Binary && ty != PgType::Bpchar
+}
+
+/// Whether equal values are identical in Arrow, so that DataFusion can group by them.
+pub(crate) fn has_plain_equality(ty: &Type) -> bool {
+    data_type(ty.base) != DataType::Binary && (ty.base != PgType::Bpchar || ty.typmod >= 0)
 }
 
 pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum> {
@@ -45,6 +52,7 @@ pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum>
         _ if array.is_null(at) => Ok(Datum::Null),
         DataType::Boolean => Ok(Datum::Bool(array.as_boolean().value(at))),
         DataType::Int64 => integer_datum(array.as_primitive::<Int64Type>().value(at), ty),
+        DataType::Utf8 if ty == PgType::Bpchar => Ok(Datum::bpchar(array.as_string::<i32>().value(at).to_owned(), -1)),
         DataType::Utf8 => Ok(array.as_string::<i32>().value(at).into()),
         _ => unpack(&mut array.as_binary::<i32>().value(at)),
     }
@@ -54,8 +62,12 @@ pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum>
 pub(crate) fn load_datum(ty: PgType, array: &ArrayRef, at: usize, slot: &mut Datum) -> Result<()> {
     const REUSED_BYTES_MAX: usize = 4 << 10;
     match slot {
-        Datum::Text(text) if ty.is_string() && text.capacity() <= REUSED_BYTES_MAX && array.is_valid(at) => {
+        Datum::Text(text) | Datum::Padded(text)
+            if ty.is_string() && text.capacity() <= REUSED_BYTES_MAX && array.is_valid(at) =>
+        {
             array.as_string::<i32>().value(at).clone_into(text);
+            let text = std::mem::take(text);
+            *slot = if ty == PgType::Bpchar { Datum::bpchar(text, -1) } else { Datum::Text(text) };
         }
         _ => *slot = datum_at(ty, array, at)?,
     }
@@ -266,7 +278,8 @@ impl ColumnRows {
     /// The string in a row and column, if it is one that is sent as it stands.
     pub(crate) fn text(&self, row: usize, column: usize) -> Option<&str> {
         let (ty, array) = &self.columns[column];
-        let strings = array.as_string_opt::<i32>().filter(|_| matches!(ty, PgType::Text | PgType::Varchar))?;
+        let strings =
+            array.as_string_opt::<i32>().filter(|_| matches!(ty, PgType::Text | PgType::Varchar | PgType::Bpchar))?;
         strings.is_valid(row).then(|| strings.value(row))
     }
 

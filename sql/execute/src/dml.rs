@@ -18,6 +18,7 @@
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
 mod batching;
+mod blanks;
 mod built_in_trigger;
 pub mod bulk_load;
 pub mod change;

@@ -29,6 +29,7 @@ pub mod routines;
 mod rows;
 mod running;
 mod sequences;
+mod size;
 mod step_rows;
 
 pub use advisory::{AdvisoryLocks, AdvisoryMark};

@@ -70,6 +70,18 @@ pub trait PeerNetwork: Send + Sync + 'static {
     /// The node that has last served the range of a key for this one, and where that range ends. It asks nobody, and may be out of date.
     fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)>;
 
+    /// The ranges that overlap a span and whose size is known, in key order, each with its bytes of keys and values.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn range_sizes(&self, span: txn::Span) -> Result<Vec<(txn::Span, u64)>, SqlError>;
+
+    /// Checks that the cluster version allows a feature.
+    ///
+    /// # Errors
+    /// 0A000, saying what the upgrade is waiting for.
+    fn require(&self, feature: kv_types::version::Feature) -> Result<(), SqlError>;
+
     /// Says who answers the other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
 
@@ -83,7 +95,7 @@ pub trait PeerNetwork: Send + Sync + 'static {
 /// Asks the nodes of the cluster, this one included, and answers them.
 pub struct Peers {
     node_id: u64,
-    network: Arc<dyn PeerNetwork>,
+    pub(crate) network: Arc<dyn PeerNetwork>,
     sessions: Arc<Sessions>,
     manager: Arc<CatalogManager>,
     nudge: Notify,

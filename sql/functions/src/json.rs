@@ -1,11 +1,9 @@
 //! Functions and operators that compare and change jsonb.
 
-use std::borrow::Cow;
-
 use PgType::{Bool, Int4, Jsonb, Text, TextArray};
 use serde_json::Value;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType, Type, TypeSettings, json, to_text};
+use sql_types::{Datum, PgType, TypeSettings, json, to_text};
 
 use super::registry::{Registry, text};
 
@@ -273,9 +271,8 @@ pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Res
         }
         Datum::Record(record) => {
             let members = record.fields.iter().zip(&record.values);
-            let members = members.map(|(field, value)| {
-                Ok((field.name.clone(), to_json(&padded(value, &field.ty, settings), field.ty.base, settings)?))
-            });
+            let members =
+                members.map(|(field, value)| Ok((field.name.clone(), to_json(value, field.ty.base, settings)?)));
             Value::Object(members.collect::<Result<_, SqlError>>()?)
         }
         Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_) | Datum::Float4(_) | Datum::Float8(_) => {
@@ -331,14 +328,6 @@ fn pretty(value: &Value, depth: usize, out: &mut String) -> Result<(), SqlError>
         other => out.push_str(&json::to_canonical(other)?),
     }
     Ok(())
-}
-
-/// The value of a row's field with the blanks that character(n) shows.
-pub(super) fn padded<'v>(value: &'v Datum, ty: &Type, settings: &TypeSettings) -> Cow<'v, Datum> {
-    match (value, ty.base) {
-        (Datum::Text(_), PgType::Bpchar) => Cow::Owned(Datum::Text(to_text(value, ty.base, ty.typmod, settings))),
-        _ => Cow::Borrowed(value),
-    }
 }
 
 /// As `jsonb_set`, with a last argument that says what to do if the new value is NULL.

@@ -5,7 +5,7 @@ use serde_json::Value;
 use sql_error::SqlError;
 use sql_types::{ArrayValue, Datum, PgType, TypeSettings, json};
 
-use super::json::{give, padded, to_json};
+use super::json::{give, to_json};
 use super::registry::{Arg, Call, Registry, Ret};
 
 pub(super) fn register(r: &mut Registry) {
@@ -130,7 +130,7 @@ pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Res
             for (field, value) in record.fields.iter().zip(&record.values) {
                 out.extend((out.len() > 1).then_some(','));
                 json::write_string(&field.name, &mut out);
-                out.extend([":", &written(&padded(value, &field.ty, settings), field.ty.base, settings)?]);
+                out.extend([":", &written(value, field.ty.base, settings)?]);
             }
             Ok(out + "}")
         }

@@ -8,12 +8,11 @@ use sql_types::PgType::{Bool, Bpchar, Text};
 use super::registry::{Registry, text};
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("~~", &[Text, Text], Bool, |_, a| matches(text(&a[0]), text(&a[1])).map(Datum::Bool));
-    // Its padding counts here.
-    r.strict("~~", &[Bpchar, Text], Bool, |call, a| matches(&call.text(a, 0), text(&a[1])).map(Datum::Bool));
+    // The padding of a bpchar counts here.
     for ty in [Text, Bpchar] {
+        r.strict("~~", &[ty, Text], Bool, |_, a| matches(text(&a[0]), text(&a[1])).map(Datum::Bool));
         r.strict("~~*", &[ty, Text], Bool, |call, a| {
-            matches(&folded(&call.text(a, 0)), &folded(text(&a[1]))).map(Datum::Bool)
+            matches(&call.letters.lowercase(text(&a[0])), &call.letters.lowercase(text(&a[1]))).map(Datum::Bool)
         });
     }
     r.strict("like_escape", &[Text, Text], Text, |_, a| {
@@ -30,10 +29,6 @@ pub fn like_prefix(pattern: &str) -> String {
         chars.next().filter(|c| !matches!(c, '%' | '_')).and_then(|c| if c == '\\' { chars.next() } else { Some(c) })
     })
     .collect()
-}
-
-pub(super) fn folded(text: &str) -> String {
-    text.chars().filter_map(|c| c.to_lowercase().next()).collect()
 }
 
 pub(super) fn escape_of(escape: &Datum) -> Result<Option<char>, SqlError> {

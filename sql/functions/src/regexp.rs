@@ -24,6 +24,7 @@ use PgType::{Bool, Int4, Text, TextArray};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
+use super::letters::Letters;
 use super::registry::{Arg, Call, Registry, Ret, Rows, elements, text};
 use super::strings::bounded;
 use matcher::{Groups, Regex};
@@ -38,8 +39,9 @@ thread_local! {
 }
 
 /// A pattern with its flags, of which `g` is the caller's.
-fn compiled(pattern: &str, flags: &str) -> Result<Rc<Regex>, SqlError> {
+fn compiled(letters: Letters, pattern: &str, flags: &str) -> Result<Rc<Regex>, SqlError> {
     let mut options = Options::default();
+    options.letters = letters;
     for flag in flags.chars() {
         if flag != 'g' && !options.set(flag)? {
             let message = format!("invalid regular expression option: \"{flag}\"");
@@ -59,7 +61,7 @@ fn compiled(pattern: &str, flags: &str) -> Result<Rc<Regex>, SqlError> {
 
 /// Whether a pattern with these flags matches anywhere in a text.
 pub(super) fn is_match(text: &str, pattern: &str, flags: &str) -> Result<bool, SqlError> {
-    compiled(pattern, flags)?.is_match(text)
+    compiled(Letters::Unicode, pattern, flags)?.is_match(text)
 }
 
 fn global_is_refused(function: &str, flags: &str) -> Result<(), SqlError> {
@@ -70,23 +72,23 @@ fn global_is_refused(function: &str, flags: &str) -> Result<(), SqlError> {
 }
 
 /// The first group of the first match, or the whole match where the pattern has no groups.
-fn substring(whole: &Datum, pattern: &str) -> Result<Datum, SqlError> {
-    let found = compiled(pattern, "")?.search(text(whole), 0, true).next().transpose()?;
+fn substring(call: &Call<'_>, whole: &Datum, pattern: &str) -> Result<Datum, SqlError> {
+    let found = compiled(call.letters, pattern, "")?.search(text(whole), 0, true).next().transpose()?;
     Ok(found.and_then(|(_, groups)| texts_of(text(whole), groups).next()).unwrap_or_default())
 }
 
 fn operators(r: &mut Registry) {
     for ty in [Text, PgType::Bpchar] {
         r.strict("~", &[ty, Text], Bool, |call, a| {
-            Ok(Datum::Bool(compiled(text(&a[1]), "")?.is_match(&call.text(a, 0))?))
+            Ok(Datum::Bool(compiled(call.letters, text(&a[1]), "")?.is_match(text(&a[0]))?))
         });
         r.strict("~*", &[ty, Text], Bool, |call, a| {
-            Ok(Datum::Bool(compiled(text(&a[1]), "i")?.is_match(&call.text(a, 0))?))
+            Ok(Datum::Bool(compiled(call.letters, text(&a[1]), "i")?.is_match(text(&a[0]))?))
         });
     }
-    r.strict("substring", &[Text, Text], Text, |_, a| substring(&a[0], text(&a[1])));
-    r.strict("substring", &[Text, Text, Text], Text, |_, a| {
-        substring(&a[0], &super::like::similar(text(&a[1]), super::like::escape_of(&a[2])?)?)
+    r.strict("substring", &[Text, Text], Text, |call, a| substring(call, &a[0], text(&a[1])));
+    r.strict("substring", &[Text, Text, Text], Text, |call, a| {
+        substring(call, &a[0], &super::like::similar(text(&a[1]), super::like::escape_of(&a[2])?)?)
     });
 }
 
@@ -97,22 +99,24 @@ pub(super) fn register(r: &mut Registry) {
     }
     for args in [&[Text, Text][..], &[Text, Text, Text]] {
         let texts = vec![Arg::Is(Text); args.len()];
-        r.strict("regexp_split_to_array", args, TextArray, |_, a| split("regexp_split_to_array", a));
-        r.set("regexp_split_to_table", &texts, Ret::Is(Text), |_, a| split("regexp_split_to_table", a).map(elements));
+        r.strict("regexp_split_to_array", args, TextArray, |call, a| split(call, "regexp_split_to_array", a));
+        r.set("regexp_split_to_table", &texts, Ret::Is(Text), |call, a| {
+            split(call, "regexp_split_to_table", a).map(elements)
+        });
         r.set("regexp_matches", &texts, Ret::Is(TextArray), all_matches);
         r.strict("regexp_match", args, TextArray, first_match);
-        r.strict("regexp_like", args, Bool, |_, a| {
+        r.strict("regexp_like", args, Bool, |call, a| {
             let flags = a.get(2).map_or("", text);
             global_is_refused("regexp_like", flags)?;
-            Ok(Datum::Bool(compiled(text(&a[1]), flags)?.is_match(text(&a[0]))?))
+            Ok(Datum::Bool(compiled(call.letters, text(&a[1]), flags)?.is_match(text(&a[0]))?))
         });
     }
     for args in [&[Text, Text][..], &[Text, Text, Int4], &[Text, Text, Int4, Text]] {
-        r.strict("regexp_count", args, Int4, |_, a| {
+        r.strict("regexp_count", args, Int4, |call, a| {
             let from = start(text(&a[0]), a.get(2))?;
             let flags = a.get(3).map_or("", text);
             global_is_refused("regexp_count", flags)?;
-            let pattern = compiled(text(&a[1]), flags)?;
+            let pattern = compiled(call.letters, text(&a[1]), flags)?;
             pattern
                 .search(text(&a[0]), from, false)
                 .try_fold(0, |count, found| found.map(|_| count + 1))
@@ -140,17 +144,17 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 /// What the groups of the first match hold, or the whole match where the pattern has no groups.
-fn first_match(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+fn first_match(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let flags = a.get(2).map_or("", text);
     global_is_refused("regexp_match", flags)?;
-    let pattern = compiled(text(&a[1]), flags)?;
+    let pattern = compiled(call.letters, text(&a[1]), flags)?;
     let found = pattern.search(text(&a[0]), 0, true).next().transpose()?;
     Ok(found.map_or(Datum::Null, |(_, groups)| Datum::array(Text, texts_of(text(&a[0]), groups).collect())))
 }
 
-fn all_matches(_: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
+fn all_matches(call: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
     let (whole, flags) = (text(&a[0]), a.get(2).map_or("", text));
-    let pattern = compiled(text(&a[1]), flags)?;
+    let pattern = compiled(call.letters, text(&a[1]), flags)?;
     let found = pattern.search(whole, 0, true).take(if flags.contains('g') { usize::MAX } else { 1 });
     let rows = found.map(|found| found.map(|(_, groups)| Datum::array(Text, texts_of(whole, groups).collect())));
     Ok(Box::new(rows.collect::<Result<Vec<_>, _>>()?.into_iter().map(Ok)))
@@ -164,7 +168,7 @@ fn texts_of(whole: &str, groups: Groups) -> impl Iterator<Item = Datum> {
 
 /// The text with another in the place of the first match, the nth, or all of them: those that are looked for behind each other, so that
 /// nothing may match once more at the end of a match.
-fn replace(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+fn replace(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let (whole, replacement) = (text(&a[0]), text(&a[2]));
     let (from, flags) = match a.get(3) {
         Some(flags) if flags.as_str().is_some() => (0, text(flags)),
@@ -174,7 +178,7 @@ fn replace(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     if nth < 0 {
         return Err(SqlError::new("22023", format!("invalid value for parameter \"n\": {nth}")));
     }
-    let pattern = compiled(text(&a[1]), flags)?;
+    let pattern = compiled(call.letters, text(&a[1]), flags)?;
     let (mut out, mut copied) = (String::new(), 0);
     for (number, found) in (1..).zip(pattern.search(whole, from, replacement.contains('\\'))) {
         let (found, groups) = found?;
@@ -227,22 +231,22 @@ fn start(value: &str, given: Option<&Datum>) -> Result<usize, SqlError> {
     Ok(value.char_indices().map(|(at, _)| at).chain([value.len()]).nth(number as usize - 1).unwrap_or(usize::MAX))
 }
 
-fn substr(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
-    Ok(nth_match("regexp_substr", a)?.map_or(Datum::Null, |found| Datum::from(&text(&a[0])[found])))
+fn substr(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    Ok(nth_match(call, "regexp_substr", a)?.map_or(Datum::Null, |found| Datum::from(&text(&a[0])[found])))
 }
 
 /// The same with one more argument before the flags: whether to tell where the match ends, not where it begins.
-fn instr(_: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+fn instr(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let mut a = a.to_vec();
     let end = if a.len() > 4 { a.remove(4).as_i64().unwrap_or(0) } else { 0 };
     if !matches!(end, 0 | 1) {
         return Err(SqlError::new("22023", format!("invalid value for parameter \"endoption\": {end}")));
     }
-    let at = nth_match("regexp_instr", &a)?.map(|found| if end == 1 { found.end } else { found.start });
+    let at = nth_match(call, "regexp_instr", &a)?.map(|found| if end == 1 { found.end } else { found.start });
     Ok(Datum::Int4(at.map_or(0, |at| text(&a[0])[..at].chars().count() as i32 + 1)))
 }
 
-fn nth_match(function: &str, a: &[Datum]) -> Result<Option<Range<usize>>, SqlError> {
+fn nth_match(call: &Call<'_>, function: &str, a: &[Datum]) -> Result<Option<Range<usize>>, SqlError> {
     let from = start(text(&a[0]), a.get(2))?;
     let nth = a.get(3).and_then(Datum::as_i64).unwrap_or(1);
     let group = a.get(5).and_then(Datum::as_i64).unwrap_or(0);
@@ -253,7 +257,7 @@ fn nth_match(function: &str, a: &[Datum]) -> Result<Option<Range<usize>>, SqlErr
     }
     let flags = a.get(4).map_or("", text);
     global_is_refused(function, flags)?;
-    let pattern = compiled(text(&a[1]), flags)?;
+    let pattern = compiled(call.letters, text(&a[1]), flags)?;
     for (number, found) in (1..).zip(pattern.search(text(&a[0]), from, group > 0)) {
         let (found, groups) = found?;
         if number == nth {
@@ -269,10 +273,10 @@ fn nth_match(function: &str, a: &[Datum]) -> Result<Option<Range<usize>>, SqlErr
 }
 
 /// The pieces between matches. A match of nothing at the beginning or end, or right behind another match, parts nothing.
-fn split(function: &str, a: &[Datum]) -> Result<Datum, SqlError> {
+fn split(call: &Call<'_>, function: &str, a: &[Datum]) -> Result<Datum, SqlError> {
     let flags = a.get(2).map_or("", text);
     global_is_refused(function, flags)?;
-    let (whole, pattern) = (text(&a[0]), compiled(text(&a[1]), flags)?);
+    let (whole, pattern) = (text(&a[0]), compiled(call.letters, text(&a[1]), flags)?);
     let mut pieces = Vec::new();
     let mut from = 0;
     for found in pattern.search(whole, 0, false) {

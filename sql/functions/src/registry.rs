@@ -8,6 +8,8 @@ use sql_context::{SessionView, interrupt};
 use sql_error::SqlError;
 use sql_types::{Datum, Field, PgType, Type, TypeSettings};
 
+use super::letters::Letters;
+
 /// What functions know of where they are called.
 #[derive(Clone, Copy)]
 pub struct FunctionContext<'a> {
@@ -32,6 +34,8 @@ pub(super) struct Call<'a> {
     /// The arguments' type modifiers, where a cast has not done away with them.
     pub typmods: &'a [i32],
     pub result: PgType,
+    /// See [`Resolved::letters`].
+    pub letters: Letters,
 }
 
 impl Call<'_> {
@@ -64,6 +68,8 @@ pub(super) enum Arg {
     Is(PgType),
     /// Anything, as it is.
     Any,
+    /// The same, but an untyped value gets this type, if there is one, and a bpchar becomes text.
+    Loose(Option<PgType>),
     NotArray,
     /// An array, and an element, of the type that all arguments so marked have in common.
     AnyArray,
@@ -160,7 +166,8 @@ impl Registry {
         for function in pg_catalog::functions() {
             for count in function.arguments.0..=function.arguments.1 {
                 let body = Implementation::Catalog(function);
-                let overload = self.add(function.name, vec![Arg::Any; count], Ret::Is(function.result), body);
+                let args = (0..count).map(|position| Arg::Loose(function.literal_type(position))).collect();
+                let overload = self.add(function.name, args, Ret::Is(function.result), body);
                 overload.stable().is_strict = !function.takes_null;
             }
         }
@@ -245,9 +252,19 @@ pub struct Resolved {
     pub(super) spreads: bool,
     /// The type of its value.
     pub result: Type,
+    /// Follows from the collation of the arguments. The binder sets it if [`Resolved::uses_collation`].
+    pub letters: Letters,
 }
 
 impl Resolved {
+    /// Whether its result depends on the collation of its arguments.
+    pub fn uses_collation(&self) -> bool {
+        let is_of_strings = self.types.iter().take(2).all(|ty| ty.is_string());
+        is_of_strings
+            && (matches!(self.name, "upper" | "lower" | "initcap" | "~~*" | "~" | "~*" | "substring")
+                || self.name.starts_with("regexp_"))
+    }
+
     /// What the arguments must be cast to.
     pub fn argument_types(&self) -> &[PgType] {
         &self.types
@@ -317,14 +334,20 @@ impl Resolved {
         if !self.is_cheap() {
             interrupt::check()?;
         }
-        let call = Call { context, types: &self.types, typmods: &self.typmods, result: self.result.base };
+        let call = Call {
+            context,
+            types: &self.types,
+            typmods: &self.typmods,
+            result: self.result.base,
+            letters: self.letters,
+        };
         Ok((!self.is_strict() || !arguments.iter().any(Datum::is_null)).then_some(call))
     }
 }
 
 impl PartialEq for Resolved {
     fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.overload, other.overload) && self.spreads == other.spreads
+        std::ptr::eq(self.overload, other.overload) && self.spreads == other.spreads && self.letters == other.letters
     }
 }
 

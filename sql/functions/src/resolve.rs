@@ -56,14 +56,14 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::Same(place) => Type { fields: fields(place), ..types[place].or_text().into() },
         Ret::ElementOf(place) => {
             let base = types[place].element().unwrap_or(PgType::Text);
-            Type { base, typmod: typmods[place], fields: fields(place), domain: args[place].domain }
+            Type { fields: fields(place), domain: args[place].domain, ..Type::new(base, typmods[place]) }
         }
         Ret::RangeOf(place) => types[place].range().unwrap_or(PgType::Text).into(),
         Ret::MultirangeOf(place) => types[place].multirange().unwrap_or(PgType::Text).into(),
         Ret::BoundOf(place) => types[place].subtype().unwrap_or(PgType::Text).into(),
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
-    Ok(Resolved { name, overload, types, typmods, spreads: false, result })
+    Ok(Resolved { name, overload, types, typmods, spreads: false, result, letters: Default::default() })
 }
 
 /// The same where the last argument stands behind VARIADIC.
@@ -133,7 +133,9 @@ fn fit(overload: &Overload, given: &[PgType]) -> Option<Vec<PgType>> {
         let wanted = match arg {
             Arg::Is(wanted) => wanted,
             Arg::NotArray if ty.is_array() => return None,
-            Arg::Any | Arg::NotArray => ty,
+            Arg::Loose(Some(wanted)) if ty == PgType::Unknown => wanted,
+            Arg::Loose(_) if ty == PgType::Bpchar => PgType::Text,
+            Arg::Any | Arg::Loose(_) | Arg::NotArray => ty,
             Arg::AnyArray if ty.element() == Some(element) => ty,
             Arg::AnyArray => element.array()?,
             Arg::Element => element,

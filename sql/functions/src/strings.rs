@@ -59,31 +59,23 @@ fn measures(r: &mut Registry) {
     r.strict("length", &[Bytea], Int4, |_, a| count(bytes(&a[0]).len()));
     r.strict("octet_length", &[Text], Int4, |_, a| count(text(&a[0]).len()));
     // With the blanks that its length asks for.
-    r.strict("octet_length", &[PgType::Bpchar], Int4, |call, a| count(call.text(a, 0).len()));
+    r.strict("octet_length", &[PgType::Bpchar], Int4, |_, a| count(text(&a[0]).len()));
     r.strict("bit_length", &[Bytea], Int4, |_, a| count(bytes(&a[0]).len() * 8));
     r.strict("octet_length", &[Bytea], Int4, |_, a| count(bytes(&a[0]).len()));
     r.strict("bit_length", &[Text], Int4, |_, a| count(text(&a[0]).len() * 8));
 }
 
-/// One character for one, as PostgreSQL changes case: `ß` stays what it is.
-fn upper(c: char) -> char {
-    let mut mapped = c.to_uppercase();
-    mapped.next().filter(|_| mapped.len() == 0).unwrap_or(c)
-}
-
-fn lower(c: char) -> char {
-    c.to_lowercase().next().unwrap_or(c)
-}
-
 fn cases(r: &mut Registry) {
-    r.strict("upper", &[Text], Text, |_, a| string(text(&a[0]).chars().map(upper).collect::<String>()));
-    r.strict("lower", &[Text], Text, |_, a| string(text(&a[0]).chars().map(lower).collect::<String>()));
-    r.strict("initcap", &[Text], Text, |_, a| {
+    r.strict("upper", &[Text], Text, |call, a| {
+        string(text(&a[0]).chars().map(|c| call.letters.upper(c)).collect::<String>())
+    });
+    r.strict("lower", &[Text], Text, |call, a| string(call.letters.lowercase(text(&a[0]))));
+    r.strict("initcap", &[Text], Text, |call, a| {
         let mut within = false;
         let mut out = String::new();
         for c in text(&a[0]).chars() {
-            out.push(if within { lower(c) } else { upper(c) });
-            within = c.is_alphanumeric();
+            out.push(if within { call.letters.lower(c) } else { call.letters.upper(c) });
+            within = call.letters.is_alphanumeric(c);
         }
         string(out)
     });
@@ -325,7 +317,11 @@ pub(super) fn quote_literal(value: &str) -> String {
     }
 }
 
+/// The function that gives the byte of a `"char"`, from 0 to 255, by which such values are ordered.
+pub const BYTE_OF: &str = "meridian.byte";
+
 fn codes(r: &mut Registry) {
+    r.strict(BYTE_OF, &[PgType::QChar], Int4, |_, a| Ok(Datum::Int4(sql_types::char_byte(text(&a[0])).into())));
     r.strict("ascii", &[Text], Int4, |_, a| count(text(&a[0]).chars().next().map_or(0, |c| c as usize)));
     r.strict("chr", &[Int4], Text, |_, a| match u32::try_from(int(&a[0])).ok().and_then(char::from_u32) {
         Some('\0') => Err(SqlError::new("54000", "null character not permitted")),

@@ -8,7 +8,7 @@ use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
-use super::registry::{Arg, Registry, Ret, fields_of, text};
+use super::registry::{Arg, Call, Registry, Ret, fields_of, text};
 
 const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
 const GRANT: &[(&str, PgType)] =
@@ -84,6 +84,7 @@ pub(super) fn register(r: &mut Registry) {
     r.set("pg_partition_ancestors", &[Arg::Is(Regclass)], Ret::Is(Regclass), |_, _| Ok(Box::new(std::iter::empty())));
     r.set("pg_partition_tree", &[Arg::Is(Regclass)], Ret::Columns(PARTITION), |_, _| Ok(Box::new(std::iter::empty())));
     settings(r);
+    connection(r);
     r.strict("unique_rowid", &[], PgType::Int8, |call, _| Ok(Datum::Int8(call.context.session.row_ids.next())))
         .volatile();
     r.polymorphic("num_nulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, true)))
@@ -92,6 +93,22 @@ pub(super) fn register(r: &mut Registry) {
     r.polymorphic("num_nonnulls", &[Arg::Any; 2], Ret::Is(Int4), |_, a| Ok(count_nulls(a, false)))
         .variadic()
         .called_on_null();
+}
+
+fn connection(r: &mut Registry) {
+    /// The address or the port, by the function's result type, of one end of the connection.
+    fn end(call: &Call<'_>, side: usize) -> Result<Datum, SqlError> {
+        let Some(ends) = call.context.session.activity.state.lock().addresses else { return Ok(Datum::Null) };
+        match call.result {
+            Int4 => Ok(Datum::Int4(ends[side].port().into())),
+            ty => sql_types::Network::parse(&ends[side].ip().to_canonical().to_string(), ty).map(Datum::Network),
+        }
+    }
+
+    r.strict("inet_client_addr", &[], PgType::Inet, |call, _| end(call, 0)).stable();
+    r.strict("inet_client_port", &[], Int4, |call, _| end(call, 0)).stable();
+    r.strict("inet_server_addr", &[], PgType::Inet, |call, _| end(call, 1)).stable();
+    r.strict("inet_server_port", &[], Int4, |call, _| end(call, 1)).stable();
 }
 
 fn settings(r: &mut Registry) {

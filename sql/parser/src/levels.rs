@@ -58,6 +58,7 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
             .iter()
             .map(|change| match change {
                 TableChange::Sql(operation) => measured(operation),
+                TableChange::ColumnType { using: Some(using), .. } => measured(using),
                 TableChange::AddExclusion(exclusion) => of_exclusion(exclusion),
                 _ => Ok(0),
             })

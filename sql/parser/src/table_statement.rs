@@ -1,8 +1,8 @@
 //! The statements that make and change tables and views, of whose clauses sqlparser knows only some.
 
 use sqlparser::ast::{
-    AlterTableOperation, ColumnDef, ConstraintCharacteristics, Expr, Ident, IndexColumn, ObjectName, ObjectType,
-    OnCommit, Query, SqlOption, TableConstraint,
+    AlterTableOperation, ColumnDef, ConstraintCharacteristics, DataType, Expr, Ident, IndexColumn, ObjectName,
+    ObjectType, OnCommit, Query, SqlOption, TableConstraint,
 };
 
 /// CREATE, ALTER or REFRESH of a table or a view.
@@ -87,6 +87,9 @@ pub struct ExclusionConstraint {
 pub enum TableChange {
     /// What sqlparser has a tree for.
     Sql(AlterTableOperation),
+    /// `ALTER COLUMN name TYPE type [COLLATE collation] [USING expression]`.
+    #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
+    ColumnType { column_name: Ident, data_type: DataType, collation: Option<ObjectName>, using: Option<Expr> },
     /// `ADD … EXCLUDE …`.
     AddExclusion(ExclusionConstraint),
     /// `ALTER COLUMN name` and what is about its identity.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use kv_types::version::Feature;
 use kv_types::zone::Zone;
 use sql_error::SqlError;
 use sql_execute::peers::PeerNetwork;
@@ -69,12 +68,6 @@ pub trait ClusterView: PeerNetwork {
     /// # Errors
     /// When the directory does not answer.
     async fn check(&self, start: Bytes, end: Bytes) -> Result<Vec<CheckView>, SqlError>;
-
-    /// Checks that the cluster version allows a feature.
-    ///
-    /// # Errors
-    /// 0A000, saying what the upgrade is waiting for.
-    fn require(&self, feature: Feature) -> Result<(), SqlError>;
 
     /// The settings of the cluster.
     fn settings(&self) -> Vec<SettingView>;

@@ -61,11 +61,12 @@ pub fn is_key_type(ty: PgType) -> bool {
     }
 }
 
-/// Whether a key gives back the very value: not the display scale of numerics, not an interval's fields, not a float's negative zero.
+/// Whether a key gives back the very value: not the display scale of numerics, not an interval's fields, not a float's negative zero,
+/// not a bpchar's trailing blanks.
 pub fn key_keeps_value(ty: PgType) -> bool {
     match ty.element().or(ty.subtype()) {
         Some(element) => key_keeps_value(element),
-        None if ty.user_oid().is_some() || ty.is_special() => false,
+        None if ty.user_oid().is_some() || ty.is_special() || ty.is_blank_padded() => false,
         None => !matches!(ty, PgType::Numeric | PgType::Interval | PgType::Float4 | PgType::Float8) && is_key_type(ty),
     }
 }
@@ -110,6 +111,7 @@ fn put_value(out: &mut Vec<u8>, datum: &Datum) {
         Datum::Float8(value) => encoding::put_f64(out, *value),
         Datum::Numeric(value) => encoding::put_decimal(out, &to_decimal(value)),
         Datum::Text(value) | Datum::Json(value) => encoding::put_str(out, value),
+        Datum::Padded(value) => encoding::put_str(out, value.trim_end_matches(' ')),
         Datum::Jsonb(value) => jsonb::put(out, value),
         Datum::Bytea(value) => encoding::put_bytes(out, value),
         Datum::Uuid(value) => encoding::put_bytes(out, value),

@@ -129,7 +129,7 @@ fn arrays_from_1_have_no_shape_in_their_bytes() {
 }
 
 fn column(id: u32, ty: PgType, missing: Datum) -> StoredColumn {
-    StoredColumn { id, ty, missing }
+    StoredColumn { id, ty, typmod: -1, missing }
 }
 
 /// NaN is unlike itself to `PartialEq`.

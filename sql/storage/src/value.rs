@@ -13,6 +13,8 @@
 //! An array's bytes are the number of its elements, then those. If it is not of one dimension that counts from 1, the lower bound and
 //! the length of each dimension follow. Those of a range or a multirange are its bounds in order, each as a column whose ID is 1 if the
 //! bound is inclusive; one that is infinite is NULL.
+//!
+//! A `character(n)` is stored without its padding, which decoding restores. A `bpchar` without a length keeps its blanks.
 
 mod decimal;
 mod user;
@@ -49,6 +51,8 @@ pub struct StoredColumn {
     pub id: u32,
     /// What its values are.
     pub ty: PgType,
+    /// The type modifier; -1 for none.
+    pub typmod: i32,
     /// Stands in for rows written before the column was added.
     pub missing: Datum,
 }
@@ -93,7 +97,7 @@ impl RowCodec {
         for (column, place) in &self.columns {
             let header = u64::from(column.id - previous) << 3;
             previous = column.id;
-            user::put_stored(&mut out, header, &row[*place], column.ty);
+            user::put_stored(&mut out, header, &row[*place], column.ty, column.typmod);
         }
         out
     }
@@ -130,10 +134,20 @@ impl RowCodec {
         find(self.columns().filter(|(_, place)| is_wanted(*place)), bytes, |column, place, kind, input| {
             match (kind, &mut row[place]) {
                 (Some(VARINT), slot) => *slot = integer_datum(unzigzag(take_varint(input)?), column.ty)?,
+                (Some(BYTES), slot) if column.ty == PgType::Bpchar => {
+                    let mut text = match std::mem::take(slot) {
+                        Datum::Text(text) | Datum::Padded(text) if text.capacity() <= REUSED_BYTES_MAX => text,
+                        _ => String::with_capacity(column.typmod.max(0) as usize),
+                    };
+                    take_text(input)?.clone_into(&mut text);
+                    *slot = Datum::bpchar(text, column.typmod);
+                }
                 (Some(BYTES), Datum::Text(text)) if column.ty.is_string() && text.capacity() <= REUSED_BYTES_MAX => {
                     take_text(input)?.clone_into(text);
                 }
-                (Some(kind), slot) => *slot = user::take_stored(input, kind, column.ty, &self.user_types)?,
+                (Some(kind), slot) => {
+                    *slot = user::take_stored(input, kind, column.ty, column.typmod, &self.user_types)?
+                }
                 (None, slot) => slot.clone_from(&column.missing),
             }
             Ok(())
@@ -149,14 +163,22 @@ impl RowCodec {
         find(self.columns(), bytes, |column, place, kind, input| {
             let value = match kind {
                 Some(VARINT) => StoredValue::Integer(unzigzag(take_varint(input)?)),
+                Some(BYTES) if column.ty == PgType::Bpchar => match take_text(input)? {
+                    text if sql_types::padding(text, column.typmod) == 0 => StoredValue::Text(text),
+                    text => StoredValue::Decoded(Datum::bpchar(text.to_owned(), column.typmod)),
+                },
                 Some(BYTES) if column.ty.is_string() => StoredValue::Text(take_text(input)?),
-                Some(kind @ (EIGHT | FOUR | SIXTEEN | BYTES)) if column.ty.user_oid().is_none() => {
+                Some(kind @ (EIGHT | FOUR | SIXTEEN | BYTES))
+                    if column.ty.user_oid().is_none() && !column.ty.is_blank_padded() =>
+                {
                     let rest = *input;
                     skip(input, kind)?;
                     let payload = &rest[..rest.len() - input.len()];
                     StoredValue::Encoded(Encoded { header: column.ty.code() << 3 | kind, payload })
                 }
-                Some(kind) => StoredValue::Decoded(user::take_stored(input, kind, column.ty, &self.user_types)?),
+                Some(kind) => {
+                    StoredValue::Decoded(user::take_stored(input, kind, column.ty, column.typmod, &self.user_types)?)
+                }
                 None => StoredValue::Decoded(column.missing.clone()),
             };
             give(place, value)
@@ -196,7 +218,7 @@ pub enum StoredValue<'a> {
     Text(&'a str),
     /// Of another built-in type.
     Encoded(Encoded<'a>),
-    /// NULL, a boolean, a value of a user's type, or the default of a column that is younger than the row.
+    /// NULL, a boolean, a padded string, a value of a user's type, or the default of a column that is younger than the row.
     Decoded(Datum),
 }
 
@@ -337,7 +359,9 @@ fn put_datum(out: &mut Vec<u8>, header: u64, datum: &Datum) {
             put_varint(out, header | EIGHT);
             out.extend_from_slice(&value.to_le_bytes());
         }
-        Datum::Text(value) | Datum::Json(value) | Datum::Jsonb(value) => bytes(out, value.as_bytes()),
+        Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) | Datum::Jsonb(value) => {
+            bytes(out, value.as_bytes())
+        }
         Datum::Bytea(value) => bytes(out, value),
         Datum::Uuid(value) => {
             put_varint(out, header | SIXTEEN);
@@ -483,6 +507,7 @@ pub fn integer_datum(value: i64, ty: PgType) -> Result<Datum, SqlError> {
 fn bytes_datum(bytes: &[u8], ty: PgType) -> Result<Datum, SqlError> {
     let text = || std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| corrupt());
     Ok(match ty {
+        PgType::Bpchar => Datum::bpchar(text()?, -1),
         ty if ty.is_string() => Datum::Text(text()?),
         PgType::Numeric => Datum::Numeric(numeric_from(bytes)?),
         PgType::Void => Datum::Text(text()?),

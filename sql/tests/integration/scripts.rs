@@ -35,6 +35,12 @@ impl PeerNetwork for OneRange {
     fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {
         None
     }
+    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
+        Ok(())
+    }
+    async fn range_sizes(&self, _: txn::Span) -> Result<Vec<(txn::Span, u64)>, SqlError> {
+        Ok(Vec::new())
+    }
     fn set_peer_handler(&self, _: PeerHandler) {}
     async fn ask_peer(&self, _: u64, _: Bytes, _: Duration) -> Result<Bytes, String> {
         Err("there is no other node".to_owned())
@@ -110,9 +116,6 @@ impl ClusterView for OneRange {
     async fn check(&self, start: Bytes, end: Bytes) -> Result<Vec<CheckView>, SqlError> {
         let detail = "n1: checksum 0000abcd, 7 entries, 70 bytes at index 9".to_owned();
         Ok(vec![CheckView { range_id: 1, start, end, status: "consistent", detail }])
-    }
-    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
-        Ok(())
     }
 
     fn settings(&self) -> Vec<SettingView> {

@@ -33,6 +33,12 @@ impl PeerNetwork for OneRange {
     fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {
         Some((1, kv::keys::MAX.into()))
     }
+    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
+        Ok(())
+    }
+    async fn range_sizes(&self, _: txn::Span) -> Result<Vec<(txn::Span, u64)>, SqlError> {
+        Ok(Vec::new())
+    }
     fn set_peer_handler(&self, handler: PeerHandler) {
         self.handlers[&self.node_id].get_or_init(|| handler);
     }
@@ -73,9 +79,6 @@ impl ClusterView for OneRange {
     }
     async fn check(&self, _: Bytes, _: Bytes) -> Result<Vec<CheckView>, SqlError> {
         Ok(Vec::new())
-    }
-    fn require(&self, _: kv::version::Feature) -> Result<(), SqlError> {
-        Ok(())
     }
 
     fn settings(&self) -> Vec<SettingView> {

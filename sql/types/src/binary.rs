@@ -10,10 +10,10 @@ use super::datetime::{
 };
 use super::input::{fixed, insufficient, invalid, take_word};
 use super::interval::{DAY, Qualifier};
-use super::text::{char_byte, char_text, fit_string, padding};
+use super::text::{char_byte, char_text, fit_string};
 use super::{
     ArrayValue, Datum, Dimension, Encoding, Interval, Network, Numeric, PgType, Special, TsVector, TypeSettings,
-    UserKind, bits, json, parse_text,
+    UserKind, bits, json, padding, parse_text,
 };
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
@@ -30,7 +30,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
         PgType::Text | PgType::Unknown => Datum::Text(encoding.decode(bytes)?.into_owned()),
         PgType::QChar => Datum::Text(char_text(fixed::<1>(bytes)?[0])),
         PgType::Name => Datum::Text(super::text::truncate_name(&encoding.decode(bytes)?).to_owned()),
-        PgType::Varchar | PgType::Bpchar => Datum::Text(fit_string(&encoding.decode(bytes)?, ty, typmod, false)?),
+        PgType::Varchar | PgType::Bpchar => fit_string(&encoding.decode(bytes)?, ty, typmod, false)?,
         PgType::Bytea => Datum::Bytea(bytes.to_vec()),
         PgType::Date => Datum::Date(match i32::from_be_bytes(fixed(bytes)?) {
             infinite @ (i32::MAX | i32::MIN) => infinite,
@@ -134,7 +134,9 @@ pub fn encode_binary(
             out.resize(out.len() + padding(value, typmod), b' ');
         }
         Datum::Text(value) if ty == PgType::QChar => out.push(char_byte(value)),
-        Datum::Text(value) | Datum::Json(value) => out.extend_from_slice(&encoding.encode(value)?),
+        Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) => {
+            out.extend_from_slice(&encoding.encode(value)?)
+        }
         Datum::Bytea(value) => out.extend_from_slice(value),
         Datum::Date(days @ (i32::MAX | i32::MIN)) => out.extend_from_slice(&days.to_be_bytes()),
         Datum::Date(days) => out.extend_from_slice(&(days.saturating_sub(POSTGRES_EPOCH_DAYS)).to_be_bytes()),

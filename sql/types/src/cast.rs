@@ -153,7 +153,7 @@ fn convert(
         return array.map(element, |value| convert(value.clone(), array.element, element, typmod, cut, settings));
     }
     if to.is_string() {
-        return to_string(datum, from, to, typmod, cut, settings).map(Datum::Text);
+        return to_string(datum, from, to, typmod, cut, settings);
     }
     if (from.is_special() || to.is_special()) && !from.is_string() {
         return special::convert(&datum, to, typmod, settings);
@@ -164,11 +164,13 @@ fn convert(
     match (&datum, to) {
         (Datum::Text(text), PgType::Int4) if from == PgType::QChar => Ok(Datum::Int4(i32::from(char_byte(text) as i8))),
         // Only a literal is read in the light of the type's fields.
-        (Datum::Text(text), PgType::Interval) if from != PgType::Unknown => Qualifier::of_typmod(typmod)
-            .apply(super::interval::parse(text, -1, settings.style.intervals)?)
-            .map(Datum::Interval),
+        (Datum::Text(text) | Datum::Padded(text), PgType::Interval) if from != PgType::Unknown => {
+            Qualifier::of_typmod(typmod)
+                .apply(super::interval::parse(text, -1, settings.style.intervals)?)
+                .map(Datum::Interval)
+        }
         (Datum::Text(text), PgType::Bit | PgType::Varbit) => bits::fit(bits::parse(text)?, to, typmod, cut),
-        (Datum::Text(text), to) => parse_text(text, to, typmod, settings),
+        (Datum::Text(text) | Datum::Padded(text), to) => parse_text(text, to, typmod, settings),
         (Datum::Record(row), PgType::User(..)) => record::cast_record(row, to, cut, settings),
         (Datum::Network(network), to) => Ok(Datum::Network(network.cast(to))),
         (Datum::Bits(value), to) => bits::fit(value.clone(), to, typmod, cut),
@@ -201,8 +203,10 @@ fn to_string(
     typmod: i32,
     cut: bool,
     settings: &TypeSettings,
-) -> Result<String, SqlError> {
+) -> Result<Datum, SqlError> {
     let text = match datum {
+        Datum::Padded(text) if matches!(to, PgType::Bpchar | PgType::QChar) => text,
+        Datum::Padded(text) => text.trim_end_matches(' ').to_owned(),
         Datum::Text(text) => text,
         // A cast writes true and false in full; the text format has t and f.
         Datum::Bool(value) if to != PgType::Name => value.to_string(),
@@ -217,9 +221,9 @@ fn to_string(
     };
     Ok(match to {
         PgType::Varchar | PgType::Bpchar => fit_string(&text, to, typmod, cut)?,
-        PgType::Name => truncate_name(&text).to_owned(),
-        PgType::QChar => char_text(char_byte(&text)),
-        _ => text,
+        PgType::Name => truncate_name(&text).into(),
+        PgType::QChar => Datum::Text(char_text(char_byte(&text))),
+        _ => Datum::Text(text),
     })
 }
 

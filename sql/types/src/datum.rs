@@ -1,11 +1,13 @@
 //! One value.
 
 mod array;
+mod padded;
 mod range;
 mod record;
 mod special;
 
 pub use array::{ArrayValue, Dimension};
+pub use padded::padding;
 pub use range::{Cut, RangeValue, Span};
 pub use record::RecordValue;
 pub use special::{Special, TimeTz};
@@ -35,8 +37,10 @@ pub enum Datum {
     Float8(f64),
     /// numeric, with its display scale.
     Numeric(Numeric),
-    /// text, varchar, name, "char"; bpchar without its padding.
+    /// text, varchar, name, "char"; a bpchar without trailing blanks.
     Text(String),
+    /// A bpchar with trailing blanks, which comparisons ignore. See [`Datum::bpchar`].
+    Padded(String),
     /// bytea.
     Bytea(Vec<u8>),
     /// Days since 1970-01-01; `i32::MAX` and `i32::MIN` are infinity and -infinity.
@@ -118,7 +122,7 @@ impl Datum {
     /// Apart, so that the common cases cost no call.
     fn rarer_heap_bytes(&self) -> usize {
         match self {
-            Datum::Json(text) | Datum::Jsonb(text) => text.len(),
+            Datum::Padded(text) | Datum::Json(text) | Datum::Jsonb(text) => text.len(),
             Datum::Bytea(bytes) => bytes.len(),
             Datum::Bits(bits) => bits.len(),
             Datum::Special(value) => value.bytes(),
@@ -150,6 +154,7 @@ impl Datum {
             Datum::Float8(_) => PgType::Float8,
             Datum::Numeric(_) => PgType::Numeric,
             Datum::Text(_) => PgType::Text,
+            Datum::Padded(_) => PgType::Bpchar,
             Datum::Bytea(_) => PgType::Bytea,
             Datum::Date(_) => PgType::Date,
             Datum::Time(_) => PgType::Time,
@@ -203,7 +208,7 @@ impl Datum {
     /// The string of a text-like value.
     pub fn as_str(&self) -> Option<&str> {
         match self {
-            Datum::Text(value) | Datum::Json(value) | Datum::Jsonb(value) => Some(value),
+            Datum::Text(value) | Datum::Padded(value) | Datum::Json(value) | Datum::Jsonb(value) => Some(value),
             _ => None,
         }
     }

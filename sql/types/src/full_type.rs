@@ -5,10 +5,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use sql_error::SqlError;
 
-use super::{PgType, UserKind};
+use super::{Collation, PgType, UserKind};
 
 /// A type with its modifier and, for rows and arrays of them, their fields.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Type {
     /// The type itself.
     #[serde(rename = "base")]
@@ -22,6 +22,19 @@ pub struct Type {
     /// The domain that it, or each of its elements, was declared as.
     #[serde(rename = "domain", default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<Domain>,
+    /// The declared or derived collation. See [`Type::effective_collation`].
+    #[serde(rename = "collation", default, skip_serializing_if = "Collation::is_default")]
+    pub collation: Collation,
+    /// The collation comes from a COLLATE clause in the expression, and so overrides those of columns.
+    #[serde(skip)]
+    pub has_explicit_collation: bool,
+}
+
+/// Ignores collations: they all sort alike, so `x COLLATE "C"` can use an index or a grouping key on `x`.
+impl PartialEq for Type {
+    fn eq(&self, other: &Type) -> bool {
+        (self.base, self.typmod, &self.fields, self.domain) == (other.base, other.typmod, &other.fields, other.domain)
+    }
 }
 
 /// A domain, as a [`Type`] refers to it.
@@ -55,7 +68,33 @@ impl From<PgType> for Type {
 impl Type {
     /// One without fields.
     pub fn new(base: PgType, typmod: i32) -> Type {
-        Type { base, typmod, fields: None, domain: None }
+        Type { base, typmod, fields: None, domain: None, collation: Collation::Default, has_explicit_collation: false }
+    }
+
+    /// The collation of its values. The type `name` has `"C"` unless another is given.
+    pub fn effective_collation(&self) -> Collation {
+        let is_name = matches!(self.base, PgType::Name | PgType::NameArray);
+        if is_name && self.collation.is_default() && !self.has_explicit_collation {
+            Collation::C
+        } else {
+            self.collation
+        }
+    }
+
+    /// This type as the result of an operation on `inputs`. An explicit collation overrides an implicit one, which
+    /// overrides the default.
+    #[must_use]
+    pub fn collated_like<'a>(mut self, inputs: impl IntoIterator<Item = &'a Type>) -> Type {
+        if !self.base.is_collatable() {
+            return self;
+        }
+        for input in inputs {
+            if !self.has_explicit_collation && (input.has_explicit_collation || self.collation.is_default()) {
+                self.collation = input.effective_collation();
+                self.has_explicit_collation = input.has_explicit_collation;
+            }
+        }
+        self
     }
 
     /// That of rows with these fields.

@@ -8,8 +8,7 @@
 //! ```
 //!
 //! A [`Datum`] carries a value, a [`PgType`] says what it means: text, varchar, bpchar and name are one variant each in
-//! `PgType` and all `Datum::Text`. A bpchar value is held *without* its padding, which PostgreSQL ignores wherever
-//! it compares or measures; `format_text` and `encode_binary` put it back from the typmod.
+//! `PgType` and all `Datum::Text`. The exception is a bpchar with trailing blanks, which is a [`Datum::Padded`].
 //!
 //! Invariants: `datum_matches_type` (a datum is NULL or of the variant its type stores); timestamps are microseconds since 1970-01-01 UTC,
 //! dates days since then, whatever the wire says.
@@ -23,6 +22,7 @@ mod binary;
 pub mod bits;
 mod bytea;
 mod cast;
+mod collation;
 mod compare;
 pub mod datetime;
 mod datum;
@@ -58,11 +58,12 @@ pub use arithmetic::{
 };
 pub use binary::{decode, decode_binary, encode_binary};
 pub use cast::{CastContext, cast, cast_context, common_type};
+pub use collation::Collation;
 pub use compare::{compare, compare_cuts, compare_sql};
-pub use datum::row_bytes;
 pub use datum::{
     ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span, Special, TimeTz,
 };
+pub use datum::{padding, row_bytes};
 pub use encoding::Encoding;
 pub use float::format_general;
 pub use full_type::{Domain, Field, Type};
@@ -71,9 +72,9 @@ pub use network::Network;
 pub use numeric::Numeric;
 pub use pg_type::{PgType, UserKind};
 pub use settings::{Names, TypeSettings};
-pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier};
+pub use sql_name::{format_type, from_sql_name, from_sqlparser, interval_modifier, unbounded_type_name};
 pub use style::{DateOrder, DateStyle, IntervalStyle, TextStyle};
-pub use text::{char_text, format_text, parse_text, to_text};
+pub use text::{char_byte, char_text, format_text, parse_text, to_text};
 pub use time_zone::{TimeZone, TimeZoneRules, parse_offset};
 pub use tsvector::TsVector;
 pub use user::{UserType, UserTypes};

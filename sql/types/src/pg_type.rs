@@ -197,6 +197,17 @@ impl PgType {
         )
     }
 
+    /// Whether this is bpchar or an array of it.
+    pub const fn is_blank_padded(self) -> bool {
+        matches!(self, PgType::Bpchar | PgType::BpcharArray)
+    }
+
+    /// Whether values have a collation.
+    pub const fn is_collatable(self) -> bool {
+        use PgType::{Name, NameArray, Text, TextArray, Varchar, VarcharArray};
+        self.is_blank_padded() || matches!(self, Text | TextArray | Varchar | VarcharArray | Name | NameArray)
+    }
+
     /// Whether values are `Datum::Special`.
     pub const fn is_special(self) -> bool {
         use PgType::{JsonPath, Lsn, MacAddr, MacAddr8, Money, Tid, TimeTz, TsQuery, Xml};

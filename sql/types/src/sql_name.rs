@@ -137,7 +137,7 @@ fn array_type(element: &ArrayElemTypeDef, whole: &DataType) -> Result<(PgType, i
 fn custom_type(name: &str, modifiers: &[String]) -> Result<(PgType, i32), SqlError> {
     let ty = from_sql_name(name).ok_or_else(|| unknown_type(name))?;
     let numbers: Vec<i64> = modifiers.iter().filter_map(|modifier| modifier.parse().ok()).collect();
-    let typmod = match (ty, numbers.as_slice()) {
+    let typmod = match (ty.element().unwrap_or(ty), numbers.as_slice()) {
         (PgType::Varchar | PgType::Bpchar, [length]) => length_modifier(Some(*length), ty.typname())?,
         (PgType::Bpchar, []) if name.eq_ignore_ascii_case("char") => 5,
         (PgType::Bit | PgType::Varbit, [length]) => bits_modifier(u64::try_from(*length).unwrap_or(0), ty)?,
@@ -230,7 +230,6 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Float4 => "real".into(),
         PgType::Float8 => "double precision".into(),
         PgType::Varchar => format!("character varying{length}"),
-        PgType::Bpchar if typmod < 4 => "bpchar".into(),
         PgType::Bpchar => format!("character{length}"),
         PgType::Bit => format!("bit{modifier}"),
         PgType::Varbit => format!("bit varying{modifier}"),
@@ -246,6 +245,19 @@ pub fn format_type(ty: PgType, typmod: i32) -> String {
         PgType::Interval => format!("interval{}", Qualifier::of_typmod(typmod)),
         PgType::User(_, oid) => format!("{}{oid}", PLACEHOLDER),
         other => other.typname().into(),
+    }
+}
+
+/// The name to write in SQL text for a type without a modifier, where that differs from [`format_type`]: a bare
+/// `character` or `bit` would be read back with a length of 1.
+pub fn unbounded_type_name(ty: PgType, typmod: i32) -> Option<&'static str> {
+    match ty {
+        _ if typmod >= 0 => None,
+        PgType::Bpchar => Some("bpchar"),
+        PgType::BpcharArray => Some("bpchar[]"),
+        PgType::Bit => Some("\"bit\""),
+        PgType::BitArray => Some("\"bit\"[]"),
+        _ => None,
     }
 }
 

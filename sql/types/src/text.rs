@@ -12,7 +12,7 @@ use super::input::invalid_syntax;
 use super::tsquery::Configuration;
 use super::{
     Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, float, format_type,
-    interval, json,
+    interval, json, padding,
 };
 
 /// Reads a value in text format, applying the modifier (-1 for none).
@@ -29,7 +29,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Float8 => float::parse_f64(text).map(Datum::Float8),
         PgType::Numeric => text.parse::<Numeric>()?.with_typmod(typmod).map(Datum::Numeric),
         PgType::Text | PgType::Unknown => Ok(Datum::Text(text.to_owned())),
-        PgType::Varchar | PgType::Bpchar => fit_string(text, ty, typmod, false).map(Datum::Text),
+        PgType::Varchar | PgType::Bpchar => fit_string(text, ty, typmod, false),
         PgType::Name => Ok(Datum::Text(truncate_name(text).to_owned())),
         PgType::QChar => Ok(Datum::Text(char_text(char_byte(text)))),
         PgType::Bytea => bytea::parse(text).map(Datum::Bytea),
@@ -75,8 +75,9 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Float4(value) => out.write_str(&float::format_f32(*value, style.float_digits_less)),
         Datum::Float8(value) => out.write_str(&float::format_f64(*value, style.float_digits_less)),
         Datum::Numeric(value) => write!(out, "{value}"),
-        Datum::Text(value) => {
+        Datum::Text(value) | Datum::Padded(value) => {
             out.push_str(value);
+            // Index keys and older statistics hold values without their padding.
             if ty == PgType::Bpchar {
                 out.extend(std::iter::repeat_n(' ', padding(value, typmod)));
             }
@@ -124,29 +125,21 @@ pub fn to_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettings) 
     out
 }
 
-/// A string made to fit `varchar(n)` or `char(n)`; bpchar loses its trailing blanks. `cut` is the explicit cast's way with what is
-/// too long.
-pub fn fit_string(text: &str, ty: PgType, typmod: i32, cut: bool) -> Result<String, SqlError> {
-    let text = if ty == PgType::Bpchar { text.trim_end_matches(' ') } else { text };
-    let limit = match typmod {
-        4.. => typmod as usize - 4,
-        _ => return Ok(text.to_owned()),
-    };
-    if text.len() <= limit {
-        return Ok(text.to_owned());
+/// A string as a value of `varchar(n)` or `char(n)`. One that is too long is truncated if `cut` is set, as in an explicit
+/// cast, or if only blanks are lost.
+pub fn fit_string(mut text: &str, ty: PgType, typmod: i32, cut: bool) -> Result<Datum, SqlError> {
+    let limit = if typmod >= 4 { typmod as usize - 4 } else { usize::MAX };
+    if text.len() > limit
+        && let Some((end, _)) = text.char_indices().nth(limit)
+    {
+        if !cut && text[end..].bytes().any(|byte| byte != b' ') {
+            let name = format_type(ty, typmod);
+            return Err(SqlError::new("22001", format!("value too long for type {name}")));
+        }
+        text = &text[..end];
     }
-    let Some((end, _)) = text.char_indices().nth(limit) else { return Ok(text.to_owned()) };
-    if !cut && text[end..].bytes().any(|byte| byte != b' ') {
-        let name = format_type(ty, typmod);
-        return Err(SqlError::new("22001", format!("value too long for type {name}")));
-    }
-    let fitted = &text[..end];
-    Ok(if ty == PgType::Bpchar { fitted.trim_end_matches(' ') } else { fitted }.to_owned())
-}
 
-/// How many blanks `char(n)` shows behind a value.
-pub(crate) fn padding(value: &str, typmod: i32) -> usize {
-    if typmod > 4 { (typmod as usize - 4).saturating_sub(value.chars().count()) } else { 0 }
+    Ok(if ty == PgType::Bpchar { Datum::bpchar(text.to_owned(), typmod) } else { text.into() })
 }
 
 /// The one byte of a `"char"`: the first of a text, or the one that it spells in octal; zero of the empty text.

@@ -21,6 +21,7 @@ impl Binder<'_> {
         let depth = self.owner(call.args.iter().chain(&call.filter))?;
         let (ty, is_volatile) =
             (call.function.result.clone(), call.args.iter().chain(&call.filter).any(Expr::is_volatile));
+        let ty = ty.collated_like(call.args.iter().take(call.function.argument_types().len()).map(|arg| &arg.ty));
         let value = self.intern(depth, |scope| &mut scope.aggregates, call, ty, is_volatile);
         if syntax.within_group.is_empty() {
             return Ok(value);
@@ -56,12 +57,13 @@ impl Binder<'_> {
             let expr = self.bind_resolved(&key.expr)?;
             check_comparable(&expr.ty, "ordering")?;
             let place = written.iter().position(|arg| *arg == expr);
-            order.push(sort_key(place.unwrap_or(args.len()), key));
             if place.is_none() && syntax.is_distinct {
                 let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
                 return fail(code::INVALID_COLUMN_REFERENCE, message);
             }
-            args.extend(place.is_none().then_some(expr));
+            let place = place.filter(|_| expr.ty.base != PgType::QChar);
+            order.push(sort_key(place.unwrap_or(args.len()), key));
+            args.extend(place.is_none().then_some(self.sortable(expr)?));
         }
         if syntax.is_distinct {
             args.iter().try_for_each(|arg| check_comparable(&arg.ty, "equality"))?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::pg_catalog::SizeFunction;
 use sql_catalog::{Extension, pg_catalog};
 use sql_error::{SqlError, code};
 use sql_functions::{Resolved, no_function};
@@ -183,6 +184,7 @@ impl Binder<'_> {
             {
                 self.coerce(args.remove(0), ty)
             }
+            _ if let Some(function) = SizeFunction::named(name) => self.size_call(function, args),
             _ if let Some(advisory) = Advisory::named(name) => self.advisory(name, advisory, args),
             _ if EFFECTS.iter().any(|(known, ..)| *known == name) => self.effect(name, args),
             (_, [left, right])
@@ -242,8 +244,11 @@ impl Binder<'_> {
         self.call_of(sql_functions::resolve(name, &types_of(&args))?, args)
     }
 
-    fn call_of(&mut self, function: Resolved, args: Vec<Expr>) -> Result<Expr> {
+    fn call_of(&mut self, mut function: Resolved, args: Vec<Expr>) -> Result<Expr> {
         let args = self.coerce_all(args, function.argument_types())?;
+        if function.uses_collation() {
+            function.letters = self.letters_for(&args);
+        }
         let ty = function.result.clone();
         self.changes_settings |= function.volatility() == sql_functions::Volatility::Effects;
         self.make(Op::Call(Arc::new(function)), args, ty)
@@ -264,6 +269,19 @@ impl Binder<'_> {
             self.sequences.insert(*id);
         }
         Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
+    }
+
+    /// The object is given by name or by OID.
+    fn size_call(&mut self, function: SizeFunction, args: Vec<Expr>) -> Result<Expr> {
+        let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
+        let wanted: &[PgType] = match (function, &given[..]) {
+            (SizeFunction::Database | SizeFunction::Tablespace, [name]) if name.is_string() => &[PgType::Name],
+            (SizeFunction::Database | SizeFunction::Tablespace, [_]) => &[PgType::Oid],
+            (SizeFunction::Relation, [_, _]) => &[PgType::Regclass, PgType::Text],
+            (_, [_]) => &[PgType::Regclass],
+            _ => return Err(no_function(function.name(), &given)),
+        };
+        Ok(Expr::new(Op::Effect(Effect::Size(function)), self.coerce_all(args, wanted)?, PgType::Int8))
     }
 
     /// A key is one `bigint`, or two `integer`s.
@@ -338,7 +356,9 @@ impl CallSyntax<'_> {
 
 /// Whether a function of this name is there without an extension.
 pub fn is_built_in(name: &str) -> bool {
-    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif") || Advisory::named(name).is_some();
+    let is_special = matches!(name, "row" | "grouping" | "coalesce" | "nullif")
+        || Advisory::named(name).is_some()
+        || SizeFunction::named(name).is_some();
     let needs_extension = Extension::of_function(name).is_some() && !Extension::is_always_there(name);
     is_special || EFFECTS.iter().any(|(known, ..)| *known == name) || (sql_functions::exists(name) && !needs_extension)
 }

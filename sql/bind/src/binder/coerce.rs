@@ -13,6 +13,7 @@ use crate::tree::{EvalContext, Expr, Op, Traits};
 impl Binder<'_> {
     /// An operation, or its value where that follows from constants.
     pub(super) fn make(&self, op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Result<Expr> {
+        self.check_collations(&args)?;
         let expr = Expr::new(op, args, ty);
         let is_immutable = match &expr.op {
             // The literals of a view are read in the time zone of its maker, and computed with in that of its reader.
@@ -68,6 +69,7 @@ impl Binder<'_> {
     pub(super) fn convert(&mut self, expr: Expr, to: &Type, how: CastContext) -> Result<Expr> {
         let mut expr = self.fit_row(expr, to, how)?;
         if expr.ty.base == PgType::Unknown {
+            let written = expr.ty.clone();
             match &mut expr.op {
                 Op::Param(number) => {
                     let number = *number;
@@ -83,6 +85,7 @@ impl Binder<'_> {
                 }
                 _ => {}
             }
+            expr.ty = expr.ty.collated_like([&written]);
         }
         if expr.ty.base == to.base && (to.typmod < 0 || to.typmod == expr.ty.typmod) {
             return Ok(expr);
@@ -156,7 +159,8 @@ impl Binder<'_> {
         let exprs = exprs.into_iter().map(|expr| self.coerce(expr, base)).collect::<Result<Vec<_>>>()?;
         let mut types = exprs.iter().filter(|expr| expr.as_const() != Some(&Datum::Null)).map(|expr| &expr.ty);
         let ty = types.next().filter(|first| types.all(|ty| ty == *first)).cloned();
-        Ok((exprs, ty.unwrap_or_else(|| base.into())))
+        let ty = ty.unwrap_or_else(|| base.into()).collated_like(exprs.iter().map(|expr| &expr.ty));
+        Ok((exprs, ty))
     }
 }
 

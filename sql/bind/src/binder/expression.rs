@@ -6,7 +6,7 @@ use sql_types::{CastContext, Datum, PgType, Type};
 use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
 use super::literal::interval_literal;
-use super::{Binder, Output, Result, check_collation, fail, name_parts, normalize};
+use super::{Binder, Output, Result, fail, name_parts, normalize};
 use crate::tree::{Expr, Op, SubqueryKind};
 
 impl Binder<'_> {
@@ -28,7 +28,7 @@ impl Binder<'_> {
                 format: None,
                 array: false,
             } => self.explicit_cast(expr, data_type),
-            Ast::Collate { expr, collation } => check_collation(collation).and_then(|()| self.bind(expr)),
+            Ast::Collate { expr, collation } => self.collate(expr, collation),
             Ast::UnaryOp { op, expr: operand } => self.unary(expr, *op, operand),
             Ast::BinaryOp { left, op, right } => self.binary(left, op, right),
             Ast::Case { operand, conditions, else_result, .. } => {

@@ -203,7 +203,7 @@ impl Binder<'_> {
             }
             TableFactor::Function { name, alias, args, with_ordinality, .. } => {
                 if let Ok(function) = function_name(name)
-                    && needs_definitions(&function)
+                    && needs_definitions(&function, alias.as_ref())
                 {
                     return self.defined_records(&function, args, *with_ordinality, alias.as_ref());
                 }

@@ -43,6 +43,7 @@ impl Binder<'_> {
         let context = FunctionContext { session: &self.context.session.in_default_style(), ..self.context };
         let bind = |column: &sql_catalog::ColumnDescriptor| {
             let mut binder = Binder::new(context, "", &[]).for_stored_text();
+            binder.applies_collations = column.applies_collations;
             binder.columns = std::mem::take(&mut self.columns);
             binder.scope().items.push(Item { name: Some(table.name.clone()), ..item.clone() });
             let bound = parse_expression(column.label()).and_then(|expr| binder.bind_resolved(&expr));

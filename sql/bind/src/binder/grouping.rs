@@ -115,7 +115,7 @@ impl Binder<'_> {
     /// Makes an expression over rows one over groups. `later` are the columns that operators above the groups add.
     pub(super) fn regroup(&mut self, expr: &mut Expr, grouping: &mut Grouping, later: &[ColumnId]) -> Result<()> {
         if let Some(id) = grouping.keys.find(expr).filter(|_| expr.as_const().is_none()) {
-            *expr = self.column(id);
+            *expr = Expr::column(id, expr.ty.clone());
             return Ok(());
         }
         let used = match &expr.op {

@@ -13,11 +13,17 @@ use sqlparser::ast;
 use super::coerce::can_cast;
 use super::scope::Item;
 use super::{Binder, Result, fail, normalize};
-use crate::tree::{Expr, Rel};
+use crate::tree::{Expr, Op, Rel};
 
-/// Whether a function needs a column definition list.
-pub(super) fn needs_definitions(function: &str) -> bool {
-    matches!(function, "json_to_record" | "json_to_recordset" | "jsonb_to_record" | "jsonb_to_recordset")
+/// Whether a call takes its row type from a column definition list.
+pub(super) fn needs_definitions(function: &str, alias: Option<&ast::TableAlias>) -> bool {
+    match function.strip_prefix("json_").or_else(|| function.strip_prefix("jsonb_")) {
+        Some("to_record" | "to_recordset") => true,
+        Some("populate_record" | "populate_recordset") => {
+            alias.is_some_and(|alias| alias.columns.iter().any(|column| column.data_type.is_some()))
+        }
+        _ => false,
+    }
 }
 
 impl Binder<'_> {
@@ -30,6 +36,7 @@ impl Binder<'_> {
         alias: Option<&ast::TableAlias>,
     ) -> Result<Rel> {
         let mut args = self.arguments(name, args)?;
+        let base = (name.contains("_populate_") && !args.is_empty()).then(|| args.remove(0));
         let document = if name.starts_with("jsonb") { PgType::Jsonb } else { PgType::Json };
         if !matches!(&args[..], [only] if can_cast(only, document, CastContext::Implicit)) {
             let types: Vec<String> = args.iter().map(|arg| arg.ty.base.to_string()).collect();
@@ -39,8 +46,7 @@ impl Binder<'_> {
         if is_numbered {
             return fail(code::SYNTAX_ERROR, "WITH ORDINALITY cannot be used with a column definition list");
         }
-        let nulls = Datum::record(fields.clone(), vec![Datum::Null; fields.len()])?;
-        args.insert(0, Expr::constant(nulls, Type::record(fields)));
+        args.insert(0, base_row(base, fields)?);
         let call = self.call(&name.replace("_to_", "_populate_"), args)?;
         let (rel, item) = self.functions(vec![(name.to_owned(), call)], false, None)?;
         self.add_item(Item { name: alias.map(|alias| normalize(&alias.name)), ..item }, None).map(|()| rel)
@@ -60,5 +66,26 @@ impl Binder<'_> {
             fields.push(Field { name, ty: self.named_type(data_type)? });
         }
         Ok(fields.into())
+    }
+}
+
+/// The row whose fields the JSON object overrides: the given one, or a row of NULLs.
+fn base_row(given: Option<Expr>, fields: Arc<[Field]>) -> Result<Expr> {
+    let ty = Type::record(fields.clone());
+    match given {
+        Some(row) if row.ty.base != PgType::Record => {
+            fail(code::SYNTAX_ERROR, "a column definition list is only allowed for functions returning \"record\"")
+        }
+        Some(row) if row.as_const() != Some(&Datum::Null) => {
+            if row.ty.fields.is_none() || !row.ty.has_fields_like(&ty) {
+                return fail(
+                    code::DATATYPE_MISMATCH,
+                    "function return row and query-specified return row do not match",
+                );
+            }
+            // Members are matched by the names in the value. The list only names the result's columns.
+            Ok(Expr::new(Op::Coalesce, vec![row, base_row(None, fields)?], ty))
+        }
+        _ => Ok(Expr::constant(Datum::record(fields.clone(), vec![Datum::Null; fields.len()])?, ty)),
     }
 }

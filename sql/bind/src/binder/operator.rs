@@ -100,7 +100,11 @@ impl Binder<'_> {
     /// Both sides of a comparison, of types that compare, and whose keys are equal where the values are.
     pub(super) fn comparable(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<[Expr; 2]> {
         let [of_left, of_right] = comparison_types(symbol, &self.with_fields(&left.ty), &self.with_fields(&right.ty))?;
-        Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])
+        let (left, right) = (self.coerce(left, of_left)?, self.coerce(right, of_right)?);
+        if of_left == of_right && !matches!(symbol, "=" | "<>") {
+            return Ok([self.sortable(left)?, self.sortable(right)?]);
+        }
+        Ok([left, right])
     }
 
     pub(super) fn compare_values(&mut self, by: Comparison, left: Expr, right: Expr) -> Result<Expr> {

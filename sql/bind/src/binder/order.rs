@@ -156,17 +156,24 @@ impl Binder<'_> {
                 .find(&output.expr)
                 .filter(|id| !output.expr.is_volatile() || keys.iter().any(|key| key.column == *id))
             {
-                output.expr = self.column(id);
+                output.expr = Expr::column(id, output.expr.ty.clone());
             } else if ordering.is_distinct {
                 check_comparable(&output.expr.ty, "equality")?;
                 let expr = self.resolve_unknown(output.expr.clone())?;
-                let id = self.compute_anew(&mut computed, expr);
-                output.expr = self.column(id);
+                let ty = expr.ty.clone();
+                output.expr = Expr::column(self.compute_anew(&mut computed, expr), ty);
             }
         }
         let (all, mut rel) = (computed.ids(), computed.over(rel));
         if ordering.is_distinct {
             rel = rel.distinct(all);
+        }
+        for key in &mut keys {
+            let value = self.sortable(self.column(key.column))?;
+            if value.as_column().is_none() {
+                key.column = self.new_column(value.ty.clone());
+                rel = rel.map(vec![(key.column, value)]);
+            }
         }
         rel = rel.sort(keys);
         if !unique.is_empty() {

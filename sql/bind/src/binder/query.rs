@@ -102,7 +102,11 @@ impl Binder<'_> {
         let (mut ids, mut computed, mut taken, depth) = (Vec::new(), Vec::new(), Columns::new(), self.depth());
         for Output { expr, .. } in outputs {
             ids.push(match expr.as_column() {
-                Some(id) if self.columns[id].depth > depth && taken.insert(id) => id,
+                Some(id) if self.columns[id].depth > depth && taken.insert(id) => {
+                    self.columns[id].ty.collation = expr.ty.collation;
+                    self.columns[id].ty.has_explicit_collation = false;
+                    id
+                }
                 _ => {
                     let id = self.new_column(expr.ty.clone());
                     computed.push((id, expr));

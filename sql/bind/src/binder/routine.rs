@@ -185,7 +185,10 @@ impl Binder<'_> {
             let is_array = parameter.ty.pg_type() == PgType::AnyArray && !gathers(parameter, spreads);
             Type { fields: value.ty.fields.clone(), ..ty.element().filter(|_| is_array).unwrap_or(*ty).into() }
         });
-        let call = RoutineCall::new(self.context, routine, element)?;
+        let mut call = RoutineCall::new(self.context, routine, element)?;
+        for ty in &mut call.types {
+            ty.collation = ty.clone().collated_like(args.iter().map(|(_, value)| &value.ty)).collation;
+        }
         let (mut args, mut values): (Vec<_>, _) = (places.into_iter().zip(args).collect(), Vec::new());
         for (place, (parameter, ty)) in call.routine.parameters.iter().zip(&call.types).enumerate() {
             let own: Vec<Expr> = args.extract_if(.., |(own, _)| *own == place).map(|(_, (_, value))| value).collect();

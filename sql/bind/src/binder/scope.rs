@@ -135,7 +135,9 @@ impl Binder<'_> {
 
     /// A new column of the query at hand.
     pub(super) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
-        self.columns.push(ColumnInfo { ty: ty.into(), origin: None, depth: self.depth(), is_forbidden: false });
+        // Outside the query that has the COLLATE clause, a collation is implicit.
+        let ty = Type { has_explicit_collation: false, ..ty.into() };
+        self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), is_forbidden: false });
         self.columns.len() - 1
     }
 

@@ -31,7 +31,7 @@ impl Binder<'_> {
             (_, [only]) => only.expr.ty.clone(),
             _ => return fail(code::SYNTAX_ERROR, "subquery must return only one column"),
         };
-        Ok(self.enclose(kind, source, query, Vec::new(), ty))
+        Ok(self.enclose(kind, source, query, Vec::new(), sql_types::Type { has_explicit_collation: false, ..ty }))
     }
 
     /// `op ANY (SELECT …)`, `op ALL (SELECT …)`, and IN, which is `= ANY`.

@@ -13,6 +13,32 @@ use super::{Result, fail, name_parts};
 /// # Errors
 /// 42704 when there is none; 0A000 for one of PostgreSQL's that is not here; 42601 for a modifier that it does not take.
 pub fn find_type(catalog: &Catalog, view: &SessionView, data_type: &DataType) -> Result<Type> {
+    let ty = find_stored_type(catalog, view, data_type)?;
+    check_modifiers(data_type, &ty).map(|()| ty)
+}
+
+/// Rejects modifiers that did not become part of the type, as in `text(3)`.
+fn check_modifiers(written: &DataType, found: &Type) -> Result<()> {
+    use PgType::{Bit, Bpchar, Interval, Numeric, Time, TimeTz, Timestamp, TimestampTz, Varbit, Varchar};
+    match written {
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => check_modifiers(element, found),
+        DataType::Custom(name, modifiers) if !modifiers.is_empty() && found.typmod < 0 => {
+            match found.base.element().unwrap_or(found.base) {
+                Bit | Bpchar | Interval | Numeric | Time | TimeTz | Timestamp | TimestampTz | Varbit | Varchar => {
+                    fail(code::INVALID_PARAMETER_VALUE, "invalid type modifier")
+                }
+                _ => fail(
+                    code::SYNTAX_ERROR,
+                    format!("type modifier is not allowed for type \"{}\"", name_parts(name)?.join(".")),
+                ),
+            }
+        }
+        _ => Ok(()),
+    }
+}
+
+/// As [`find_type`], for stored definitions. Earlier releases accepted modifiers on any built-in type.
+pub(super) fn find_stored_type(catalog: &Catalog, view: &SessionView, data_type: &DataType) -> Result<Type> {
     let (mut element, mut is_array) = (data_type, false);
     while let DataType::Array(ArrayElemTypeDef::SquareBracket(inner, _)) = element {
         (element, is_array) = (inner, true);

@@ -352,14 +352,15 @@ impl Binder<'_> {
         let is_passed = |ty: &Type| {
             self.views.definition.zip(ty.declared().user_oid()).is_some_and(|(view, oid)| !view.types.contains(&oid))
         };
-        let mut ty = find_type(catalog, session, name)?;
+        let find = if self.is_from_catalog() { super::type_name::find_stored_type } else { find_type };
+        let mut ty = find(catalog, session, name)?;
         for passed in 1..session.search_path.len() {
             if is_passed(&ty) {
                 let base = SessionBase {
                     search_path: session.search_path[passed..].to_vec(),
                     ..SessionBase::clone(&session.base)
                 };
-                ty = find_type(catalog, &SessionView { base: Arc::new(base), types: session.types.clone() }, name)?;
+                ty = find(catalog, &SessionView { base: Arc::new(base), types: session.types.clone() }, name)?;
             }
         }
         self.note_type(&ty);

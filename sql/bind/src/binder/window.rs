@@ -111,13 +111,17 @@ impl Binder<'_> {
             ast::WindowType::NamedWindow(name) => self.window_named(name)?,
         };
         self.in_clause(Clause::Grouped("window function calls"), |binder| {
-            let mut key =
-                |expr| binder.bind_resolved(expr).and_then(|key| check_comparable(&key.ty, "ordering").map(|()| key));
+            let mut key = |expr| {
+                let key = binder.bind_resolved(expr)?;
+                check_comparable(&key.ty, "ordering")?;
+                binder.sortable(key)
+            };
             let partition = spec.partition_by.iter().map(&mut key).collect::<Result<_>>()?;
             let order: Vec<_> =
                 spec.order_by.iter().map(|by| Ok((key(&by.expr)?, sort_key(0, by)))).collect::<Result<_>>()?;
             let frame = binder.frame(spec.window_frame.as_ref(), exclusion, &order)?;
             let (call, ty) = binder.window_function(syntax, frame)?;
+            let ty = ty.collated_like(call.args.iter().map(|arg| &arg.ty));
             let is_volatile = call.args.iter().any(Expr::is_volatile);
             Ok(binder.intern(
                 binder.depth(),

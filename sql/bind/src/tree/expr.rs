@@ -137,6 +137,8 @@ pub enum Effect {
     TerminateBackend,
     /// `pg_blocking_pids`.
     BlockingPids,
+    /// `pg_relation_size` and the other size functions.
+    Size(sql_catalog::pg_catalog::SizeFunction),
     /// `pg_notify`.
     Notify,
     /// `pg_export_snapshot`.
@@ -302,6 +304,7 @@ impl Op {
             }
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
             Op::Constrain(constraints) => constraints.traits,
+            Op::Effect(Effect::Size(_)) => Traits::VOLATILE | Traits::WAITS,
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Routine(call) => {
                 let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;
@@ -316,7 +319,10 @@ impl Op {
 impl Expr {
     /// An operation whose value has this type.
     pub fn new(op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Expr {
-        let ty = ty.into();
+        let mut ty: Type = ty.into();
+        if !matches!(op, Op::Let) {
+            ty = ty.collated_like(args.iter().map(|arg| &arg.ty));
+        }
         // The text of a row within a row has each quote twice.
         let own = op.traits() | Traits::COSTLY.when(ty.base == PgType::Record);
         let traits = args.iter().fold(own, |traits, arg| traits | arg.traits);

@@ -336,13 +336,9 @@ pub(super) fn attribute_number(column: &ColumnDescriptor) -> usize {
     if column.is_virtual() { 0 } else { column.id as usize }
 }
 
-/// The collation of a type's values: none, `default`, or `C` for name.
-pub(super) fn collation_id(ty: PgType) -> u32 {
-    match ty.element().unwrap_or(ty) {
-        PgType::Text | PgType::Varchar | PgType::Bpchar => 100,
-        PgType::Name => 950,
-        _ => 0,
-    }
+/// The OID of the collation of a type's values; 0 if they have none.
+pub(super) fn collation_id(ty: &sql_types::Type) -> u32 {
+    if ty.base.is_collatable() { ty.effective_collation().oid() } else { 0 }
 }
 
 /// The name of a built-in function in a text, unless the text names another schema.

@@ -50,7 +50,10 @@ impl Context {
     }
 
     fn column_definition(&self, column: &ColumnDescriptor) -> String {
-        let ty = self.type_name(column.full_type().declared(), column.typmod);
+        let mut ty = self.type_declaration(column.full_type().declared(), column.typmod);
+        if !column.collation.is_default() {
+            ty += &format!(" COLLATE {}", quote_identifier(column.collation.name()));
+        }
         let value = match (&column.generated, column.identity, &column.default) {
             (Some(expression), ..) => format!(" GENERATED ALWAYS AS ({expression}) STORED"),
             (_, Some(Identity::Always), _) => " GENERATED ALWAYS AS IDENTITY".to_owned(),
@@ -62,9 +65,15 @@ impl Context {
     }
 
     /// `CREATE INDEX …`, the table's name always qualified.
-    pub(super) fn index_definition(&self, table: &Arc<Table>, index: &IndexDescriptor) -> String {
-        let name = self.qualified_name(&Relation::Table(table.clone()));
+    pub(super) fn index_definition(&self, table: &Arc<Table>, index: &IndexDescriptor, pretty: bool) -> String {
+        let name = self.name_in_definition(table, pretty);
         format!("{} {name} USING {} {}", index_head(index), index.declared_method(), self.index_body(table, index))
+    }
+
+    /// A pretty-printed definition omits the schema of a table that is on the search path.
+    pub(super) fn name_in_definition(&self, table: &Arc<Table>, pretty: bool) -> String {
+        let relation = Relation::Table(table.clone());
+        if pretty { self.display_name(&relation) } else { self.qualified_name(&relation) }
     }
 
     fn index_body(&self, table: &Table, index: &IndexDescriptor) -> String {

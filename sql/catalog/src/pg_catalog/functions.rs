@@ -30,6 +30,21 @@ enum Compute {
 }
 
 impl Definition {
+    /// The type that an untyped literal or parameter has at a position, where it is not a name.
+    pub fn literal_type(&self, position: usize) -> Option<PgType> {
+        match (self.name, position) {
+            ("current_schemas", 0) | ("pg_get_constraintdef" | "pg_get_triggerdef" | "pg_get_ruledef", 1) => {
+                Some(PgType::Bool)
+            }
+            ("pg_relation_is_updatable", 1) | ("pg_get_indexdef" | "pg_column_is_updatable", 2) => Some(PgType::Bool),
+            ("pg_encoding_to_char", 0) | ("format_type" | "pg_get_indexdef" | "pg_column_is_updatable", 1) => {
+                Some(PgType::Int4)
+            }
+            ("pg_size_pretty", 0) => Some(PgType::Numeric),
+            _ => None,
+        }
+    }
+
     /// Its value.
     ///
     /// # Errors
@@ -50,6 +65,16 @@ const fn strict(
     compute: fn(&Context, &[Datum]) -> Datum,
 ) -> Definition {
     Definition { name, result, arguments, takes_null: false, compute: Compute::Total(compute) }
+}
+
+/// The same for one that can fail.
+const fn fallible(
+    name: &'static str,
+    result: PgType,
+    arguments: (usize, usize),
+    compute: fn(&Context, &[Datum]) -> Result<Datum, SqlError>,
+) -> Definition {
+    Definition { name, result, arguments, takes_null: false, compute: Compute::Fallible(compute) }
 }
 
 /// All of them.

@@ -2,7 +2,7 @@
 
 use golden::{Golden, variants};
 use sql_catalog::*;
-use sql_types::{Domain, Field, PgType, Type};
+use sql_types::{Collation, Domain, Field, PgType, Type};
 
 use crate::{acl, acl_item, tables, zone};
 
@@ -53,6 +53,7 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
     let database = DatabaseDescriptor {
         id: 1,
         name: "sales".into(),
+        locale: sql_catalog::Locale::default(),
         owner: 10,
         acl: acl(),
         zone: zone(),
@@ -60,6 +61,8 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         default_privileges: vec![golden.json("DefaultPrivileges", defaults)],
         comment: comment(),
     };
+    let locale = golden.json("Locale", sql_catalog::Locale::new(Some("C".into()), None));
+    golden.json("DatabaseDescriptor with a locale", DatabaseDescriptor { locale, ..database.clone() });
     golden.json("DatabaseDescriptor", database)
 }
 
@@ -86,7 +89,9 @@ fn sequence(golden: &mut Golden) -> SequenceDescriptor {
 
 fn user_type(golden: &mut Golden) -> TypeDescriptor {
     let domain = golden.json("Domain", Domain { oid: 3, base: PgType::Varchar });
-    let ty = golden.json("Type", Type { base: PgType::Varchar, typmod: 44, fields: None, domain: Some(domain) });
+    let ty = golden.json("Type", Type { domain: Some(domain), ..Type::new(PgType::Varchar, 44) });
+    golden.json("Type with a collation", Type { collation: Collation::C, ..PgType::Text.into() });
+    golden.json_variants(variants!(Collation: Default, C, Posix, UcsBasic));
     let field = golden.json("Field", Field { name: "city".into(), ty: PgType::Text.into() });
     let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128], sort_order: None });
     golden.json("numbered EnumLabel", EnumLabel { sort_order: Some(1.5), ..label.clone() });

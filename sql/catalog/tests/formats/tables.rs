@@ -2,7 +2,7 @@
 
 use golden::{Golden, variants};
 use sql_catalog::*;
-use sql_types::{Domain, PgType};
+use sql_types::{Collation, Domain, PgType};
 
 use crate::{acl, zone};
 
@@ -66,6 +66,8 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         ty: PgType::Int4,
         domain: Some(Domain { oid: 2, base: PgType::Int4 }),
         typmod: -1,
+        collation: Collation::Default,
+        applies_collations: false,
         nullable: false,
         default: Some("3".into()),
         missing: Some("4".into()),
@@ -79,6 +81,8 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     let options = vec![("n_distinct".into(), "-0.5".into())];
     let tuning = golden.json("ColumnTuning", ColumnTuning { options, statistics_target: Some(7), storage: Some('e') });
     golden.json("tuned ColumnDescriptor", ColumnDescriptor { tuning, ..column.clone() });
+    let collated = ColumnDescriptor { collation: Collation::C, applies_collations: true, ..column.clone() };
+    golden.json("ColumnDescriptor with a collation", collated);
     golden.json("ColumnDescriptor", column)
 }
 

@@ -194,6 +194,7 @@ impl Rules {
         }
         let context = running.functions();
         compute(&self.generated, row, FunctionContext { session: &context.session.in_default_style(), ..context })?;
+        super::blanks::drop_if_gated(running, &self.table, row);
         if let Some(policies) = &self.policies {
             Box::pin(policies.verify(running, row)).await?;
         }

@@ -189,6 +189,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             let given = running.resources.peers.signal_backend(asker, number(0) as i32, signal, timeout_ms);
             return given.await.map(Datum::Bool);
         }
+        Effect::Size(function) => return crate::size::call(running, function, args).await,
         Effect::BlockingPids => {
             let locks = running.resources.peers.locks(Some(&running.view.activity), true).await;
             let pids = blocking_pids(&locks, number(0) as u32).into_iter().map(|pid| Datum::Int4(pid as i32));

@@ -48,6 +48,8 @@ pub struct Mode {
 pub struct Automaton {
     states: Vec<State>,
     nodes: usize,
+    /// Decides where words begin and end.
+    pub letters: crate::letters::Letters,
 }
 
 impl Automaton {
@@ -208,7 +210,8 @@ impl<'a> Runner<'a> {
 
     fn holds(&self, constraint: Constraint, at: usize) -> bool {
         let (before, after) = (self.text[..at].chars().next_back(), self.text[at..].chars().next());
-        let words = || (before.is_some_and(class::is_word), after.is_some_and(class::is_word));
+        let is_word = |c| class::is_word(c, self.automaton.letters);
+        let words = || (before.is_some_and(is_word), after.is_some_and(is_word));
         match constraint {
             Constraint::TextStart => before.is_none(),
             Constraint::TextEnd => after.is_none(),

@@ -35,7 +35,8 @@ pub struct Regex {
 impl Regex {
     pub fn new(pattern: &str, options: Options) -> Result<Regex, SqlError> {
         let tree = syntax::parse(pattern, options)?;
-        let (automaton, whole) = parts::build(&tree)?;
+        let (mut automaton, whole) = parts::build(&tree)?;
+        automaton.letters = options.letters;
         let (group_count, ignores_case) = (tree.groups.len(), tree.options.ignores_case);
         Ok(Regex { automaton, whole, prefilter: Prefilter::of(&tree), group_count, ignores_case })
     }
@@ -151,8 +152,11 @@ impl Search<'_> {
             return text.is_empty();
         }
         let (length, all) = (once.chars().count(), text.chars().count());
-        let is_same =
-            |(a, b): (char, char)| a == b || (self.regex.ignores_case && a.to_lowercase().eq(b.to_lowercase()));
+        let is_same = |(a, b): (char, char)| {
+            a == b
+                || (self.regex.ignores_case
+                    && self.regex.automaton.letters.lower(a) == self.regex.automaton.letters.lower(b))
+        };
         all % length == 0
             && (min as usize..=max.map_or(usize::MAX, |max| max as usize)).contains(&(all / length))
             && text.chars().zip(once.chars().cycle()).all(is_same)

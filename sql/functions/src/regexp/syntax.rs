@@ -8,6 +8,7 @@ use regex_syntax::hir::ClassUnicode;
 use sql_error::{SqlError, code};
 
 use super::class;
+use crate::letters::Letters;
 
 /// How deeply parentheses may nest, since the tree is walked on the stack.
 const NESTING_MAX: usize = 100;
@@ -58,6 +59,7 @@ pub enum Constraint {
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Options {
     pub ignores_case: bool,
+    pub letters: Letters,
     /// `.` and `[^…]` do not match a newline.
     stops_at_newline: bool,
     /// `^` and `$` match at newlines.
@@ -280,7 +282,9 @@ impl Parser<'_> {
             Some('[') if self.eat("[:>:]]") => Node::Constraint(Constraint::WordEnd),
             Some('[') => self.bracketed()?,
             Some('\\') => match self.escape()? {
-                Escape::Character(code) => Node::Class(Rc::new(class::range(code, code, self.options.ignores_case))),
+                Escape::Character(code) => {
+                    Node::Class(Rc::new(class::range(code, code, self.options.ignores_case, self.options.letters)))
+                }
                 Escape::Class(class) => Node::Class(class),
                 Escape::Other(node) => node,
             },
@@ -289,12 +293,12 @@ impl Parser<'_> {
     }
 
     fn literal(&self, c: char) -> Node {
-        Node::Class(Rc::new(class::range(c.into(), c.into(), self.options.ignores_case)))
+        Node::Class(Rc::new(class::range(c.into(), c.into(), self.options.ignores_case, self.options.letters)))
     }
 
     fn all_but(&self, mut class: ClassUnicode) -> Node {
         if self.options.stops_at_newline {
-            class.union(&class::range('\n'.into(), '\n'.into(), false));
+            class.union(&class::range('\n'.into(), '\n'.into(), false, self.options.letters));
         }
         class.negate();
         Node::Class(Rc::new(class))
@@ -330,7 +334,7 @@ impl Parser<'_> {
         let constraint = |constraint| Escape::Other(Node::Constraint(constraint));
         let letter = self.next().ok_or_else(bad_escape)?;
         Ok(match letter {
-            'd' | 's' | 'w' | 'D' | 'S' | 'W' => Escape::Class(class::shorthand(letter)),
+            'd' | 's' | 'w' | 'D' | 'S' | 'W' => Escape::Class(class::shorthand(letter, self.options.letters)),
             'A' => constraint(Constraint::TextStart),
             'Z' => constraint(Constraint::TextEnd),
             'm' => constraint(Constraint::WordStart),
@@ -395,11 +399,13 @@ impl Parser<'_> {
             match self.member()? {
                 Escape::Character(low) if is_dash(self.rest) && self.eat("-") => match self.member()? {
                     Escape::Character(high) if low <= high => {
-                        all.union(&class::range(low, high, self.options.ignores_case))
+                        all.union(&class::range(low, high, self.options.ignores_case, self.options.letters))
                     }
                     _ => return Err(bad_range()),
                 },
-                Escape::Character(code) => all.union(&class::range(code, code, self.options.ignores_case)),
+                Escape::Character(code) => {
+                    all.union(&class::range(code, code, self.options.ignores_case, self.options.letters))
+                }
                 Escape::Class(class) => all.union(&class),
                 Escape::Other(_) => return Err(bad_escape()),
             }
@@ -417,7 +423,7 @@ impl Parser<'_> {
             let (name, rest) = self.rest.split_once(closing).ok_or_else(unbalanced)?;
             self.rest = rest;
             return match name.parse::<char>() {
-                _ if opening == "[:" => class::named(name, self.options.ignores_case)
+                _ if opening == "[:" => class::named(name, self.options.ignores_case, self.options.letters)
                     .map(Escape::Class)
                     .ok_or_else(|| invalid("invalid character class")),
                 Ok(only) => Ok(Escape::Character(only.into())),

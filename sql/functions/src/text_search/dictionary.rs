@@ -12,7 +12,7 @@ use sql_types::tsquery::Configuration;
 use sql_types::tsvector::{LEXEME_BYTES_MAX, POSITION_MAX, Position};
 
 use super::parser::for_each_token;
-use crate::like::folded;
+use crate::letters::Letters;
 
 const STOP_WORDS: &str = "a about above after again against all am an and any are as at be because been before being below between both \
     but by can did do does doing don down during each few for from further had has have having he her here hers \
@@ -66,7 +66,7 @@ fn unweighted(lexemes: Vec<(String, u16)>) -> Result<TsVector, SqlError> {
 
 fn lexeme(configuration: Configuration, token: &str) -> Option<String> {
     static STOPPED: LazyLock<BTreeSet<&str>> = LazyLock::new(|| STOP_WORDS.split(' ').collect());
-    let word = folded(token);
+    let word = Letters::Unicode.lowercase(token);
     let is_of_letters = word.chars().all(|c| c.is_ascii_alphabetic() || c == '-' || !c.is_ascii());
     if configuration == Configuration::Simple || !is_of_letters {
         return Some(word);

@@ -320,6 +320,12 @@ impl Grammar<'_, '_> {
         if let Some(change) = self.tuning_change()? {
             return Ok(TableChange::Tune(column_name, change));
         }
+        if self.take("type") || self.take("set data type") {
+            let data_type = self.data_type()?;
+            let collation = self.behind("collate", Self::qualified_name)?;
+            let using = self.behind("using", Self::expression)?;
+            return Ok(TableChange::ColumnType { column_name, data_type, collation, using });
+        }
         Ok(match self.identity_change()? {
             Some(change) => TableChange::Identity(column_name, change),
             None => TableChange::Sql(Operation::AlterColumn { column_name, op: self.column_change()? }),
@@ -334,16 +340,10 @@ impl Grammar<'_, '_> {
                 false => self.expect("not null").map(|()| AlterColumnOperation::DropNotNull),
             };
         }
-        let had_set = self.take("set");
-        match self.peek() {
-            "default" if had_set && self.take("default") => {
-                return Ok(AlterColumnOperation::SetDefault { value: self.expression()? });
-            }
-            "not" if had_set => return self.expect("not null").map(|()| AlterColumnOperation::SetNotNull),
-            _ => self.expect(if had_set { "data type" } else { "type" })?,
+        self.expect("set")?;
+        match self.take("default") {
+            true => Ok(AlterColumnOperation::SetDefault { value: self.expression()? }),
+            false => self.expect("not null").map(|()| AlterColumnOperation::SetNotNull),
         }
-        let data_type = self.data_type()?;
-        self.refuse("collate", "ALTER COLUMN TYPE … COLLATE")?;
-        Ok(AlterColumnOperation::SetDataType { data_type, using: self.behind("using", Self::expression)?, had_set })
     }
 }

@@ -14,6 +14,7 @@
 mod alter;
 mod backfill;
 mod build;
+mod collation;
 mod comment;
 mod create;
 mod dependents;
@@ -234,6 +235,10 @@ impl Session {
 
     /// Writes an object. A table's version rises, and its lock goes.
     async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
+        let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.shared.cluster);
+        if let Some(warning) = warning {
+            self.warning(warning);
+        }
         let (handle, catalog, session) = self.ddl();
         let (context, is_new) =
             (pg_catalog::Context { catalog, session }, handle.catalog().descriptor(descriptor.id()).is_none());

@@ -46,6 +46,11 @@ impl Session {
         Ok(session)
     }
 
+    /// Records the two ends of the session's connection, for `inet_client_addr()` and related functions.
+    pub fn set_addresses(&self, client: std::net::SocketAddr, server: std::net::SocketAddr) {
+        self.activity.state.lock().addresses = Some([client, server]);
+    }
+
     /// Each overrides those before it: the database's, the role's, the role's in the database, the client's.
     fn take_first_settings(
         &mut self,
@@ -69,7 +74,7 @@ impl Session {
             self.set_setting("application_name", Some(&params.application_name), false)?;
         }
         params.settings.iter().try_for_each(|(name, value)| self.set_setting(name, Some(value), false))?;
-        self.settings.begin(params.has_tls);
+        self.settings.begin(&database.locale, params.has_tls);
         self.parameter_changes.clear();
         Ok(())
     }

@@ -106,10 +106,12 @@ impl Settings {
     }
 
     /// The session begins: what is set so far is what RESET goes back to.
-    pub fn begin(&mut self, has_tls: bool) {
+    pub fn begin(&mut self, locale: &sql_catalog::Locale, has_tls: bool) {
         self.before = None;
         let base = Arc::make_mut(&mut self.base);
         base.settings.tell("ssl", if has_tls { "on" } else { "off" });
+        base.settings.tell("lc_collate", &locale.collate);
+        base.settings.tell("lc_ctype", &locale.ctype);
         base.settings.begin();
         self.first_role = base.users.role.clone();
     }

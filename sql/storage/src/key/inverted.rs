@@ -35,7 +35,7 @@ pub type Term = Vec<u8>;
 pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
     let text = match value {
         Datum::Jsonb(text) => text,
-        Datum::Text(text) => return of_trigrams(&trigram::of_text(text)),
+        Datum::Text(text) | Datum::Padded(text) => return of_trigrams(&trigram::of_text(text)),
         Datum::TsVector(vector) => return vector.words().map(|word| term(word.as_bytes())).collect(),
         array => return array.elements().iter().filter_map(of_element).collect(),
     };
@@ -89,7 +89,7 @@ fn of_element(element: &Datum) -> Option<Term> {
     match element {
         Datum::Null => return None,
         // Those of a char(n) do not count.
-        Datum::Text(text) => bytes.extend_from_slice(text.trim_end_matches(' ').as_bytes()),
+        Datum::Text(text) | Datum::Padded(text) => bytes.extend_from_slice(text.trim_end_matches(' ').as_bytes()),
         other => put_value(&mut bytes, other),
     }
     Some(term(&bytes))

@@ -13,8 +13,13 @@ use super::{corrupt, put_datum, take_datum, take_varint};
 
 /// Appends the value of a column or a field of this type.
 #[inline]
-pub(super) fn put_stored(out: &mut Vec<u8>, header: u64, datum: &Datum, ty: PgType) {
+pub(super) fn put_stored(out: &mut Vec<u8>, header: u64, datum: &Datum, ty: PgType, typmod: i32) {
     match ty.user_oid() {
+        None if ty.is_blank_padded() && typmod >= 0 => {
+            let mut unpadded = datum.clone();
+            unpadded.unpad();
+            put_datum(out, header, &unpadded);
+        }
         None => put_datum(out, header, datum),
         Some(_) => put_datum(out, header, &stored(datum)),
     }
@@ -22,10 +27,21 @@ pub(super) fn put_stored(out: &mut Vec<u8>, header: u64, datum: &Datum, ty: PgTy
 
 /// Takes what [`put_stored`] has put.
 #[inline]
-pub(super) fn take_stored(input: &mut &[u8], kind: u64, ty: PgType, types: &UserTypes) -> Result<Datum, SqlError> {
+pub(super) fn take_stored(
+    input: &mut &[u8],
+    kind: u64,
+    ty: PgType,
+    typmod: i32,
+    types: &UserTypes,
+) -> Result<Datum, SqlError> {
     match ty {
         PgType::User(..) => restored(take_datum(input, kind, PgType::Bytea)?, ty, types),
         PgType::UserArray(..) => restored(take_datum(input, kind, PgType::ByteaArray)?, ty, types),
+        PgType::Bpchar | PgType::BpcharArray => {
+            let mut value = take_datum(input, kind, ty)?;
+            value.pad(typmod);
+            Ok(value)
+        }
         _ => take_datum(input, kind, ty),
     }
 }
@@ -36,7 +52,7 @@ fn stored(datum: &Datum) -> Datum {
         Datum::Record(record) => {
             let mut bytes = Vec::new();
             for (field, value) in record.fields.iter().zip(&record.values) {
-                put_stored(&mut bytes, 0, value, field.ty.base);
+                put_stored(&mut bytes, 0, value, field.ty.base, field.ty.typmod);
             }
             Datum::Bytea(bytes)
         }
@@ -65,7 +81,7 @@ fn restored(datum: Datum, ty: PgType, types: &UserTypes) -> Result<Datum, SqlErr
             for (field, value) in fields.iter().zip(&mut values) {
                 if !input.is_empty() {
                     let kind = take_varint(&mut input)? & 7;
-                    *value = take_stored(&mut input, kind, field.ty.base, types)?;
+                    *value = take_stored(&mut input, kind, field.ty.base, field.ty.typmod, types)?;
                 }
             }
             Datum::record(fields.clone(), values)

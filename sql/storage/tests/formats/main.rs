@@ -16,7 +16,7 @@ fn assert_identical(decoded: &Datum, value: &Datum, label: &str) {
 #[test]
 fn rows() {
     let mut golden = golden::open!("rows");
-    let column = |id, ty| StoredColumn { id, ty, missing: Datum::Null };
+    let column = |id, ty| StoredColumn { id, ty, typmod: -1, missing: Datum::Null };
 
     for Sample { label, ty, value } in samples::all() {
         let codec = RowCodec::new([column(1, ty)]).with_types(samples::user_types());
@@ -27,6 +27,15 @@ fn rows() {
     let codec = RowCodec::new([column(40, PgType::Int4), column(1, PgType::Bool), column(3, PgType::Text)]);
     let row = [Datum::Int4(7), Datum::Bool(true), Datum::Null];
     assert_eq!(codec.decode(&golden.bytes("columns 40, 1 and 3", codec.encode(&row))).unwrap(), row);
+}
+
+#[test]
+fn padding_is_restored_but_not_stored() {
+    let codec = RowCodec::new([StoredColumn { id: 1, ty: PgType::Bpchar, typmod: 4 + 3, missing: Datum::Null }]);
+    let row = [Datum::Padded("a  ".to_owned())];
+
+    assert_eq!(codec.encode(&row), b"\x0c\x01a");
+    assert_eq!(codec.decode(b"\x0c\x01a").unwrap(), row);
 }
 
 /// Statistics, shipped expressions and the batches of distributed queries contain packed values.

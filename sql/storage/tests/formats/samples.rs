@@ -27,6 +27,9 @@ pub fn all() -> Vec<Sample> {
             samples.push(Sample { label: format!("array[{label}, NULL]"), ty: array, value });
         }
     }
+
+    // Cluster version 4 drops the blanks of a bpchar.
+    samples.push(Sample { value: "a".into(), ..parse(PgType::Bpchar, "a ") });
     samples
 }
 
@@ -58,7 +61,8 @@ fn literals(ty: PgType) -> &'static [&'static str] {
         Float4 | Float8 => &["1.1", "-1.5", "0", "-0", "Infinity", "-Infinity", "NaN"],
         Numeric => &["12.50", "0", "-0.001", "1200", "123456789012345678901234.5", "Infinity", "-Infinity", "NaN"],
         Money => &["12.34", "-0.01"],
-        Text | Varchar | Bpchar | Name => &["Größe", "", "a "],
+        Bpchar => &["Größe", "", "b "],
+        Text | Varchar | Name => &["Größe", "", "a "],
         QChar => &["r"],
         Bytea => &["\\x0001ff", ""],
         Date => &["2026-01-02", "0044-03-15 BC", "infinity", "-infinity"],

@@ -9,6 +9,11 @@ use super::{Context, quote_identifier};
 use crate::{PG_CATALOG_OID, TypeDescriptor};
 
 impl Context {
+    /// The name of a type as a column definition or a cast has to spell it.
+    pub fn type_declaration(&self, ty: PgType, typmod: i32) -> String {
+        sql_types::unbounded_type_name(ty, typmod).map_or_else(|| self.type_name(ty, typmod), str::to_owned)
+    }
+
     /// A type's name with its schema, quoted where it must be.
     pub fn type_qualified_name(&self, ty: &TypeDescriptor) -> String {
         let schema = self.schema_name_of(ty.schema_id).unwrap_or_default();

@@ -65,8 +65,17 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_columns(id)))
     }),
-    // There are no rules or partitions, and all bodies of functions are texts.
-    strict("pg_get_ruledef", PgType::Text, (1, 2), super::null),
+    // The only rules are those of views, which have their view's OID.
+    strict("pg_get_ruledef", PgType::Text, (1, 2), |context, arguments| {
+        optional(oid_argument(arguments, 0).and_then(|id| context.catalog.table(id)).and_then(|view| {
+            let name = context.name_in_definition(view, arguments.get(1) == Some(&Datum::Bool(true)));
+            Some(format!(
+                "CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {}",
+                context.view_definition(view)?
+            ))
+        }))
+    }),
+    // There are no partitioned tables, and all bodies of functions are texts.
     strict("pg_get_function_sqlbody", PgType::Text, (1, 1), super::null),
     strict("pg_partition_root", PgType::Regclass, (1, 1), super::null),
     strict("pg_get_partkeydef", PgType::Text, (1, 1), super::null),
@@ -108,12 +117,8 @@ fn format_type(context: &Context, arguments: &[Datum]) -> Datum {
     Datum::Text(match (oid_argument(arguments, 0), typmod) {
         (Some(0) | None, _) => "-".to_owned(),
         (Some(oid), typmod) => match (context.catalog.user_types().by_oid(oid), typmod) {
-            (Some(PgType::Bpchar), None) => "character".to_owned(),
-            (Some(PgType::BpcharArray), None) => "character[]".to_owned(),
-            // Without the quotes it would be read back as bit(1).
-            (Some(PgType::Bit), Some(..0)) => "\"bit\"".to_owned(),
-            (Some(PgType::BitArray), Some(..0)) => "\"bit\"[]".to_owned(),
-            (Some(ty), typmod) => context.type_name(ty, typmod.unwrap_or(-1)),
+            (Some(ty), None) => context.type_name(ty, -1),
+            (Some(ty), Some(typmod)) => context.type_declaration(ty, typmod),
             (None, _) => built_in_type_name(oid).map_or_else(|| "???".to_owned(), quote_identifier),
         },
     })
@@ -124,7 +129,9 @@ fn get_index_definition(context: &Context, arguments: &[Datum]) -> Datum {
     let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
     let Some(Relation::Index(table, index)) = relation else { return Datum::Null };
     match arguments.get(1).and_then(Datum::as_i64).and_then(|number| usize::try_from(number).ok()) {
-        None | Some(0) => Datum::Text(context.index_definition(&table, &index)),
+        None | Some(0) => {
+            Datum::Text(context.index_definition(&table, &index, arguments.get(2) == Some(&Datum::Bool(true))))
+        }
         Some(number) => Datum::Text(
             index_columns(&table, &index)
                 .get(number - 1)
@@ -137,7 +144,7 @@ fn get_index_definition(context: &Context, arguments: &[Datum]) -> Datum {
 /// What an index can do with one of the columns of its key, counted from 1; NULL for another column or an unknown property.
 fn index_column_has_property(context: &Context, arguments: &[Datum]) -> Datum {
     let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
-    let Some(Relation::Index(_, index)) = relation else { return Datum::Null };
+    let Some(Relation::Index(table, index)) = relation else { return Datum::Null };
     let place = oid_argument(arguments, 1).and_then(|number| number.checked_sub(1));
     let Some(part) = place.and_then(|place| index.columns.get(place as usize)) else { return Datum::Null };
     let is_btree = index.method == IndexMethod::Btree;
@@ -147,8 +154,14 @@ fn index_column_has_property(context: &Context, arguments: &[Datum]) -> Datum {
         "nulls_first" => is_btree && part.nulls_first,
         "nulls_last" => is_btree && !part.nulls_first,
         "orderable" | "search_array" | "search_nulls" => is_btree,
-        // Each entry leads to its row before anything is read of that.
-        "distance_orderable" | "returnable" => false,
+        "distance_orderable" => false,
+        "returnable" if index.index_id == table.primary.index_id => true,
+        "returnable" => {
+            is_btree
+                && table
+                    .position_of_id(part.column_id)
+                    .is_some_and(|position| crate::EntryColumns::of(&table, &index).has(position))
+        }
         _ => return Datum::Null,
     })
 }

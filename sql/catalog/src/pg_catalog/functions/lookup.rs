@@ -1,9 +1,10 @@
 //! From names to OIDs and back, and what the search path shows.
 
 use sql_context::names::quote_identifier;
+use sql_error::SqlError;
 use sql_types::{Datum, Encoding, Names, PgType};
 
-use super::{Definition, oid_argument, optional, relation_argument, strict};
+use super::{Definition, fallible, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::rows::function_name;
 
@@ -26,15 +27,20 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         oid_argument(arguments, 0).and_then(|id| context.is_statistics_visible(id)).map_or(Datum::Null, Datum::Bool)
     }),
     // All of these stand in pg_catalog, which is always searched.
-    strict("pg_operator_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_opclass_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_opfamily_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_collation_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_conversion_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_ts_config_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_ts_dict_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_ts_parser_is_visible", PgType::Bool, (1, 1), visible),
-    strict("pg_ts_template_is_visible", PgType::Bool, (1, 1), visible),
+    strict("pg_operator_is_visible", PgType::Bool, (1, 1), |_, arguments| {
+        let found = crate::pg_catalog::rows::operators()
+            .iter()
+            .find(|operator| Some(operator.id) == oid_argument(arguments, 0));
+        found.map_or(Datum::Null, |_| Datum::Bool(true))
+    }),
+    strict("pg_opclass_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_opclass", oid)),
+    strict("pg_opfamily_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_opfamily", oid)),
+    strict("pg_collation_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_collation", oid)),
+    strict("pg_conversion_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_conversion", oid)),
+    strict("pg_ts_config_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_config", oid)),
+    strict("pg_ts_dict_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_dict", oid)),
+    strict("pg_ts_parser_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_parser", oid)),
+    strict("pg_ts_template_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_template", oid)),
     strict("to_regclass", PgType::Regclass, (1, 1), |context, arguments| {
         relation_argument(context, arguments, 0).map_or(Datum::Null, Datum::Oid)
     }),
@@ -85,7 +91,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         Datum::from(context.session.types.style.encoding.name())
     }),
     strict("pg_is_in_recovery", PgType::Bool, (0, 0), |_, _| Datum::Bool(false)),
-    strict("pg_is_wal_replay_paused", PgType::Bool, (0, 0), |_, _| Datum::Bool(false)),
+    fallible("pg_is_wal_replay_paused", PgType::Bool, (0, 0), |_, _| {
+        Err(SqlError::new("55000", "recovery is not in progress"))
+    }),
     strict("pg_my_temp_schema", PgType::Oid, (0, 0), |context, _| {
         Datum::Oid(context.schema_id_of("pg_temp").unwrap_or(0))
     }),
@@ -93,15 +101,20 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let other = oid_argument(arguments, 0).filter(|id| Some(*id) != context.schema_id_of("pg_temp"));
         Datum::Bool(other.is_some_and(|id| context.catalog.is_temporary(id)))
     }),
-    strict("pg_tablespace_location", PgType::Text, (1, 1), |_, _| Datum::from("")),
-    strict("inet_server_addr", PgType::Text, (0, 0), super::null),
-    strict("inet_server_port", PgType::Int4, (0, 0), super::null),
-    strict("inet_client_addr", PgType::Text, (0, 0), super::null),
-    strict("inet_client_port", PgType::Int4, (0, 0), super::null),
+    // The built-in tablespaces have no location. 0 stands for the database's default.
+    fallible("pg_tablespace_location", PgType::Text, (1, 1), |context, arguments| match oid_argument(arguments, 0) {
+        Some(id @ 1..) if visible(context, "pg_tablespace", arguments).is_null() => {
+            Err(SqlError::new("58P01", format!("tablespace with OID {id} does not exist")))
+        }
+        _ => Ok(Datum::from("")),
+    }),
 ];
 
-fn visible(_: &Context, _: &[Datum]) -> Datum {
-    Datum::Bool(true)
+/// True for a row of a system table; NULL for an unknown OID.
+fn visible(context: &Context, table: &str, arguments: &[Datum]) -> Datum {
+    oid_argument(arguments, 0)
+        .and_then(|id| super::object::field(context, table, id, "oid"))
+        .map_or(Datum::Null, |_| Datum::Bool(true))
 }
 
 /// The qualified name of the sequence that belongs to a column: the table by name as SQL has it, the column by its bare name.

@@ -56,8 +56,24 @@ fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, SqlError> {
     Ok(optional(rest.map(|rest| format!("{kind} {rest}"))))
 }
 
+impl Context {
+    /// The row of an object, given by name or OID, in a system table whose first columns are these two. `None` for an
+    /// unknown OID; 42704, which calls the object a `kind`, for an unknown name.
+    pub(in crate::pg_catalog) fn system_object(
+        &self,
+        table: &str,
+        kind: &str,
+        object: &Datum,
+    ) -> Result<Option<Vec<Datum>>, SqlError> {
+        let mut rows = layout::table("pg_catalog", table).into_iter().flat_map(|table| table.rows(self));
+        let Some(name) = object.as_str() else { return Ok(rows.find(|row| row[0].as_i64() == object.as_i64())) };
+        let missing = || SqlError::new("42704", format!("{kind} \"{name}\" does not exist"));
+        rows.find(|row| row[1] == *object).map(Some).ok_or_else(missing)
+    }
+}
+
 /// A column of the row of this OID in a system table.
-fn field(context: &Context, table: &str, id: u32, column: &str) -> Option<Datum> {
+pub(super) fn field(context: &Context, table: &str, id: u32, column: &str) -> Option<Datum> {
     let table = layout::table("pg_catalog", table)?;
     let place = table.columns.iter().position(|own| own.name == column)?;
     table.rows(context).into_iter().find(|row| row[0] == Datum::Oid(id))?.into_iter().nth(place)

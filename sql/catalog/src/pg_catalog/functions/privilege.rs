@@ -34,10 +34,18 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     asking("has_table_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Table)),
     asking("has_type_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Type)),
     // Nothing is granted on these: all may use a language, and only superusers the rest.
-    asking("has_language_privilege", 2, |context, arguments| asker(context, arguments, 2).map(|_| Datum::Bool(true))),
-    asking("has_foreign_data_wrapper_privilege", 2, of_superusers),
-    asking("has_server_privilege", 2, of_superusers),
-    asking("has_tablespace_privilege", 2, of_superusers),
+    asking("has_language_privilege", 2, |context, arguments| {
+        on_system_object(context, arguments, "pg_language", "language")
+    }),
+    asking("has_foreign_data_wrapper_privilege", 2, |context, arguments| {
+        on_system_object(context, arguments, "pg_foreign_data_wrapper", "foreign-data wrapper")
+    }),
+    asking("has_server_privilege", 2, |context, arguments| {
+        on_system_object(context, arguments, "pg_foreign_server", "server")
+    }),
+    asking("has_tablespace_privilege", 2, |context, arguments| {
+        on_system_object(context, arguments, "pg_tablespace", "tablespace")
+    }),
     asking("pg_has_role", 2, has_role),
     strict("row_security_active", PgType::Bool, (1, 1), |context, arguments| {
         let table = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid));
@@ -73,8 +81,19 @@ const DEFAULT_PRIVILEGES: [(&str, &str, &str); 13] = [
     ("T", "U", "U"),
 ];
 
-fn of_superusers(context: &Context, arguments: &[Datum]) -> Answer {
-    Ok(Datum::Bool(asker(context, arguments, 2)?.0.is_superuser))
+fn on_system_object(context: &Context, arguments: &[Datum], table: &str, kind: &str) -> Answer {
+    let (roles, arguments) = asker(context, arguments, 2)?;
+    let object = context.system_object(table, kind, &arguments[0])?;
+    let only_privilege = if kind == "tablespace" { "CREATE" } else { "USAGE" };
+
+    let mut has = roles.is_superuser;
+    for (name, to_grant) in names_in(&arguments[1]) {
+        if name != only_privilege {
+            return Err(unrecognized(&name));
+        }
+        has |= kind == "language" && !to_grant;
+    }
+    Ok(object.map_or(Datum::Null, |_| Datum::Bool(has)))
 }
 
 /// Whom a call is about, and the `own` other arguments.

@@ -1,6 +1,7 @@
-//! How large things are, and what can be done with a relation. Sizes are not known here, and told as 0.
+//! Sizes in readable units, and what can be done with a relation.
 
-use sql_types::{Datum, PgType};
+use sql_types::numeric::BigInt;
+use sql_types::{Datum, Numeric, PgType};
 
 use super::{Definition, relation_argument, strict};
 use crate::pg_catalog::Context;
@@ -11,24 +12,24 @@ use crate::{Command, WritePath};
 const EVENTS: [(Command, i32); 3] = [(Command::Update, 1 << 2), (Command::Insert, 1 << 3), (Command::Delete, 1 << 4)];
 
 pub(super) const FUNCTIONS: &[Definition] = &[
-    strict("pg_relation_size", PgType::Int8, (1, 2), relation_size),
-    strict("pg_table_size", PgType::Int8, (1, 1), relation_size),
-    strict("pg_indexes_size", PgType::Int8, (1, 1), relation_size),
-    strict("pg_total_relation_size", PgType::Int8, (1, 1), relation_size),
-    strict("pg_database_size", PgType::Int8, (1, 1), |_, _| Datum::Int8(0)),
-    strict("pg_tablespace_size", PgType::Int8, (1, 1), |_, _| Datum::Int8(0)),
     strict("pg_size_pretty", PgType::Text, (1, 1), |_, arguments| {
         let bytes = match &arguments[0] {
-            Datum::Numeric(bytes) => bytes.to_i64(),
-            other => other.as_i64(),
+            Datum::Numeric(bytes) => Some(bytes.clone()),
+            Datum::Float8(bytes) => Some(Numeric::from_f64(*bytes)),
+            other => other.as_i64().map(Numeric::from),
         };
-        bytes.map_or(Datum::Null, |bytes| Datum::Text(pretty(bytes)))
+        bytes.map_or(Datum::Null, |bytes| Datum::Text(pretty(&bytes)))
     }),
     strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| {
-        relation_argument(context, arguments, 0).map_or(Datum::Null, Datum::Oid)
+        let has_storage = |id: &u32| match context.relation(*id) {
+            Some(Relation::Table(table)) => !table.is_plain_view(),
+            Some(Relation::Index(..) | Relation::Sequence(_)) => true,
+            _ => false,
+        };
+        relation_argument(context, arguments, 0).filter(has_storage).map_or(Datum::Null, Datum::Oid)
     }),
     strict("pg_relation_is_publishable", PgType::Bool, (1, 1), |context, arguments| {
-        user_table(context, arguments).map_or(Datum::Null, Datum::Bool)
+        is_permanent_table(context, arguments).map_or(Datum::Null, Datum::Bool)
     }),
     strict("pg_relation_is_updatable", PgType::Int4, (2, 2), |context, arguments| {
         let taken = EVENTS.iter().filter(|(command, _)| path(context, arguments, *command).is_some());
@@ -51,34 +52,27 @@ fn path(context: &Context, arguments: &[Datum], command: Command) -> Option<Writ
     WritePath::of(&context.catalog, table, command, with_triggers).ok()
 }
 
-/// Whether the first argument is a user's table; none if it is no relation.
-fn user_table(context: &Context, arguments: &[Datum]) -> Option<bool> {
-    let relation = context.relation(relation_argument(context, arguments, 0)?)?;
-    Some(matches!(relation, Relation::Table(_)))
-}
-
-fn relation_size(context: &Context, arguments: &[Datum]) -> Datum {
-    let relation = relation_argument(context, arguments, 0).and_then(|oid| context.relation(oid));
-    relation.map_or(Datum::Null, |_| Datum::Int8(0))
+/// Whether the first argument is a user's permanent table; none if it is no relation.
+fn is_permanent_table(context: &Context, arguments: &[Datum]) -> Option<bool> {
+    let Relation::Table(table) = context.relation(relation_argument(context, arguments, 0)?)? else {
+        return Some(false);
+    };
+    Some(table.view.is_none() && !table.is_unlogged && !context.catalog.is_temporary(table.schema_id))
 }
 
 /// Bytes in the largest unit that leaves few digits, as PostgreSQL rounds them.
-pub(super) fn pretty(bytes: i64) -> String {
-    let mut size = i128::from(bytes);
-    if size.abs() < 10 * 1024 {
-        return format!("{size} bytes");
+fn pretty(bytes: &Numeric) -> String {
+    let Some(whole) = bytes.abs().trunc(0).unscaled_at(0) else { return format!("{bytes} PB") };
+    if whole < BigInt::from(10 * 1024) {
+        return format!("{bytes} bytes");
     }
-    // Kept doubled from here on, so that the last step can round half up.
-    size /= 512;
-    for unit in ["kB", "MB", "GB", "TB"] {
-        if size.abs() < 20 * 1024 - 1 {
-            return format!("{} {unit}", round_half(size));
-        }
-        size /= 1024;
-    }
-    format!("{} PB", round_half(size))
-}
 
-fn round_half(doubled: i128) -> i128 {
-    if doubled >= 0 { (doubled + 1) / 2 } else { (doubled - 1) / 2 }
+    // Counted in half units, so that the last step can round half up.
+    let (mut halves, mut unit) = (whole / 512_u32, "kB");
+    for larger in ["MB", "GB", "TB", "PB"] {
+        if halves >= BigInt::from(20 * 1024 - 1) {
+            (halves, unit) = (halves / 1024_u32, larger);
+        }
+    }
+    format!("{}{} {unit}", if bytes.is_negative() { "-" } else { "" }, (halves + 1_u32) / 2_u32)
 }

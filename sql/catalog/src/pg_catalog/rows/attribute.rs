@@ -118,7 +118,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context) -> Vec<Row> {
             text(attribute.identity),
             text(if attribute.is_generated { "s" } else { "" }),
             TRUE,
-            oid(collation_id(attribute.ty.base)),
+            oid(collation_id(&attribute.ty)),
             acl(context, attribute.acl),
             attribute.tuning.map_or(Datum::Null, |tuning| option_list(&tuning.options)),
             optional(missing.natural_type().map(|ty| to_text(&missing, ty, -1, &context.session.types))),
@@ -221,7 +221,7 @@ pub(super) fn pg_attrdef(table: &SystemTable, context: &Context) -> Vec<Row> {
 
 /// A default as PostgreSQL prints it: a literal with the type it is stored as.
 pub(in crate::pg_catalog) fn shown_default(context: &Context, ty: PgType, default: &str) -> String {
-    let ty = || context.type_name(ty, -1);
+    let ty = || context.type_declaration(ty, -1);
     let is_literal = |text: &str| {
         text.strip_prefix('\'')
             .and_then(|rest| rest.strip_suffix('\''))

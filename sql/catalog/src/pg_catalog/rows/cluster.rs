@@ -56,8 +56,8 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             TRUE,
             Datum::Int4(-1),
             oid(DEFAULT_TABLESPACE),
-            text("C.UTF-8"),
-            text("C.UTF-8"),
+            text(database.locale.collate.as_str()),
+            text(database.locale.ctype.as_str()),
             acl(context, &database.acl),
         ]);
     }

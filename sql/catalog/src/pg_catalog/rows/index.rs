@@ -62,7 +62,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context) -> Vec<Row> {
                 TRUE,
                 TRUE,
                 Datum::vector(PgType::Int2, columns.iter().map(|column| int2(attribute_number(column))).collect()),
-                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(collation_id(column.ty))).collect()),
+                Datum::vector(PgType::Oid, keys.iter().map(|column| oid(collation_id(&column.full_type()))).collect()),
                 Datum::vector(PgType::Oid, keys.iter().map(|column| oid(class(column))).collect()),
                 Datum::vector(PgType::Int2, options.collect()),
                 Datum::Bool(index.nulls_not_distinct),
@@ -83,7 +83,7 @@ pub(super) fn pg_indexes(table: &SystemTable, context: &Context) -> Vec<Row> {
                 optional(context.schema_name_of(user.schema_id)),
                 text(user.name.as_str()),
                 text(index.name.as_str()),
-                text(context.index_definition(user, index)),
+                text(context.index_definition(user, index, false)),
             ]);
         }
     }

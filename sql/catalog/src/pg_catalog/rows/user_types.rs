@@ -118,7 +118,7 @@ fn type_row(
         oid(over.map_or(0, |over| over.declared().oid())),
         Datum::Int4(over.map_or(-1, declared_typmod)),
         int4(usize::from(over.is_some_and(|over| over.declared().is_array()))),
-        oid(ty.domain().map_or(0, |domain| collation_id(domain.over.base))),
+        oid(ty.domain().map_or(0, |domain| collation_id(&domain.over))),
         default.clone(),
         default,
         if is_array { Datum::Null } else { acl(context, &ty.acl) },

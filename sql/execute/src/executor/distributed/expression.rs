@@ -63,6 +63,10 @@ enum WireOp {
     Call(String),
     #[serde(rename = "In")]
     In(bool),
+    /// Wraps every operation that gives a `bpchar`. Nodes of cluster version 4 compute those without padding, so each side
+    /// refuses the other's, and the gateway computes them itself.
+    #[serde(rename = "Padded")]
+    Padded(Box<WireOp>),
 }
 
 impl WireExpr {
@@ -76,16 +80,28 @@ impl WireExpr {
         expr.walk(&mut |part| is_constant &= !matches!(part.op, Op::Column(_) | Op::Operand(_)));
         if is_constant {
             let value = packed([&expr.eval(context).ok()?]);
-            return Some(WireExpr(WireOp::Const(value), Vec::new(), expr.ty.clone()));
+            return Some(WireExpr::new(WireOp::Const(value), Vec::new(), &expr.ty));
         }
         let args = expr.args.iter().map(|arg| WireExpr::of(arg, context, levels)).collect::<Option<_>>()?;
-        Some(WireExpr(WireOp::of(expr)?, args, expr.ty.clone()))
+        Some(WireExpr::new(WireOp::of(expr)?, args, &expr.ty))
+    }
+
+    fn new(op: WireOp, args: Vec<WireExpr>, ty: &Type) -> Self {
+        WireExpr(if ty.base.is_blank_padded() { WireOp::Padded(Box::new(op)) } else { op }, args, ty.clone())
     }
 
     pub fn to_expr(&self) -> Result<Expr> {
         let WireExpr(op, args, ty) = self;
         let args = args.iter().map(WireExpr::to_expr).collect::<Result<Vec<_>>>()?;
         let op = match op {
+            WireOp::Padded(op) => &**op,
+            _ if ty.base.is_blank_padded() => {
+                return Err(SqlError::internal("the gateway does not pad character values"));
+            }
+            op => op,
+        };
+        let op = match op {
+            WireOp::Padded(_) => return Err(SqlError::internal("a shipped operation is wrapped twice")),
             WireOp::Const(value) => Op::Const(unpack(&mut &value[..])?),
             WireOp::Column(id) => Op::Column(*id),
             WireOp::Let => Op::Let,

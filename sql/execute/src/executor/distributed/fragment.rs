@@ -142,7 +142,13 @@ impl Fragment {
         let width = self.types.last_key_value().map_or(0, |(id, _)| id + 1);
         let column = |id| Type::from(self.types.get(&id).copied().unwrap_or(PgType::Unknown)).into();
         let (rel, columns) = (below.unwrap_or_default(), (0..width).map(column).collect());
-        Ok(QueryPlan { rel, outputs: Vec::new(), columns, traits: Traits::default() })
+        let mut plan = QueryPlan { rel, outputs: Vec::new(), columns, traits: Traits::default() };
+
+        // Grouping by a character(n) is only vectorized if its length is known.
+        for id in self.stored.keys() {
+            plan.columns[*id].ty.typmod = table.columns[id - self.first].typmod;
+        }
+        Ok(plan)
     }
 
     fn node(&self, stage: &Stage, table: &Arc<Table>) -> Result<Node> {

@@ -11,11 +11,11 @@ use datafusion::logical_expr::{self as logical, LogicalPlan, LogicalPlanBuilder,
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
 use sql_error::stack::level;
 use sql_plan::{QueryPlan, estimate};
-use sql_types::PgType;
+use sql_types::{CastContext, PgType};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::leaves::{Leaf, Leaves};
-use crate::columns::{BatchBuilder, is_plain};
+use crate::columns::{BatchBuilder, has_plain_equality, is_plain};
 use crate::engine::to_datafusion;
 use crate::executor::cursor::Cursor;
 use crate::executor::distributed::DistributedScan;
@@ -49,7 +49,7 @@ pub(in crate::executor) fn takes(rel: &Rel, plan: &QueryPlan) -> bool {
                 // Totals over rows that are no batches yet gain nothing by becoming batches.
                 let is_batched = || scan::of(&rel.inputs[0]).is_some() || gives_batches(&rel.inputs[0], plan);
                 let gains = !keys.is_empty() || (!calls.is_empty() && is_batched());
-                let is_plain = keys.iter().all(|id| is_plain(plan.columns[*id].ty.base))
+                let is_plain = keys.iter().all(|id| has_plain_equality(&plan.columns[*id].ty))
                     && calls.iter().all(|(_, call)| native(call).is_some());
                 sets.is_none() && is_plain && gains && !has(rel, Traits::WAITS | Traits::COSTLY)
             }
@@ -344,7 +344,14 @@ impl<'a, 'p> Lowering<'a, 'p> {
         let mut all: Vec<logical::Expr> = input.schema().columns().into_iter().map(logical::Expr::Column).collect();
         let mut names = Vec::new();
         for expr in exprs {
-            names.push(match self.expr(expr, !is_plain(expr.ty.base))? {
+            let key = match expr.ty.base {
+                // The cast drops the padding, and matches a text key on the other side of a join.
+                PgType::Bpchar => {
+                    self.function(Expr::new(Op::Cast(CastContext::Explicit), vec![expr.clone()], PgType::Text), false)?
+                }
+                ty => self.expr(expr, !is_plain(ty))?,
+            };
+            names.push(match key {
                 logical::Expr::Column(column) => column,
                 computed => {
                     let name = self.new_name();

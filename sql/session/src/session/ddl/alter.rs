@@ -80,7 +80,7 @@ impl Session {
         let changes = in_execution_order(original, changes);
         for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
             table = match &changes[0] {
-                first if pass_of(first) == Pass::Type => self.alter_types(statement, original, &table, changes).await?,
+                TableChange::ColumnType { .. } => self.alter_types(statement, original, &table, changes).await?,
                 TableChange::AddExclusion(exclusion) => {
                     self.add_index(statement, &table, IndexDefinition::of_exclusion(exclusion)?).await?
                 }

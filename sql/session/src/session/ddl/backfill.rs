@@ -58,7 +58,10 @@ impl Session {
         mut descriptor: TableDescriptor,
         values: BTreeMap<u32, Expr>,
     ) -> Result<Arc<Table>, SqlError> {
-        descriptor.columns.iter_mut().for_each(|column| column.missing = None);
+        for column in &mut descriptor.columns {
+            column.missing = None;
+            column.applies_collations = column.is_virtual();
+        }
         let (new, running) = (
             self.put_emptied(descriptor).await?,
             Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) },

@@ -5,7 +5,7 @@ mod like;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_bind::{Binder, Clause, check_collation, find_type, normalize};
+use sql_bind::{Binder, Clause, find_collation, find_type, normalize};
 use sql_catalog::pg_catalog::{Context, OperatorClass};
 use sql_catalog::{
     CatalogManager, CheckDescriptor, ColumnDescriptor, FIRST_INDEX_ID, IndexColumn, IndexDescriptor, IndexMethod,
@@ -176,7 +176,10 @@ impl TableBuilder<'_> {
                 let place = self.column_mut(column)?;
                 (place.identity, place.nullable) = (Some(identity_of(*generated_as)), false);
             }
-            ColumnOption::Collation(collation) => check_collation(collation)?,
+            ColumnOption::Collation(collation) => {
+                let column = self.column_mut(column)?;
+                column.collation = find_collation(collation, column.ty)?;
+            }
             other => return Err(SqlError::unsupported(other)),
         }
         Ok(())

@@ -188,7 +188,10 @@ impl Session {
         let id = self.shared.manager.allocate_id().await?;
         let public = self.shared.manager.allocate_id().await?;
         self.begin_ddl_of(CatalogPart::Database(id)).await?;
-        let database = DatabaseDescriptor::new(id, &name, owner);
+        let database = DatabaseDescriptor {
+            locale: super::collation::database_locale(options),
+            ..DatabaseDescriptor::new(id, &name, owner)
+        };
         let schema = database.public_schema(public);
         self.put_descriptor(Descriptor::Database(database)).await?;
         self.put_descriptor(Descriptor::Schema(schema)).await?;

@@ -111,7 +111,7 @@ impl Session {
             && known.ptr_eq(&catalog)
             && planned.settings_version == self.settings.version()
             && planned.statistics_version == self.shared.manager.current().statistics.version()
-            && *types == types_of(planned)
+            && types.iter().zip(types_of(planned)).all(|(old, new)| *old == new && old.collation == new.collation)
             // Such a statement plans its query as it runs, for which it needs the variables.
             && !matches!(planned.plan, Plan::Utility)
         {

@@ -244,7 +244,7 @@ fn about_table(table: &Table, what: &str, context: &sql_catalog::pg_catalog::Con
                 let nullable = if column.nullable { "t" } else { "f" };
                 vec![
                     text(&column.name),
-                    text(&context.session.types.type_name(column.full_type().declared(), column.typmod)),
+                    text(&context.type_declaration(column.full_type().declared(), column.typmod)),
                     text(nullable),
                     default,
                 ]

@@ -2,7 +2,7 @@
 
 use sql_types::interval::Qualifier;
 use sql_types::numeric::precision_and_scale;
-use sql_types::{PgType, format_type};
+use sql_types::{Collation, PgType, Type, format_type};
 
 use super::visibility::sees_column;
 use super::{
@@ -11,7 +11,7 @@ use super::{
 use crate::pg_catalog::rows::{has_default, optional, shown_default};
 use crate::{ColumnDescriptor, Command, Identity, WritePath};
 
-const NAMES: [&str; 33] = [
+const NAMES: [&str; 36] = [
     "table_catalog",
     "table_schema",
     "table_name",
@@ -27,6 +27,9 @@ const NAMES: [&str; 33] = [
     "numeric_scale",
     "datetime_precision",
     "interval_type",
+    "collation_catalog",
+    "collation_schema",
+    "collation_name",
     "domain_catalog",
     "domain_schema",
     "domain_name",
@@ -87,6 +90,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         None => [Datum::Null, Datum::Null, Datum::Null],
     };
     let [udt_catalog, udt_schema, udt_name] = type_identifier(context, shown.declared());
+    let [collation_catalog, collation_schema, collation_name] = collation_identifier(context, &declared);
     let sizes = Sizes::of(shown.declared(), shown.typmod);
     let default = column.default.as_deref().filter(|_| has_default(column));
     let default = default.map(|default| shown_default(context, column.ty, default));
@@ -113,6 +117,9 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         sizes.scale,
         sizes.datetime,
         optional(interval_fields(column.ty, column.typmod)),
+        collation_catalog,
+        collation_schema,
+        collation_name,
         domain_catalog,
         domain_schema,
         domain_name,
@@ -145,6 +152,14 @@ pub(super) fn data_type(ty: PgType) -> Datum {
         PgType::User(..) => text("USER-DEFINED"),
         ty if ty.is_array() && !matches!(ty, PgType::Int2Vector | PgType::OidVector) => text("ARRAY"),
         ty => text(format_type(ty, -1)),
+    }
+}
+
+/// The database, schema and name of a type's collation; NULL for the default one.
+pub(super) fn collation_identifier(context: &Context, ty: &Type) -> [Datum; 3] {
+    match ty.effective_collation() {
+        Collation::Default => Default::default(),
+        collation => [catalog(context), text("pg_catalog"), text(collation.name())],
     }
 }
 

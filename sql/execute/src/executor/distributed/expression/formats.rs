@@ -19,7 +19,7 @@ fn expressions() {
     golden.json_variants(variants! { WireOp:
         Const(packed([&Datum::Int4(7)])), Column(1), Let, Operand(2), Arithmetic(BinaryOperator::Add), Negate,
         Compare("<=".to_owned()), Distinct, And, Or, Not, IsNull, Is(true), Case, Coalesce, Cast(CastContext::Implicit),
-        Call("lower".to_owned()), In(true),
+        Call("lower".to_owned()), In(true), Padded(Box::new(WireOp::Case)),
     });
     golden.json_variants(variants!(BinaryOperator: Add, Subtract, Multiply, Divide, Modulo, Power));
     golden.json_variants(variants!(CastContext: Implicit, Assignment, Explicit));

@@ -17,7 +17,8 @@ impl Fragment {
 }
 
 fn column_key() -> ColumnKey {
-    ColumnKey::of(&StoredColumn { id: 3, ty: PgType::Int4, missing: Datum::Int4(7) }).expect("a built-in type")
+    ColumnKey::of(&StoredColumn { id: 3, ty: PgType::Int4, typmod: -1, missing: Datum::Int4(7) })
+        .expect("a built-in type")
 }
 
 #[test]

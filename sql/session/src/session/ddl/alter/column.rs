@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_bind::tree::{EvalContext, Expr, Traits};
-use sql_bind::{Binder, Clause, find_type, normalize};
+use sql_bind::{Binder, Clause, find_collation, find_type, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Descriptor, Table, TableDescriptor};
 use sql_error::{SqlError, code};
@@ -13,7 +13,7 @@ use sql_execute::dml::rules::default_of;
 use sql_parser::{Statement, TableChange, check_kept};
 use sql_types::numeric::precision_and_scale;
 use sql_types::{Datum, PgType, Type, TypeSettings, to_text};
-use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation as Operation};
+use sqlparser::ast::{self, AlterColumnOperation};
 
 use crate::session::Session;
 use crate::session::ddl::build::name_of_column;
@@ -211,19 +211,22 @@ impl Session {
         let (mut builder, context) = (self.builder(table, statement), self.context());
         let (mut values, mut rewrites) = (BTreeMap::new(), false);
         for change in changes {
-            let TableChange::Sql(Operation::AlterColumn { column_name, op }) = change else { continue };
-            let AlterColumnOperation::SetDataType { data_type, using, .. } = op else { continue };
+            let TableChange::ColumnType { column_name, data_type, collation, using } = change else { continue };
             let position = find_column(table, &normalize(column_name))?;
             let (old, column) = (&table.columns[position], &mut builder.table.columns[position]);
             self.refuse_if_read(table, old.id, "changing the type of a column")?;
-            let Type { base, typmod, domain, .. } = find_type(&context.catalog, &context.session, data_type)?;
+            let Type { base, typmod, domain, collation: inherited, .. } =
+                find_type(&context.catalog, &context.session, data_type)?;
             (column.ty, column.typmod, column.domain) = (base, typmod, domain);
+            column.collation = collation.as_ref().map_or(Ok(inherited), |name| find_collation(name, base))?;
             column.tuning.storage = None;
             if values.insert(old.id, new_value(statement, original, column, using.as_ref(), &context)?).is_some() {
                 return Err(SqlError::unsupported(format!("changing the type of column \"{}\" twice", old.name)));
             }
             let is_derived_from = check_retypable(table, old, &context)?;
             rewrites |= using.is_some() || is_derived_from || !is_widened(old, column);
+            // A check may give another result under the new collation.
+            rewrites |= column.collation != old.collation && !table.checks.is_empty();
             if let Some(counter) = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id)) {
                 self.put_descriptor(Descriptor::Sequence(sequence::retyped(counter, base)?)).await?;
             }
@@ -335,7 +338,8 @@ fn is_widened(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
 /// Whether every value of a type with one typmod is, as it is stored, one with another.
 fn holds_all(ty: PgType, old: i32, new: i32) -> bool {
     if new < 0 || old < 0 {
-        return new < 0;
+        // Padding is not stored, so only a length can restore it.
+        return new < 0 && (old < 0 || !ty.is_blank_padded());
     }
     match (ty.element().unwrap_or(ty), precision_and_scale(old), precision_and_scale(new)) {
         // Digits behind the point are kept as they were written.

@@ -44,7 +44,7 @@ pub(super) fn in_execution_order(table: &Table, changes: &[TableChange]) -> Vec<
 }
 
 pub(super) fn pass_of(change: &TableChange) -> Pass {
-    use AlterColumnOperation::{DropDefault, DropNotNull, SetDataType, SetDefault, SetNotNull};
+    use AlterColumnOperation::{DropDefault, DropNotNull, SetDefault, SetNotNull};
     use TableConstraint::{PrimaryKey, Unique};
 
     let operation = match change {
@@ -52,12 +52,12 @@ pub(super) fn pass_of(change: &TableChange) -> Pass {
         TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
         TableChange::Identity(_, IdentityChange::Drop(_)) => return Pass::Drop,
         TableChange::Identity(_, IdentityChange::Add(..)) => return Pass::Constraint,
+        TableChange::ColumnType { .. } => return Pass::Type,
         _ => return Pass::Rest,
     };
     match operation {
         Operation::DropColumn { .. } | Operation::DropConstraint { .. } => Pass::Drop,
         Operation::AlterColumn { op: DropDefault | DropNotNull, .. } => Pass::Drop,
-        Operation::AlterColumn { op: SetDataType { .. }, .. } => Pass::Type,
         Operation::AddColumn { .. } => Pass::Column,
         Operation::AlterColumn { op: SetNotNull, .. } => Pass::NotNull,
         Operation::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => Pass::Key,

@@ -1,6 +1,6 @@
 //! The attributes of composite types. Rows store their values by place, and keys hold them all.
 
-use sql_bind::{check_collation, find_type, normalize};
+use sql_bind::{find_collation, find_type, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Table, TypeDefinition};
 use sql_error::{SqlError, code};
@@ -114,7 +114,7 @@ fn attribute(definition: &ColumnDef, before: usize, context: &Context) -> Result
     if before >= ATTRIBUTES_MAX {
         return Err(SqlError::new(code::TOO_MANY_COLUMNS, format!("tables can have at most {ATTRIBUTES_MAX} columns")));
     }
-    let (name, ty) =
+    let (name, mut ty) =
         (normalize(&definition.name), find_type(&context.catalog, &context.session, &definition.data_type)?);
     if is_pseudo_type(ty.base) {
         return Err(SqlError::new(
@@ -124,7 +124,7 @@ fn attribute(definition: &ColumnDef, before: usize, context: &Context) -> Result
     }
     for option in &definition.options {
         if let ColumnOption::Collation(collation) = &option.option {
-            check_collation(collation)?;
+            ty.collation = find_collation(collation, ty.base)?;
         }
     }
     Ok(Field { name, ty })

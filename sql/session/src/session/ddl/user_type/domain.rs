@@ -1,7 +1,7 @@
 //! The constraints and defaults of domains.
 
 use sql_bind::tree::{EvalContext, Expr};
-use sql_bind::{Binder, check_collation, find_type, name_parts, normalize};
+use sql_bind::{Binder, find_collation, find_type, name_parts, normalize};
 use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -56,7 +56,9 @@ impl Session {
                     let id = self.shared.manager.allocate_id().await?;
                     add_check(&mut domain, &name, id, constraint.as_ref(), &check.expr)?;
                 }
-                ColumnOption::Collation(collation) => check_collation(collation)?,
+                ColumnOption::Collation(collation) => {
+                    domain.over.collation = find_collation(collation, domain.over.base)?
+                }
                 other => return Err(impossible(other)),
             }
         }
