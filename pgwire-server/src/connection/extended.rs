@@ -200,6 +200,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Box::pin(self.shield_portals(cancel)).await?;
             watched(&mut self.framed, cancel, Box::pin(self.session.resume(rows, &options)).as_mut()).await?;
         }
+        if let Progress::Running(running) = &mut portal.progress {
+            self.session.renew_deadline(&mut running.rows, &options);
+        }
+
         if matches!(portal.progress, Progress::Bound) {
             if !self.portals.is_empty() {
                 Box::pin(self.ready_portals_for(&portal.prepared, cancel)).await?;

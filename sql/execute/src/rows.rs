@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
-use sql_context::Row;
 use sql_context::memory::{ClientMemory, Hold, PIECE_BYTES};
+use sql_context::{Deadline, Row};
 use sql_error::SqlError;
 use sql_types::{Datum, row_bytes};
 
@@ -19,6 +19,8 @@ pub struct RowStream {
     held: Option<Hold>,
     /// The rest of the query, which follows these rows once its session resumes it.
     pub suspended: Option<Box<SuspendedQuery>>,
+    /// Computing rows fails after this time.
+    pub deadline: Option<Deadline>,
 }
 
 /// A query that has stopped between two rows, and needs its session to compute more.
@@ -207,7 +209,7 @@ impl RowStream {
     }
 
     fn from(source: RowSource) -> Self {
-        RowStream { source, held: None, suspended: None }
+        RowStream { source, held: None, suspended: None, deadline: None }
     }
 
     /// Whether all rows are here.
@@ -216,7 +218,7 @@ impl RowStream {
     }
 
     /// The same, with what is still to be computed changed.
-    pub fn map_stream(self, change: impl FnOnce(Batches) -> Batches) -> Self {
+    fn map_stream(self, change: impl FnOnce(Batches) -> Batches) -> Self {
         match self.source {
             RowSource::Ready(_) => self,
             RowSource::Stream(batches) => Self::from(RowSource::Stream(change(batches))),
@@ -257,7 +259,15 @@ impl RowStream {
             RowSource::Ready(batch) if batch.rows.is_empty() => Ok(None),
             RowSource::Ready(batch) => Ok(Some(std::mem::take(batch))),
             RowSource::Stream(batches) => loop {
-                match batches.next().await.transpose()? {
+                let next = match &mut self.deadline {
+                    None => batches.next().await,
+                    Some(deadline) => tokio::select! {
+                        biased;
+                        error = deadline.reached() => Some(Err(error)),
+                        next = batches.next() => next,
+                    },
+                };
+                match next.transpose()? {
                     None => return Ok(None),
                     Some(batch) if batch.rows.is_empty() => {}
                     Some(batch) => return Ok(Some(batch)),

@@ -61,9 +61,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.hand_over(name, cancel).await?;
         }
 
+        let options = self.options(false, cancel);
         let Some(Portal { progress: Progress::Running(running), .. }) = self.portals.unnamed_mut() else {
             return Ok(());
         };
+        self.session.renew_deadline(&mut running.rows, &options);
         tokio::select! {
             biased;
             materialized = running.rows.materialize(self.session.memory()) => Ok(materialized?),
@@ -77,7 +79,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let Some(mut portal) = self.portals.remove(&name) else { return Ok(()) };
 
         if matches!(portal.progress, Progress::Bound) && self.session.columns_of(&portal.prepared).is_some() {
-            let options = self.options(false, cancel);
+            let options = sql::ExecuteOptions { row_limit: Some(0), ..self.options(false, cancel) };
             // Boxed to erase its type, which would exceed the compiler's recursion limit here.
             let execute = self.session.execute(&portal.prepared, std::mem::take(&mut portal.params), options).boxed();
             let outcome = watched(&mut self.framed, cancel, pin!(execute)).await?;

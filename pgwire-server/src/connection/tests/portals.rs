@@ -100,3 +100,18 @@ fn a_prepared_statement_follows_its_name_to_a_table_of_the_same_shape() {
         assert_eq!(client.ask("EXECUTE s(0)").await, ["ERROR 0A000", "Z"]);
     });
 }
+
+#[test]
+fn the_statement_timeout_restarts_with_each_execute() {
+    in_transaction(async |client| {
+        client.ask("INSERT INTO t SELECT generate_series(7, 5000); SET statement_timeout = '3s'").await;
+        for name in ["p", "q"] {
+            open(client, name).await;
+            assert_eq!(run(client, name, 1).await.values().await, ["1"]);
+        }
+
+        client.ask("SET statement_timeout = '1h'; SELECT pg_sleep(3)").await;
+        assert_eq!(run(client, "p", 0).await.values().await.len(), 4999);
+        assert_eq!(client.ask("MOVE ALL q").await, ["MOVE 4999", "Z"]);
+    });
+}

@@ -41,8 +41,9 @@ impl Outcome {
     pub(crate) fn until(self, deadline: Deadline) -> Outcome {
         match self {
             done if !deadline.is_set() => done,
-            Outcome::Rows { columns, rows, tag } => {
-                Outcome::Rows { columns, rows: rows.map_stream(|batches| Box::pin(deadline.cut(batches))), tag }
+            Outcome::Rows { columns, mut rows, tag } => {
+                rows.deadline = Some(deadline);
+                Outcome::Rows { columns, rows, tag }
             }
             Outcome::CopyOut { columns, data } => Outcome::CopyOut { columns, data: data.until(deadline) },
             Outcome::CopyIn(copy) => Outcome::CopyIn(Box::new(copy.until(deadline))),

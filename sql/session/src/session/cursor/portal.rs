@@ -73,7 +73,9 @@ impl Session {
     ) -> Result<(), SqlError> {
         let cursor = self.open.cursors.get_mut(name).ok_or_else(|| SqlError::no_cursor(name))?;
         cursor.rows = match remaining {
-            Some((computed, rest)) => {
+            Some((computed, mut rest)) => {
+                // Each FETCH has its own.
+                rest.deadline = None;
                 // A forward-only cursor never returns its current row again, so the values do not matter.
                 let current = (returned > 0).then(|| vec![Datum::Null; columns.len()]);
                 CursorRows::resume(returned, current.into_iter().chain(computed).collect(), rest, &self.memory)?
@@ -83,6 +85,11 @@ impl Session {
         cursor.columns = columns;
         cursor.is_failed = false;
         Ok(())
+    }
+
+    /// Restarts `statement_timeout` for the rows of a suspended portal: the time between Execute messages does not count.
+    pub fn renew_deadline(&self, rows: &mut RowStream, options: &ExecuteOptions) {
+        rows.deadline = Some(self.deadline(options));
     }
 
     /// Fetches up to `rows` rows from a cursor, for an Execute message.
