@@ -18,6 +18,8 @@ impl Binder<'_> {
         let is_immutable = match &expr.op {
             // The literals of a view are read in the time zone of its maker, and computed with in that of its reader.
             _ if self.is_within_view() && depends_on_time_zone(&expr) => false,
+            // An earlier `set_config` of the statement may change the time zone.
+            _ if self.changes_settings && depends_on_time_zone(&expr) => false,
             Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
             // The text may be 'now'. The time zone and the catalog do not change under a plan.
             Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),

@@ -129,10 +129,17 @@ impl<'p> ColumnScan<'p> {
             return Ok((first as u32..self.at as u32).collect());
         }
         let mut selected = Vec::new();
-        while selected.len() < BATCH_ROWS
-            && let Some(at) = self.next_in_page(run)?
-        {
-            selected.push(at as u32);
+        while selected.len() < BATCH_ROWS {
+            match self.next_in_page(run) {
+                Ok(Some(at)) => selected.push(at as u32),
+                Ok(None) => break,
+                // The earlier rows may be all that is needed. Otherwise the next batch tests this row again.
+                Err(error) if !selected.is_empty() && super::is_row_error(&error) => {
+                    self.at -= 1;
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
         }
         Ok(selected)
     }
