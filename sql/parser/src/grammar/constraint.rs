@@ -92,7 +92,16 @@ impl Grammar<'_, '_> {
         let pairs = self.tuple(|grammar| {
             let element = grammar.index_column()?;
             grammar.expect("with")?;
-            Ok((element, grammar.operator_name()?.pop().unwrap_or_default()))
+            match &grammar.operator_name()?[..] {
+                [symbol] => Ok((element, symbol.clone())),
+                [schema, symbol] if schema.trim_matches('"').eq_ignore_ascii_case("pg_catalog") => {
+                    Ok((element, symbol.clone()))
+                }
+                parts => Err(SqlError::new(
+                    code::UNDEFINED_FUNCTION,
+                    format!("operator does not exist: {}", parts.join(".")),
+                )),
+            }
         })?;
         let (elements, operators) = pairs.into_iter().unzip();
         self.refuse("include", "INCLUDE in an exclusion constraint")?;

@@ -105,7 +105,9 @@ impl Grammar<'_, '_> {
                 "a routine with ",
                 &["begin atomic", "return", "support", "transform", "window", "depends on"],
             )?;
-            self.take("external");
+            if self.take("external") && !self.at("security") {
+                return self.unexpected();
+            }
             let plain = self.choose([
                 ("immutable", RoutineOption::Volatility("immutable")),
                 ("stable", RoutineOption::Volatility("stable")),
@@ -166,9 +168,10 @@ impl Grammar<'_, '_> {
         self.take("with");
         while !self.at_end() {
             match self.one_of(["schema", "version", "cascade"].map(|word| (word, word)))? {
-                "schema" => schema = Some(self.name()?),
-                "version" => version = Some(self.option_text()?),
-                _ => {}
+                "schema" if schema.is_none() => schema = Some(self.name()?),
+                "version" if version.is_none() => version = Some(self.option_text()?),
+                "cascade" => {}
+                _ => return Err(SqlError::syntax("conflicting or redundant options")),
             }
         }
         Ok(RoutineStatement::CreateExtension { name, if_not_exists, schema, version })

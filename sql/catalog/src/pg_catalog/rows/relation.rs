@@ -126,7 +126,7 @@ fn unlogged_relations(context: &Context) -> BTreeSet<u32> {
     for table in context.tables().filter(|table| table.is_unlogged) {
         ids.insert(table.id);
         ids.extend(shown_indexes(table).map(|index| index.id));
-        ids.extend(table.columns.iter().filter_map(|column| column.sequence_id));
+        ids.extend(context.catalog.owned_sequences(table.id, None).map(|sequence| sequence.id));
     }
     ids
 }

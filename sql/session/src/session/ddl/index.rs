@@ -8,7 +8,7 @@ use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sqlparser::ast;
 
-use super::index_definition::IndexDefinition;
+use super::index_definition::{IndexDefinition, check_class_schemas};
 use super::{exists_already, resolve};
 use crate::session::{Outcome, Session, done};
 
@@ -23,6 +23,7 @@ impl Session {
         if let Some(schema) = catalog.schema_by_id(table.schema_id).filter(|schema| !catalog.is_temporary(schema.id)) {
             self.roles().require(schema.securable(), Privileges::CREATE)?;
         }
+        check_class_schemas(&create.columns, &self.context())?;
         let name = match &create.name {
             Some(name) => name_parts(name)?.pop(),
             None => None,

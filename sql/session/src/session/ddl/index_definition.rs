@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use sql_bind::normalize;
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Deferrability, Exclusion, IndexDescriptor, IndexMethod, Table};
 use sql_error::{SqlError, code};
 use sql_parser::{Annotations, ExclusionConstraint};
@@ -194,6 +195,22 @@ fn storage_parameter(parameter: &Expr) -> Result<SqlOption, SqlError> {
         }
         other => Err(SqlError::unsupported(other)),
     }
+}
+
+/// Checks the schemas that the operator classes of an index are qualified with.
+pub(super) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Context) -> Result<(), SqlError> {
+    for class in columns.iter().filter_map(|column| column.operator_class.as_ref()) {
+        let parts = sql_bind::name_parts(class)?;
+        let [.., schema, name] = &parts[..] else { continue };
+        let named = context.catalog.schema(context.session.database_id, schema).map(|found| found.id);
+        if named.is_none() && schema != "pg_catalog" {
+            return Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
+        }
+        if named != context.extension_of_class(name).map(|extension| extension.schema_id) {
+            return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("operator class \"{class}\" does not exist")));
+        }
+    }
+    Ok(())
 }
 
 /// What an index is USING, if it asks no more of that than PostgreSQL's can do.
