@@ -10,6 +10,7 @@ mod manual;
 mod privacy;
 mod reference;
 mod startup;
+mod statement_log;
 mod stores;
 mod support;
 mod time_zones;

@@ -116,6 +116,8 @@ pub struct PreparedStatement {
     pub params: Vec<PgType>,
     /// It was prepared by PREPARE, not by the protocol.
     pub is_from_sql: bool,
+    /// When it was prepared, in microseconds since the Unix epoch.
+    pub prepared_micros: Option<i64>,
 }
 
 /// A row of `pg_cursors`.

@@ -1,12 +1,13 @@
 //! A session's settings: which there are, what they take, and what they are now.
 //!
 //! Every setting that PostgreSQL 15 lets a session change is here with its type, unit and bounds, so that tools can set it and read it
-//! back. Each is of one of three kinds, and its [`Definition`] says which:
+//! back. Each is of one of four kinds, and its [`Definition`] says which:
 //!
 //! | kind | such as | a value that PostgreSQL takes |
 //! |---|---|---|
 //! | it does what it says | `DateStyle`, `lock_timeout` | takes effect |
 //! | it tunes what Meridian does not have | `random_page_cost`, `jit` | is kept and shown |
+//! | it asks for diagnostics or socket options that are missing | `log_lock_waits` | is kept and shown, with a warning |
 //! | it would change what statements mean | `array_nulls`, `lc_monetary` | is refused by name, unless it says what Meridian does |
 //!
 //! Knows nothing of transactions, which take changes back.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use datafusion::config::ConfigOptions;
 use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::disk_manager::DiskManager;
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
@@ -47,6 +48,7 @@ impl Engine {
         plan: &LogicalPlan,
         account: Arc<Account>,
         threads: Option<Threads>,
+        temp_file_limit_kib: Option<usize>,
     ) -> Result<SendableRecordBatchStream> {
         let Engine(state) = self;
         let physical = state.query_planner().create_physical_plan(plan, state).await?;
@@ -54,7 +56,14 @@ impl Engine {
             Some(threads) => threads.distribute(physical)?,
             None => merge_aggregate_phases(physical)?,
         };
-        physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(self.runtime(account))))
+        let mut runtime = self.runtime(account);
+        if let Some(limit) =
+            temp_file_limit_kib.map(|kib| (kib as u64) << 10).filter(|limit| *limit < SPILLED_BYTES_MAX)
+        {
+            let disk = DiskManager::builder().with_max_temp_directory_size(limit).build()?;
+            Arc::make_mut(&mut runtime).disk_manager = Arc::new(disk);
+        }
+        physical.execute(0, Arc::new(TaskContext::from(state).with_runtime(runtime)))
     }
 
     /// For operators that reserve what they hold in an account.
@@ -133,6 +142,10 @@ pub(crate) fn from_datafusion(error: DataFusionError) -> SqlError {
             match causes.find_map(|cause| cause.downcast_ref::<std::io::Error>()) {
                 Some(cause) if cause.kind() == std::io::ErrorKind::StorageFull => {
                     SqlError::new(code::DISK_FULL, format!("could not write to a temporary file: {cause}"))
+                }
+                // DataFusion has no error kind for this.
+                _ if other.to_string().contains("max_temp_directory_size") => {
+                    SqlError::new("53400", "temporary file size exceeds temp_file_limit or the node's limit")
                 }
                 _ => SqlError::internal(other),
             }

@@ -39,6 +39,8 @@ pub struct ReportOptions {
     pub timing: bool,
     /// What holds for the whole statement is told.
     pub summary: bool,
+    /// Changed planner settings are listed.
+    pub settings: bool,
 }
 
 /// A plan, and what is told of the statement as a whole.
@@ -48,6 +50,8 @@ pub struct Report {
     pub options: ReportOptions,
     /// Each operator before its inputs.
     pub nodes: Vec<PlanNode>,
+    /// The names and values for the option SETTINGS.
+    pub settings: Vec<(&'static str, String)>,
     /// What follows the plan, by label.
     pub summary: Vec<(&'static str, Property)>,
 }
@@ -201,6 +205,10 @@ impl Report {
             indent += arrow.len() + 2;
             node.told(&self.options).try_for_each(|(label, value)| lines.push(indent, &format!("{label}: {value}")))?;
             indents.push(indent);
+        }
+        if !self.settings.is_empty() {
+            let settings = Vec::from_iter(self.settings.iter().map(|(name, value)| format!("{name} = '{value}'")));
+            lines.push(0, &format!("Settings: {}", settings.join(", ")))?;
         }
         summary.iter().try_for_each(|(label, value)| lines.push(0, &format!("{label}: {value}")))?;
         Ok(lines.lines)

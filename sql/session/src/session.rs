@@ -22,6 +22,7 @@ mod row_limit;
 mod savepoint;
 mod settings;
 mod signals;
+mod statement_log;
 mod table_locks;
 mod table_use;
 mod table_wait;
@@ -144,6 +145,8 @@ pub struct Session {
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
     report: Option<sql_execute::report::Report>,
+    /// The running statement, if its duration may have to be logged.
+    timed_statement: Option<Box<statement_log::TimedStatement>>,
 }
 
 impl Session {
@@ -173,6 +176,7 @@ impl Session {
             listener: None,
             notices: Vec::new(),
             report: None,
+            timed_statement: None,
             parameter_changes: Vec::new(),
         })
     }
@@ -369,6 +373,7 @@ impl Session {
             let sql = prepared.statement.sql.clone();
             let told = PreparedStatement {
                 params: prepared.params.clone(),
+                prepared_micros: self.now_micros(),
                 is_from_sql: prepared.statement.verb() == "PREPARE",
                 sql,
             };

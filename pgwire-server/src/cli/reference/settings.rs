@@ -79,7 +79,12 @@ fn zone_description(name: &str) -> Result<&'static str> {
 
 /// Settings that exist only for compatibility share a description. Each entry has that description, a heading and an
 /// introduction.
-const COMPATIBILITY_GROUPS: [[&str; 3]; 2] = [
+const COMPATIBILITY_GROUPS: [[&str; 3]; 3] = [
+    [
+        "Not implemented. Changing it raises a warning.",
+        "### Settings that are not implemented",
+        "These PostgreSQL settings ask for diagnostics or socket options that Meridian lacks. Changing one raises a warning.",
+    ],
     [
         "Takes only values that mean what its default does.",
         "### Settings with fixed behavior",

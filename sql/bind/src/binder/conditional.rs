@@ -19,11 +19,7 @@ use crate::tree::{Comparison, Expr, Op};
 
 impl Binder<'_> {
     /// Binds what is reached, or what constants before it say is not.
-    pub(super) fn where_reached<T>(
-        &mut self,
-        is_reached: bool,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
+    pub fn where_reached<T>(&mut self, is_reached: bool, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.unreached += u32::from(!is_reached);
         let bound = bind(self);
         self.unreached -= u32::from(!is_reached);

@@ -89,6 +89,21 @@ impl Definition {
         }
     }
 
+    /// Whether it asks for behavior that Meridian lacks, such as more logging, as opposed to tuning performance.
+    pub fn is_unimplemented(&self) -> bool {
+        self.description.starts_with("Not implemented.")
+    }
+
+    /// Whether `EXPLAIN (SETTINGS)` lists it when it is changed.
+    pub fn is_about_planning(&self) -> bool {
+        const PREFIXES: [&str; 7] =
+            ["enable_", "effective_", "geqo", "jit", "max_parallel_workers", "min_parallel_", "parallel_"];
+        PREFIXES.iter().any(|prefix| self.name.starts_with(prefix))
+            || self.name.ends_with("_cost")
+            || self.name.ends_with("_collapse_limit")
+            || matches!(self.name, "distsql" | "plan_cache_mode" | "search_path" | "vectorize" | "work_mem")
+    }
+
     /// The least and the greatest value of a number, in its unit.
     pub fn bounds(&self) -> Option<(&'static str, &'static str)> {
         self.range.split_once(',').filter(|_| self.vartype != "enum")

@@ -17,6 +17,12 @@ pub struct Frequent {
     pub has_admission_control: bool,
     /// `vectorize`.
     pub vectorize: Vectorize,
+    /// `log_statement`: whether it is other than `none`.
+    pub logs_statements: bool,
+    /// `log_duration`.
+    pub logs_durations: bool,
+    /// `log_min_duration_statement`: whether it is other than -1.
+    pub logs_slow_statements: bool,
 }
 
 /// Which queries hand their sorts, aggregates and joins to DataFusion.
@@ -39,6 +45,9 @@ impl Default for Frequent {
             is_relaxed: false,
             has_admission_control: true,
             vectorize: Vectorize::On,
+            logs_statements: false,
+            logs_durations: false,
+            logs_slow_statements: false,
         }
     }
 }
@@ -51,6 +60,9 @@ impl Frequent {
             ("application_name", _) => value.clone_into(&mut self.application_name),
             ("consistency", _) => self.is_relaxed = value == "linearizable",
             ("admission_control", _) => self.has_admission_control = value == "on",
+            ("log_statement", _) => self.logs_statements = value != "none",
+            ("log_duration", _) => self.logs_durations = value == "on",
+            ("log_min_duration_statement", _) => self.logs_slow_statements = value != "-1",
             ("vectorize", "off") => self.vectorize = Vectorize::Off,
             ("vectorize", "always") => self.vectorize = Vectorize::Always,
             ("vectorize", _) => self.vectorize = Vectorize::On,

@@ -56,6 +56,9 @@ fn the_frequent_ones_begin_at_their_defaults_and_follow_changes() {
     let default_modes =
         Modes { isolation: IsolationLevel::ALL[2], is_read_only: true, is_deferrable: true, priority: Priority::High };
     let expected = Frequent {
+        logs_statements: false,
+        logs_durations: false,
+        logs_slow_statements: false,
         application_name: "app".to_owned(),
         default_modes,
         shown_modes,

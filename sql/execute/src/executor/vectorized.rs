@@ -97,7 +97,8 @@ async fn start<'p>(
             workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
     }
     let account = run.account.clone().filter(|_| threads.is_none()).unwrap_or_else(|| Account::open(&resources.memory));
-    let batches = resources.engine.start(&logical, account, threads).await.map_err(from_datafusion)?;
+    let temp_file_limit = run.running.view.settings.integer("temp_file_limit");
+    let batches = resources.engine.start(&logical, account, threads, temp_file_limit).await.map_err(from_datafusion)?;
     let plan = Vectorized::new(rel, Box::pin(batches.map_err(from_datafusion)), leaves);
     Ok(Box::new(Vectorized { is_apart: !workers.is_empty(), _workers: workers, ..plan }))
 }

@@ -23,6 +23,11 @@ pub(super) fn lines(
             (0..=2 * (node.depth - next)).try_for_each(|_| writer.close())?;
         }
     }
+    if report.options.settings {
+        writer.open("Settings", false)?;
+        report.settings.iter().try_for_each(|(name, value)| writer.property(name, &Property::Text(value.clone())))?;
+        writer.close()?;
+    }
     summary.iter().try_for_each(|(label, value)| writer.property(label, value))?;
     writer.close()?;
     writer.close()?;

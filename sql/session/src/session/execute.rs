@@ -12,7 +12,7 @@ use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::dml::clauses::Changed;
 use sql_execute::{RowStream, Running};
-use sql_parser::{CursorStatement, Statement, StatementKind};
+use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
 use sql_types::Datum;
 use sqlparser::ast;
 
@@ -47,6 +47,7 @@ impl Session {
         }
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
         self.activity.runs(&prepared.statement.sql, self.now_micros(), !is_alone);
+        self.timed_statement = super::statement_log::begin(self, prepared, options.begun);
         self.settings.show_modes(self.modes());
         self.time_transaction(options.begun);
         let adopted = match prepared.statement.as_of {
@@ -452,8 +453,10 @@ impl Session {
 
     /// Refuses a plan that writes in a transaction that only reads.
     pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
+        // REINDEX changes no data, so PostgreSQL allows it.
+        let is_reindex = || matches!(&**statement.kind, StatementKind::Table(table) if matches!(**table, TableStatement::Reindex { .. }));
         if self.modes().is_read_only
-            && (!planned.writes_only_temporary || self.open.as_of.is_some())
+            && (!(planned.writes_only_temporary || is_reindex()) || self.open.as_of.is_some())
             && let Some(what) = planned.writes(statement)
         {
             return Err(SqlError::read_only(what));

@@ -105,7 +105,10 @@ impl Planned {
                 StatementKind::Sql(tree) => plan(tree, &mut with, &mut binder)?,
                 // Its parameters are those of its query.
                 StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
-                    plan_query(query, &mut WithSteps::default(), &mut binder).map(|_| None)?
+                    // It does not run if the table exists, so errors in its constants wait until it does.
+                    binder
+                        .where_reached(false, |binder| plan_query(query, &mut WithSteps::default(), binder))
+                        .map(|_| None)?
                 }
                 StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
                     Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, &mut binder)?)), None))

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use sql_catalog::{Catalog, pg_catalog};
 use sql_context::activity::Activity;
 use sql_context::names::is_temporary_schema;
-use sql_context::settings::{Frequent, Modes, shown_name};
+use sql_context::settings::{Frequent, Modes, definition, shown_name};
 use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts, User, Users};
 use sql_error::SqlError;
 use sql_types::TypeSettings;
@@ -213,6 +213,12 @@ impl Settings {
         // One of the client's own stays, empty, once it was set.
         let old = self.show(&name).unwrap_or_default().to_owned();
         self.put(&name, &value)?;
+        if definition(&name).is_some_and(|known| known.is_unimplemented())
+            && self.base.settings.changed(&name).is_some()
+        {
+            let warning = SqlError::unsupported(format!("parameter \"{name}\""));
+            self.base.activity.warn(warning.detail("The value is stored, but has no effect."));
+        }
         if local {
             self.after_local.values.entry(name.clone()).or_insert(old);
         } else {

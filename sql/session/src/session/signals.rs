@@ -20,7 +20,8 @@ impl Session {
     }
 
     /// The work is over: whoever cancels now comes too late.
-    pub fn end_cancellable(&self) {
+    pub fn end_cancellable(&mut self) {
+        self.timed_statement = None;
         self.activity.state.lock().running = None;
     }
 

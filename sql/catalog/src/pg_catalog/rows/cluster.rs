@@ -192,10 +192,16 @@ pub fn pg_stat_activity(
 }
 
 pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["name", "statement", "parameter_types", "from_sql"]);
+    let mut rows = Rows::new(table, ["name", "statement", "parameter_types", "from_sql", "prepare_time"]);
     for (name, prepared) in &context.session.activity.state.lock().prepared {
         let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());
-        rows.push([text(name.as_str()), text(&*prepared.sql), types, Datum::Bool(prepared.is_from_sql)]);
+        rows.push([
+            text(name.as_str()),
+            text(&*prepared.sql),
+            types,
+            Datum::Bool(prepared.is_from_sql),
+            prepared.prepared_micros.map_or(Datum::Null, Datum::TimestampTz),
+        ]);
     }
     rows.finish()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::Column;
-use sql_context::settings::boolean;
+use sql_context::settings::{Settings, boolean, definitions};
 use sql_error::{SqlError, code};
 use sql_execute::report::{Format, Property, Report, ReportOptions, modifying};
 use sql_execute::{RowStream, executor};
@@ -20,13 +20,14 @@ use crate::session::{Outcome, RowsTag, Session};
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
 const ROUNDS: &str = "Rounds";
 
-/// The options of an EXPLAIN. BUFFERS, WAL and SETTINGS are taken and add nothing, as where PostgreSQL has nothing to tell of them.
+/// The options of an EXPLAIN. BUFFERS and WAL are taken and add nothing, as where PostgreSQL has nothing to tell of them.
 pub(super) fn options(explain: &ast::Statement) -> Result<ReportOptions, SqlError> {
     let ast::Statement::Explain { analyze, verbose, options, .. } = explain else {
         return Err(SqlError::internal("not EXPLAIN"));
     };
     let (mut analyze, mut verbose, mut costs, mut timing, mut summary, mut format) =
         (*analyze, *verbose, true, None, None, Format::Text);
+    let (mut settings, mut wal) = (false, false);
     for option in options.iter().flatten() {
         let name = sql_bind::normalize(&option.name);
         let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
@@ -40,7 +41,9 @@ pub(super) fn options(explain: &ast::Statement) -> Result<ReportOptions, SqlErro
             ("costs", _) => costs = is_on()?,
             ("timing", _) => timing = Some(is_on()?),
             ("summary", _) => summary = Some(is_on()?),
-            ("buffers" | "wal" | "settings", _) => _ = is_on()?,
+            ("settings", _) => settings = is_on()?,
+            ("wal", _) => wal = is_on()?,
+            ("buffers", _) => _ = is_on()?,
             ("format", Some("text")) => format = Format::Text,
             ("format", Some("json")) => format = Format::Json,
             ("format", Some("xml")) => format = Format::Xml,
@@ -56,7 +59,11 @@ pub(super) fn options(explain: &ast::Statement) -> Result<ReportOptions, SqlErro
     if timing == Some(true) && !analyze {
         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option TIMING requires ANALYZE"));
     }
+    if wal && !analyze {
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option WAL requires ANALYZE"));
+    }
     Ok(ReportOptions {
+        settings,
         format,
         analyze,
         verbose,
@@ -90,8 +97,9 @@ impl Session {
         self.handle().await?;
         let begun = self.shared.database.now()?;
         let planned = self.plan(&statement, &given).await?;
-        let mut report =
-            Report { options, nodes: Vec::new(), summary: vec![("Planning Time", Property::Time(self.since(begun)))] };
+        let settings = listed_settings(options, &self.settings.base().settings);
+        let summary = vec![("Planning Time", Property::Time(self.since(begun)))];
+        let mut report = Report { options, nodes: Vec::new(), settings, summary };
         self.use_planned(&planned).await?;
         let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
         let (rounds_before, cost_before) = (running.transaction.rounds(), running.transaction.cost());
@@ -155,6 +163,11 @@ pub(in crate::session) fn with_commit(
     ]);
     add_cost(&mut report, committed.rounds, committed.cost, &committed.ranges);
     told(&report)
+}
+
+fn listed_settings(options: ReportOptions, settings: &Settings) -> Vec<(&'static str, String)> {
+    let listed = definitions().filter(|known| options.settings && known.is_about_planning());
+    listed.filter_map(|known| Some((known.name, settings.changed(known.name)?.to_owned()))).collect()
 }
 
 fn told(report: &Report) -> Result<Outcome, SqlError> {

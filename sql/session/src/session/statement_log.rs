@@ -1,0 +1,101 @@
+//! `log_statement`, `log_duration` and `log_min_duration_statement`.
+//!
+//! Only the statements that a client sends are logged, without the values of their parameters.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use sql_context::SessionBase;
+use sql_parser::{AccessStatement, ObjectStatement, Statement, StatementKind};
+use sqlparser::ast;
+use tokio::time::Instant;
+
+use super::plan::Plan;
+use super::utility::plain;
+use super::{Prepared, Session};
+
+/// A running statement, whose duration is logged when this is dropped.
+pub(super) struct TimedStatement {
+    pid: u32,
+    text: Arc<str>,
+    begun: Instant,
+    logs_duration: bool,
+    slow_from: Option<Duration>,
+}
+
+/// Logs the start of a statement, as far as the session's settings ask for it.
+pub(super) fn begin(session: &Session, prepared: &Prepared, begun: Option<Instant>) -> Option<Box<TimedStatement>> {
+    let base: &SessionBase = session.settings.base();
+    let frequent = &base.settings.frequent;
+    if !frequent.logs_statements && !frequent.logs_durations && !frequent.logs_slow_statements {
+        return None;
+    }
+
+    let (pid, text) = (base.activity.backend_pid, loggable_text(&prepared.statement));
+    let is_logged = match base.settings.changed("log_statement") {
+        None => false,
+        Some("ddl") => is_ddl(prepared),
+        Some("mod") => is_ddl(prepared) || modifies(session, prepared),
+        Some(_) => true,
+    };
+    if is_logged {
+        tracing::info!(pid, user = ?base.activity.user.name, database = ?base.database, sql = ?text, "statement");
+    }
+
+    let slow_from = base.settings.integer("log_min_duration_statement").map(|ms| Duration::from_millis(ms as u64));
+    let begun = begun.unwrap_or_else(Instant::now);
+    Some(Box::new(TimedStatement { pid, text, begun, logs_duration: frequent.logs_durations, slow_from }))
+}
+
+impl Drop for TimedStatement {
+    fn drop(&mut self) {
+        let duration = self.begun.elapsed();
+        if self.slow_from.is_some_and(|limit| duration >= limit) {
+            tracing::info!(pid = self.pid, ?duration, sql = ?self.text, "slow statement");
+        } else if self.logs_duration {
+            tracing::info!(pid = self.pid, ?duration, "statement duration");
+        }
+    }
+}
+
+/// The options of a role are left out, because they may hold a password.
+fn loggable_text(statement: &Statement) -> Arc<str> {
+    let StatementKind::Object(object) = &**statement.kind else { return statement.sql.clone() };
+    match &**object {
+        ObjectStatement::Access(AccessStatement::CreateRole { name, .. }) => format!("CREATE ROLE {name} ...").into(),
+        ObjectStatement::Access(AccessStatement::AlterRole { role, .. }) => format!("ALTER ROLE {role} ...").into(),
+        _ => statement.sql.clone(),
+    }
+}
+
+fn is_ddl(prepared: &Prepared) -> bool {
+    let planned = prepared.planned.load();
+    matches!(planned.plan, Plan::Utility)
+        && planned.writes(&prepared.statement).is_some()
+        && prepared.statement.ast().is_none_or(|tree| {
+            matches!(
+                tree,
+                ast::Statement::CreateIndex(_) | ast::Statement::CreateSequence { .. } | ast::Statement::Drop { .. }
+            )
+        })
+}
+
+fn modifies(session: &Session, prepared: &Prepared) -> bool {
+    let tree = match prepared.statement.ast() {
+        Some(ast::Statement::Explain { statement, .. }) => Some(&**statement),
+        tree => tree,
+    };
+    match tree {
+        Some(
+            ast::Statement::Insert(_)
+            | ast::Statement::Update(_)
+            | ast::Statement::Delete(_)
+            | ast::Statement::Merge(_)
+            | ast::Statement::Truncate(_),
+        ) => true,
+        Some(ast::Statement::Execute { name: Some(name), .. }) => {
+            session.prepared(&plain(name)).is_ok_and(|inner| !inner.planned.load().changed.is_empty())
+        }
+        _ => !prepared.planned.load().changed.is_empty(),
+    }
+}
