@@ -198,3 +198,25 @@ fn copy_says_how_many_rows_it_sent() {
         assert_eq!(heard[heard.len() - 3..], ["c", "COPY 10", "Z"]);
     });
 }
+
+#[test]
+fn a_portal_calls_volatile_functions_only_for_the_rows_that_it_returns() {
+    in_runtime(async {
+        let mut client = Client::connect(&node(64 << 20).await).await;
+        client.ask("CREATE TABLE calls (n int)").await;
+        client
+            .ask("CREATE FUNCTION note(int) RETURNS int LANGUAGE sql AS 'INSERT INTO calls VALUES ($1) RETURNING n'")
+            .await;
+        client.ask("BEGIN").await;
+        client.send(b'P', &parse("s", "SELECT note(g) FROM generate_series(1, $1::int) g")).await;
+        client.send(b'B', &bind("p", "s", "9")).await;
+
+        for (max_rows, deleted) in [(2, "DELETE 2"), (3, "DELETE 3"), (0, "DELETE 4")] {
+            client.send(b'E', &execute("p", max_rows)).await;
+            client.send(b'S', b"").await;
+            client.until(b'Z').await;
+            client.query("DELETE FROM calls").await;
+            assert_eq!(client.until(b'Z').await, [deleted, "Z"]);
+        }
+    });
+}
