@@ -91,6 +91,16 @@ pub fn sequence_offset_key(id: u32) -> Bytes {
     key(b'y', &[&id.to_be_bytes()[..], b"o"].concat())
 }
 
+/// The counter and `is_called` as the last `setval` left them, in JSON.
+pub fn sequence_set_key(id: u32) -> Bytes {
+    key(b'y', &[&id.to_be_bytes()[..], b"s"].concat())
+}
+
+/// The catalog version that last revoked all cached sequence values: a big-endian `u64`, within [`head_span`].
+pub fn sequence_epoch_key() -> Bytes {
+    key(b'v', b"s")
+}
+
 fn index_key(kind: u8, table_id: u32, index_id: u32) -> Bytes {
     key(kind, &[table_id.to_be_bytes(), index_id.to_be_bytes()].concat())
 }

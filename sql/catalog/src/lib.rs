@@ -6,10 +6,12 @@
 //!          t                   what LOCK TABLE holds
 //!          u <slot>            which objects one of the last versions has changed
 //!          v                   the catalog version: rises with every committed change
+//!          v s                 the version that last revoked all cached sequence values
 //!          w                   the counter of IDs
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
 //!          y <id>              a sequence's counter
 //!          y <id> o            by how much setval has moved it off its steps
+//!          y <id> s            the counter and is_called after the last setval
 //!          z <table> <index>   an index that was dropped, and is not cleared yet
 //!          { <index>           indexes that are being loaded aside
 //!          ~ …                 the queue of notifications, which sessions keep
@@ -51,6 +53,8 @@ pub mod mutation;
 pub mod peer_message;
 pub mod pg_catalog;
 mod readable;
+pub mod sequence_cache;
+pub mod sequence_counter;
 mod snapshot;
 pub mod staged;
 mod statistics;

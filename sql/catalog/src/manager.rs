@@ -4,6 +4,7 @@ mod explicit_locks;
 mod last_owner;
 mod lock_reports;
 mod locks;
+mod sequences;
 mod statistics;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use tokio::sync::{Notify, watch};
 use txn::{Expiration, LeasedReads, LockStrength, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::lease::{Lease, OlderPin};
+use super::sequence_cache::SequenceCache;
 use super::{Catalog, LockMode, TableUse, keys, store};
 pub use lock_reports::LockRequest;
 
@@ -39,6 +41,8 @@ pub struct CatalogSettings {
 
 /// A node's catalog.
 pub struct CatalogManager {
+    /// The sequence values that the node has reserved under its lease.
+    pub sequence_cache: SequenceCache,
     database: txn::Database,
     node: u64,
     incarnation: u64,
@@ -182,6 +186,7 @@ impl CatalogManager {
     ) -> Result<Arc<CatalogManager>, SqlError> {
         let incarnation = database.now()?.wall_ns;
         let manager = Arc::new(CatalogManager {
+            sequence_cache: SequenceCache::default(),
             database,
             node,
             incarnation,

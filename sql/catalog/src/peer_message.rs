@@ -47,6 +47,16 @@ pub enum Question {
     /// Which of these transactions belong to sessions of yours?
     #[serde(rename = "Processes")]
     Processes(BTreeSet<[u8; 16]>),
+    /// Which positions of a sequence's counter have you cached?
+    #[serde(rename = "SequenceBlock")]
+    SequenceBlock {
+        /// The counter's ID.
+        #[serde(rename = "counter")]
+        counter: u32,
+        /// They must not be used any more.
+        #[serde(rename = "revoke")]
+        revoke: bool,
+    },
     /// Which time zone rules do you use?
     #[serde(rename = "TimeZoneRules")]
     TimeZoneRules,
@@ -84,6 +94,9 @@ pub enum Answer {
     /// Transactions, each with the process ID of its session.
     #[serde(rename = "Processes")]
     Processes(Vec<([u8; 16], u32)>),
+    /// The unused positions `[start, end)`, if it has a block.
+    #[serde(rename = "SequenceBlock")]
+    SequenceBlock(Option<(i64, i64)>),
     /// Its time zone rules.
     #[serde(rename = "TimeZoneRules")]
     TimeZoneRules {

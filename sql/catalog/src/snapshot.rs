@@ -30,6 +30,10 @@ pub struct Catalog {
     pub explicit_locks: Vec<ExplicitLock>,
     /// The node's own, the same for all versions; they change by themselves.
     pub statistics: Arc<crate::Statistics>,
+    /// The version that last revoked all cached sequence values.
+    pub(crate) sequence_epoch: u64,
+    /// In a transaction's own copy: the sequences that it has created or changed.
+    pub(crate) uncommitted_sequences: BTreeSet<u32>,
     databases: BTreeMap<u32, Arc<DatabaseDescriptor>>,
     schemas: BTreeMap<u32, Arc<SchemaDescriptor>>,
     tables: BTreeMap<u32, Arc<Table>>,

@@ -35,6 +35,8 @@ pub(super) async fn load(transaction: &Transaction, known: &Catalog) -> Result<O
         None => load_all(transaction, known).await?,
     };
     catalog.version = version;
+    catalog.sequence_epoch = head.get(&keys::sequence_epoch_key()).map_or(Ok(0), |epoch| decode_counter(epoch))?;
+    catalog.uncommitted_sequences.clone_from(&known.uncommitted_sequences);
     catalog.explicit_locks = head.get(&keys::explicit_locks_key()).map_or(Ok(Vec::new()), |locks| decode(locks))?;
     Ok(Some(catalog))
 }
@@ -234,6 +236,9 @@ impl CatalogWriter {
     pub async fn put(&mut self, transaction: &Transaction, descriptor: Descriptor) -> Result<(), SqlError> {
         put(transaction, &descriptor).await?;
         self.changed.insert(descriptor.id());
+        if let Descriptor::Sequence(sequence) = &descriptor {
+            Arc::make_mut(&mut self.catalog).uncommitted_sequences.insert(sequence.id);
+        }
         Arc::make_mut(&mut self.catalog).insert(descriptor);
         Ok(())
     }

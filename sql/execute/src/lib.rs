@@ -39,4 +39,4 @@ pub use cursor_position::{CursorPosition, CursorTargets};
 pub use index_load::{Duplicate, IndexLoad};
 pub use rows::{Batch, Cell, KeptRows, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
-pub use sequences::{NodeSequences, SessionSequences};
+pub use sequences::{CounterHandover, NodeSequences, SessionSequences};

@@ -15,6 +15,7 @@
 //! Knows nothing of how a question travels.
 
 mod locks;
+mod sequences;
 mod service;
 mod time_zones;
 
@@ -321,6 +322,9 @@ impl Peers {
                 Answer::Told(true)
             }
             Question::TimeZoneRules => time_zones::own_rules(),
+            Question::SequenceBlock { counter, revoke } => {
+                Answer::SequenceBlock(self.manager.sequence_cache.unused(counter, revoke))
+            }
             Question::Nudge => {
                 self.nudge.notify_one();
                 Answer::Told(true)

@@ -148,7 +148,7 @@ impl Running {
     pub async fn prepare_sequences(&self, exprs: &[Expr], times: usize) -> Result<(), SqlError> {
         for expr in exprs {
             if let Some(id) = expr.drawn_sequence() {
-                self.sequences.prepare(self.sequence_to_move(id, "nextval")?, times).await?;
+                self.sequences.prepare(&self.catalog, self.sequence_to_move(id, "nextval")?, times).await?;
             }
         }
         Ok(())

@@ -54,6 +54,8 @@ pub struct Annotations {
     pub(crate) set_on_delete: BTreeMap<Location, Vec<Ident>>,
     /// By the name of the WITH query.
     pub(crate) traversals: BTreeMap<Location, Traversal>,
+    /// By the name of the identity column, or the last part of the name behind CREATE SEQUENCE.
+    pub(crate) sequences: BTreeMap<Location, crate::SequenceClauses>,
     /// Of the statement, if it is a COPY.
     pub copy: CopyClauses,
     /// The modes of a transaction that the tree has no place for, each as the name and the value of its setting.
@@ -137,6 +139,7 @@ impl Annotations {
         key_options: BTreeMap::new(),
         set_on_delete: BTreeMap::new(),
         traversals: BTreeMap::new(),
+        sequences: BTreeMap::new(),
         copy: CopyClauses { matches_header: false, quotes_all: false, condition: None },
         truncated_names: Vec::new(),
     };
@@ -169,6 +172,11 @@ impl Annotations {
     /// The columns that a foreign key names behind ON DELETE SET NULL or SET DEFAULT.
     pub fn set_on_delete(&self, key: &ForeignKeyConstraint) -> &[Ident] {
         self.set_on_delete.get(&key.foreign_table.span().start).map_or(&[], Vec::as_slice)
+    }
+
+    /// The clauses of the new sequence, or of the identity column, that this name defines.
+    pub fn sequence_clauses(&self, name: &Ident) -> crate::SequenceClauses {
+        self.sequences.get(&name.span.start).cloned().unwrap_or_default()
     }
 
     /// SEARCH and CYCLE of the WITH query of this name, if it has either.

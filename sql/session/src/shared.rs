@@ -116,6 +116,12 @@ impl Shared {
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
         let shared = Arc::new(Shared {
+            sequences: Arc::new(NodeSequences::new(
+                database.clone(),
+                manager.clone(),
+                peers.clone(),
+                settings.sequence_cache,
+            )),
             notifications: Notifications::new(database.clone(), peers.clone(), poll_interval, retention),
             resources: Arc::new(Resources::new(
                 database.clone(),
@@ -125,7 +131,6 @@ impl Shared {
                 settings.query_memory_bytes,
                 &settings.column_cache,
             )?),
-            sequences: Arc::new(NodeSequences::new(database.clone(), settings.sequence_cache)),
             admission: Arc::default(),
             row_ids,
             database,

@@ -369,7 +369,7 @@ impl Binder<'_> {
         let (names, ids): (_, Vec<_>) =
             table.columns.iter().map(|column| (column.name.to_owned(), self.new_column(column.ty))).unzip();
         let key = table.columns.first().filter(|column| column.name == "oid").map(|_| first).into_iter().collect();
-        let item = Item {
+        let mut item = Item {
             name: Some(table.name.to_owned()),
             schema: Some(table.schema.to_owned()),
             columns: self.named_columns(names, &ids),
@@ -377,7 +377,16 @@ impl Binder<'_> {
             relation: Some(table.oid),
             ..Item::default()
         };
-        Ok((Rel::leaf(Node::System(table, first)), item))
+
+        let mut rel = Rel::leaf(Node::System(table, first));
+        if let ("pg_sequences", Some(last_value)) = (table.name, item.columns.last_mut()) {
+            // The catalog puts the sequence's OID there.
+            let read = Expr::new(Op::Effect(Effect::SequenceLastValue), vec![last_value.expr.clone()], PgType::Int8);
+            let id = self.new_column(PgType::Int8);
+            last_value.expr = self.column(id);
+            rel = rel.map(vec![(id, read)]);
+        }
+        Ok((rel, item))
     }
 
     /// The rows of functions. A row that one returns is taken apart into columns.

@@ -305,6 +305,8 @@ impl Op {
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
             Op::Constrain(constraints) => constraints.traits,
             Op::Effect(Effect::Size(_)) => Traits::VOLATILE | Traits::WAITS,
+            // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
+            Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue) => Traits::WAITS,
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Routine(call) => {
                 let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;

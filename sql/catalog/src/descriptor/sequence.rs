@@ -57,8 +57,8 @@ pub struct SequenceDescriptor {
 
 /// A number in the keyspace that is only added to, outside transactions, and what its positions stand for.
 ///
-/// A sequence that is restarted gets a new one, so that a rollback finds the old as it was. One that gets another increment keeps
-/// its own and passes several positions a value, so that nodes which have not heard of that yet still draw no value twice.
+/// A sequence that is restarted or altered gets a new one, so that a rollback finds the old as it was. Earlier releases
+/// kept the counter when the increment changed, so a value may take several positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counter {
     /// Its place in the keyspace.
@@ -81,6 +81,12 @@ impl SequenceDescriptor {
     /// How many positions of its counter a value takes.
     pub fn stride(&self) -> i64 {
         self.increment / self.counter().step
+    }
+
+    /// Whether values that were cached under one definition are valid under the other.
+    pub fn has_same_values(&self, other: &Self) -> bool {
+        let values = |of: &Self| (of.counter(), of.increment, of.min, of.max, of.cycle, of.cache);
+        values(self) == values(other)
     }
 
     /// Has it go on at a value, from a counter that was never used.

@@ -157,8 +157,17 @@ impl CatalogManager {
     /// # Errors
     /// What reading the leases meets.
     pub async fn has_lease(&self, node: u64) -> Result<bool, SqlError> {
-        let ((leases, now), wanted) = (self.leases().await?, keys::lease_key(node));
-        Ok(leases.iter().any(|(key, lease)| *key == wanted && !self.has_run_out(lease, now)))
+        Ok(self.leased_nodes().await?.contains(&node))
+    }
+
+    /// The nodes whose leases have not certainly run out.
+    ///
+    /// # Errors
+    /// What reading the leases meets.
+    pub async fn leased_nodes(&self) -> Result<Vec<u64>, SqlError> {
+        let (leases, now) = self.leases().await?;
+        let valid = leases.iter().filter(|(_, lease)| !self.has_run_out(lease, now));
+        Ok(valid.filter_map(|(key, _)| key.last_chunk().copied().map(u64::from_be_bytes)).collect())
     }
 
     /// The leases of all nodes with their keys, and when they were read.
@@ -241,7 +250,7 @@ impl CatalogManager {
     }
 
     /// Runs a small transaction until it goes through.
-    pub(super) async fn retrying<T, W>(&self, mut work: impl FnMut(Arc<Transaction>) -> W) -> Result<T, SqlError>
+    pub async fn retrying<T, W>(&self, mut work: impl FnMut(Arc<Transaction>) -> W) -> Result<T, SqlError>
     where
         W: Future<Output = Result<T, SqlError>>,
     {

@@ -15,7 +15,8 @@ fn peer_messages() {
     golden.json_variants(variants!(Signal: Probe, Cancel, CancelWith(-7), Terminate));
     golden.json_variants(variants! { Question:
         Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Refresh { is_awaited: true },
-        Locks { only_contended: true }, Processes([TXN].into()), TimeZoneRules,
+        Locks { only_contended: true }, Processes([TXN].into()),
+        SequenceBlock { counter: 16_386, revoke: true }, TimeZoneRules,
     });
 
     let session = SessionReport {
@@ -48,6 +49,7 @@ fn peer_messages() {
 
     golden.json_variants(variants! { Answer:
         Sessions(vec![session]), Told(true), Locks(locks), Processes(vec![(TXN, 77)]),
+        SequenceBlock(Some((3, 32))),
         TimeZoneRules { version: "2026f".into(), source: "built-in".into() },
     });
 }

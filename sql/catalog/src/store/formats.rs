@@ -18,6 +18,8 @@ fn catalog_keys() {
     golden.bytes("lease", keys::lease_key(3));
     golden.bytes("sequence", keys::sequence_key(ID));
     golden.bytes("sequence offset", keys::sequence_offset_key(ID));
+    golden.bytes("sequence setval", keys::sequence_set_key(ID));
+    golden.bytes("sequence epoch", keys::sequence_epoch_key());
     golden.bytes("loader lock", keys::loader_key(ID, 2));
     golden.bytes("time of ANALYZE", keys::analyzed_key(ID));
     golden.bytes("statistics", keys::statistics_key(ID));

@@ -166,17 +166,19 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             .require(running.sequence(number(0) as u32)?.securable(), privileges)?;
     }
     Ok(Datum::Int8(match effect {
-        Effect::NextVal | Effect::NextIdentity => sequences.next(sequence("nextval")?).await?,
-        Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?.id)?,
-        Effect::LastVal => sequences.last()?,
+        Effect::NextVal | Effect::NextIdentity => sequences.next(&running.catalog, sequence("nextval")?).await?,
+        Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,
+        Effect::LastVal => sequences.last(&running.catalog, &running.catalog.enabled_in(&running.view))?,
         Effect::SequenceValue | Effect::SequenceLastValue => {
-            match sequences.state(running.sequence(number(0) as u32)?).await? {
-                (_, false) if effect == Effect::SequenceLastValue => return Ok(Datum::Null),
-                (value, _) => value,
+            match Box::pin(sequences.node.state(&running.catalog, running.sequence(number(0) as u32)?)).await? {
+                state if effect == Effect::SequenceLastValue && !state.is_called => return Ok(Datum::Null),
+                state => state.last_value,
             }
         }
         Effect::SetVal => {
-            sequences.set(sequence("setval")?, number(1), args.get(2) != Some(&Datum::Bool(false))).await?;
+            sequences
+                .set(&running.catalog, sequence("setval")?, number(1), args.get(2) != Some(&Datum::Bool(false)))
+                .await?;
             number(1)
         }
         Effect::ClockTimestamp => {

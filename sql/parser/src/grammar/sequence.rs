@@ -15,9 +15,12 @@ impl Grammar<'_, '_> {
     pub(super) fn create_sequence(&mut self, temporary: bool) -> Result<Statement> {
         self.advance();
         let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
-        let SequenceClauses { data_type, options: sequence_options, owned_by, .. } =
-            self.sequence_clauses(&["as", "owned"])?;
-        self.refuse("restart", "RESTART in CREATE SEQUENCE")?;
+        let clauses = self.sequence_clauses(&["as", "owned", "restart"])?;
+        if let Some(own) = name.0.last().and_then(|part| part.as_ident()) {
+            self.dialect.annotations.borrow_mut().sequences.insert(own.span.start, clauses.clone());
+        }
+
+        let SequenceClauses { data_type, options: sequence_options, owned_by, .. } = clauses;
         Ok(Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by })
     }
 
@@ -25,9 +28,10 @@ impl Grammar<'_, '_> {
     pub(super) fn alter_sequence(&mut self) -> Result<StatementKind> {
         self.advance();
         let (if_exists, name) = (self.if_exists(), self.qualified_name()?);
-        self.refuse_any("ALTER SEQUENCE … ", &["set logged", "set unlogged"])?;
+        self.refuse_any("ALTER SEQUENCE … ", &["set unlogged"])?;
         let change = match self.peek() {
             _ if self.at_end() => return self.unexpected(),
+            _ if self.take("set logged") => SequenceChange::Clauses(Box::default()),
             "rename" => SequenceChange::Rename(self.expect("rename to").and_then(|()| self.name())?),
             "set" => SequenceChange::SetSchema(self.expect("set schema").and_then(|()| self.name())?),
             "owner" => SequenceChange::SetOwner(self.owner()?),
@@ -46,23 +50,23 @@ impl Grammar<'_, '_> {
     }
 
     /// `AS IDENTITY [(clause …)]`.
-    pub(super) fn identity(&mut self, may_be_named: bool) -> Result<SequenceClauses> {
+    pub(super) fn identity(&mut self) -> Result<SequenceClauses> {
         self.expect("as identity")?;
         if !self.take("(") {
             return Ok(SequenceClauses::default());
         }
-        let clauses = self.sequence_clauses(if may_be_named { &["sequence"] } else { &[] })?;
+        let clauses = self.sequence_clauses(&["sequence", "restart", "owned", "logged"])?;
         if self.at("as") {
             return Err(self.here(conflicting()));
         }
-        self.refuse_any("for an identity column, ", &["owned by", "restart", "sequence name"])?;
+        self.refuse_any("for an identity column, ", &["unlogged"])?;
         self.expect(")").map(|()| clauses)
     }
 
     /// What follows the name of a column behind ALTER, if it is about its identity.
     pub(super) fn identity_change(&mut self) -> Result<Option<IdentityChange>> {
         if self.take("add generated") {
-            return Ok(Some(IdentityChange::Add(self.generated_when()?, self.identity(true)?)));
+            return Ok(Some(IdentityChange::Add(self.generated_when()?, self.identity()?)));
         }
         if self.take("drop identity") {
             return Ok(Some(IdentityChange::Drop(self.if_exists())));
@@ -104,6 +108,8 @@ impl Grammar<'_, '_> {
             "as" => clauses.data_type = Some(self.data_type()?),
             "owned" => clauses.owned_by = Some(self.expect("by").and_then(|()| self.qualified_name())?),
             "sequence" => clauses.name = Some(self.expect("name").and_then(|()| self.qualified_name())?),
+            // Every sequence is logged.
+            "logged" => {}
             "restart" => {
                 let has_value = self.take("with") || matches!(self.peek(), NUMBER | "+" | "-");
                 clauses.restart = Some(has_value.then(|| self.sequence_value()).transpose()?);

@@ -133,7 +133,7 @@ impl Grammar<'_, '_> {
             "unique" => ColumnOption::Unique(self.unique(None, own_column)?),
             "check" => ColumnOption::Check(self.check_constraint(None)?),
             "references" => ColumnOption::ForeignKey(self.references(None, vec![column.clone()])?),
-            "generated" => self.generated()?,
+            "generated" => self.generated(column)?,
             "not" => self.expect("not null").map(|()| ColumnOption::NotNull)?,
             _ if self.take("null") => ColumnOption::Null,
             _ if self.take("default") => ColumnOption::Default(self.restricted_expression()?),
@@ -143,7 +143,7 @@ impl Grammar<'_, '_> {
     }
 
     /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`, or `GENERATED ALWAYS AS (expression) STORED`.
-    fn generated(&mut self) -> Result<ColumnOption> {
+    fn generated(&mut self, column: &Ident) -> Result<ColumnOption> {
         self.advance();
         let generated_as = self.generated_when()?;
         if self.at("as (") {
@@ -161,9 +161,12 @@ impl Grammar<'_, '_> {
                 generated_keyword: true,
             });
         }
+
+        let clauses = self.identity()?;
+        self.dialect.annotations.borrow_mut().sequences.insert(column.span.start, clauses);
         Ok(ColumnOption::Generated {
             generated_as,
-            sequence_options: Some(self.identity(false)?.options),
+            sequence_options: None,
             generation_expr: None,
             generation_expr_mode: None,
             generated_keyword: true,

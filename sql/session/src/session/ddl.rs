@@ -76,7 +76,7 @@ impl Session {
                 self.check_kept_literals(statement)?;
                 self.create_index(statement, create).await
             }
-            ast::Statement::CreateSequence { .. } => self.create_sequence(sql).await,
+            ast::Statement::CreateSequence { .. } => self.create_sequence(sql, &statement.annotations).await,
             ast::Statement::Drop { .. } => self.drop_objects(sql).await,
             ast::Statement::Truncate(truncate) => self.truncate(truncate).await,
             ast::Statement::Copy { .. } => self.copy(statement, sql).await,

@@ -103,12 +103,21 @@ pub(crate) struct DdlState {
     pub stale: BTreeSet<(u32, u32)>,
     /// It has changed something that has no lock, so that the other nodes may not know of a change: the commit waits until they do.
     pub is_awaited: bool,
+    /// The sequences that it has altered without RESTART, in order.
+    pub handovers: Vec<sql_execute::CounterHandover>,
 }
 
 impl DdlState {
     /// Nothing yet.
     pub fn new(writer: CatalogWriter) -> Self {
-        DdlState { writer, created: BTreeSet::new(), fresh: BTreeSet::new(), stale: BTreeSet::new(), is_awaited: false }
+        DdlState {
+            writer,
+            created: BTreeSet::new(),
+            fresh: BTreeSet::new(),
+            stale: BTreeSet::new(),
+            is_awaited: false,
+            handovers: Vec::new(),
+        }
     }
 
     /// After the commit: the indexes (table, index) that nobody has ever seen, those of statements that were repeated among them.
@@ -323,6 +332,9 @@ impl Session {
             }
             for (table, index) in ddl.stale.difference(&ddl.fresh) {
                 dropped::record(transaction, &self.shared.manager.current(), *table, *index).await?;
+            }
+            for handover in &ddl.handovers {
+                Box::pin(handover.finish(&self.shared.sequences, transaction)).await?;
             }
             ddl.writer.seal(transaction).await?;
             transaction.commit().await?;

@@ -5,6 +5,7 @@ use sql_types::Datum;
 
 use super::super::{Context, SystemTable};
 use super::{Rows, oid, optional, text};
+use crate::Privileges;
 
 pub(super) fn pg_sequence(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(
@@ -26,7 +27,8 @@ pub(super) fn pg_sequence(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-/// Without `last_value`, which nodes take in strides of their own.
+/// `last_value` is not in the catalog. Its place has the sequence's OID if the user may read it, and the binder applies
+/// `pg_sequence_last_value` to that.
 pub(super) fn pg_sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
@@ -41,9 +43,12 @@ pub(super) fn pg_sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
             "increment_by",
             "cycle",
             "cache_size",
+            "last_value",
         ],
     );
+    let roles = context.roles();
     for sequence in context.sequences() {
+        let is_readable = roles.may(sequence.securable(), Privileges::SELECT | Privileges::USAGE);
         rows.push([
             optional(context.schema_name_of(sequence.schema_id)),
             text(sequence.name.as_str()),
@@ -55,6 +60,7 @@ pub(super) fn pg_sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
             Datum::Int8(sequence.increment),
             Datum::Bool(sequence.cycle),
             Datum::Int8(sequence.cache.max(1)),
+            if is_readable { Datum::Int8(sequence.id.into()) } else { Datum::Null },
         ]);
     }
     rows.finish()

@@ -15,7 +15,7 @@ use sql_context::names::generated_name;
 use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
-use sql_parser::{Statement, TableElement, parse_expression};
+use sql_parser::{SequenceClauses, Statement, TableElement, parse_expression};
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, ColumnOption, DataType, Expr, TableConstraint};
 
@@ -23,7 +23,7 @@ use super::free_name;
 use super::index_definition::{Element, IndexDefinition, refuse_unenforced};
 use super::kept::{as_condition, bare_draft, draft, functions, kept, without_parentheses};
 use super::qualifiers::unqualified;
-use super::sequence::{identity_of, sequence_of_column};
+use super::sequence::{identity_of, identity_sequence_name, owner_of, sequence_of_column};
 use super::user_type::{check_indexable, is_pseudo_type};
 use super::visit::for_each_part;
 use crate::session::Session;
@@ -132,7 +132,7 @@ impl TableBuilder<'_> {
         }
         if let Some(ty) = serial {
             self.add_plain_column(&name, &ty.into())?.nullable = false;
-            let sequence = self.add_sequence(&name, None, ty, &[]).await?;
+            let sequence = self.add_sequence(&name, ty, &SequenceClauses::default()).await?;
             let sequence = self.context.name_in_schema(self.table.schema_id, &sequence).replace('\'', "''");
             self.column_mut(&name)?.default = Some(format!("nextval('{sequence}'::regclass)"));
         } else {
@@ -142,12 +142,13 @@ impl TableBuilder<'_> {
             )?;
         }
         for option in &definition.options {
-            self.add_option(&name, option).await?;
+            self.add_option(&definition.name, option).await?;
         }
         Ok(())
     }
 
-    async fn add_option(&mut self, column: &str, option: &ast::ColumnOptionDef) -> Result<(), SqlError> {
+    async fn add_option(&mut self, written: &ast::Ident, option: &ast::ColumnOptionDef) -> Result<(), SqlError> {
+        let column = &*normalize(written);
         let (name, annotations) = (option.name.as_ref().map(normalize), &self.statement.annotations);
         match &option.option {
             ColumnOption::Null => {}
@@ -170,9 +171,9 @@ impl TableBuilder<'_> {
                 let expr = &unqualified(expr, &self.table, &self.context)?;
                 self.column_mut(column)?.generated = Some(kept(without_parentheses(expr))?)
             }
-            ColumnOption::Generated { generated_as, sequence_options, .. } => {
+            ColumnOption::Generated { generated_as, .. } => {
                 let ty = self.column_mut(column)?.full_type().declared();
-                self.add_sequence(column, None, ty, sequence_options.as_deref().unwrap_or_default()).await?;
+                self.add_sequence(column, ty, &annotations.sequence_clauses(written)).await?;
                 let place = self.column_mut(column)?;
                 (place.identity, place.nullable) = (Some(identity_of(*generated_as)), false);
             }
@@ -365,14 +366,18 @@ impl TableBuilder<'_> {
     pub async fn add_sequence(
         &mut self,
         column: &str,
-        name: Option<String>,
         ty: PgType,
-        options: &[ast::SequenceOptions],
+        clauses: &SequenceClauses,
     ) -> Result<String, SqlError> {
+        let name = identity_sequence_name(&self.context, &self.table, clauses)?;
         let name = self.relation_name(name, column, "seq")?;
         let id = self.manager.allocate_id().await?;
         let column_id = self.column_mut(column)?.id;
-        let sequence = sequence_of_column(id, &self.table, column_id, &name, ty, options)?;
+        let sequence = sequence_of_column(id, &self.table, column_id, &name, ty, clauses)?;
+        if let Some(owner) = &clauses.owned_by {
+            // As in PostgreSQL, the clause is checked, but the identity column owns the sequence.
+            owner_of(&self.context.catalog, &self.context.session, owner, &sequence)?;
+        }
         self.sequences.push(sequence);
         self.column_mut(column)?.sequence_id = Some(id);
         Ok(name)

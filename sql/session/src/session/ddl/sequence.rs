@@ -1,22 +1,30 @@
 //! CREATE SEQUENCE, ALTER SEQUENCE, and the sequences of serial and identity columns.
 
+use std::sync::Arc;
+
 use sql_bind::{name_parts, normalize};
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
 use sql_error::{SqlError, code};
-use sql_parser::{SequenceChange, SequenceClauses};
-use sql_types::{PgType, from_sqlparser};
+use sql_execute::CounterHandover;
+use sql_parser::{Annotations, SequenceChange, SequenceClauses};
+use sql_types::{Names, PgType, from_sqlparser};
 use sqlparser::ast::{self, Expr, GeneratedAs, SequenceOptions};
 
 use super::{dependents, exists_already, resolve};
 use crate::session::{Outcome, Session, done};
 
 impl Session {
-    pub(super) async fn create_sequence(&mut self, sql: &ast::Statement) -> Result<Outcome, SqlError> {
-        let ast::Statement::CreateSequence { temporary, if_not_exists, name, data_type, sequence_options, owned_by } =
-            sql
-        else {
+    pub(super) async fn create_sequence(
+        &mut self,
+        sql: &ast::Statement,
+        annotations: &Annotations,
+    ) -> Result<Outcome, SqlError> {
+        let ast::Statement::CreateSequence { temporary, if_not_exists, name, data_type, owned_by, .. } = sql else {
             return Err(SqlError::internal("not CREATE SEQUENCE"));
         };
+        let own_name = name.0.last().and_then(|part| part.as_ident());
+        let clauses = own_name.map(|name| annotations.sequence_clauses(name)).unwrap_or_default();
         let (schema_id, name) = self.place_object(name, *temporary).await?;
         let (_, catalog, view) = self.ddl();
         if catalog.relation(schema_id, &name).is_some() {
@@ -31,7 +39,7 @@ impl Session {
             None => PgType::Int8,
         };
         let id = self.shared.manager.allocate_id().await?;
-        let mut sequence = with_options(plain(id, schema_id, &name, view.user().id, ty)?, sequence_options, true)?;
+        let mut sequence = with_clauses(plain(id, schema_id, &name, view.user().id, ty)?, &clauses)?;
         if let Some(owner) = owned_by {
             sequence.owned_by = owner_of(&catalog, &view, owner, &sequence)?;
         }
@@ -137,34 +145,34 @@ impl Session {
             }
             new.owned_by = owner_of(&catalog, &view, owner, &old)?;
         }
-        let (value, is_called) = match &clauses.restart {
-            Some(value) => (value.as_ref().map_or(Ok(new.start), integer)?, false),
-            None => self.sequences.state(&old).await?,
-        };
-        check_within("RESTART", value, &new)?;
-        // Where one that cycles stands follows from its bounds and its increment.
-        let has_other_rounds =
-            old.cycle && (old.min, old.max, old.increment, true) != (new.min, new.max, new.increment, new.cycle);
-        let is_multiple =
-            new.increment.checked_rem(counter.step) == Some(0) && new.increment.signum() == counter.step.signum();
-        if clauses.restart.is_some() || (!is_called && (has_other_rounds || new.increment != old.increment)) {
+
+        new.altered_counter = Some(counter);
+        if let Some(value) = restart_value(&new, clauses)? {
             new.restart(self.shared.manager.allocate_id().await?, value);
-        } else if is_multiple && !has_other_rounds {
-            new.altered_counter = Some(counter);
-        } else {
-            return Err(SqlError::unsupported("this change of a sequence that is in use, without RESTART,").hint(format!(
-                "Without RESTART its increment can become a multiple of {}, unless it cycles. Its last value is {value}.", counter.step
-            )));
+        } else if !new.has_same_values(&old) {
+            let old = Arc::new(old);
+            let state = Box::pin(self.shared.sequences.state(&catalog, &old)).await?;
+            check_within("RESTART", state.last_value, &new)?;
+
+            let handover = Box::pin(CounterHandover::begin(&self.shared.sequences, &old, &mut new, state)).await?;
+            self.open_handle().ddl.as_mut().expect("the statement has begun DDL").handovers.push(handover);
         }
         Ok(new)
     }
+}
+
+/// The value that a RESTART clause asks for, if there is one.
+fn restart_value(sequence: &SequenceDescriptor, clauses: &SequenceClauses) -> Result<Option<i64>, SqlError> {
+    let Some(value) = &clauses.restart else { return Ok(None) };
+    let value = value.as_ref().map_or(Ok(sequence.start), integer)?;
+    check_within("RESTART", value, sequence).map(|()| Some(value))
 }
 
 pub(super) fn identity_of(when: GeneratedAs) -> Identity {
     if when == GeneratedAs::Always { Identity::Always } else { Identity::ByDefault }
 }
 
-fn owner_of(
+pub(super) fn owner_of(
     catalog: &sql_catalog::Catalog,
     view: &sql_context::SessionView,
     owner: &ast::ObjectName,
@@ -202,15 +210,42 @@ pub(super) fn sequence_of_column(
     column_id: u32,
     name: &str,
     ty: PgType,
-    options: &[SequenceOptions],
+    clauses: &SequenceClauses,
 ) -> Result<SequenceDescriptor, SqlError> {
-    let mut sequence = with_options(plain(id, table.schema_id, name, table.owner, ty)?, options, true)?;
+    let mut sequence = with_clauses(plain(id, table.schema_id, name, table.owner, ty)?, clauses)?;
     sequence.owned_by = Some((table.id, column_id));
     Ok(sequence)
 }
 
+/// The name behind an identity's SEQUENCE NAME, without its schema.
+pub(super) fn identity_sequence_name(
+    context: &Context,
+    table: &TableDescriptor,
+    clauses: &SequenceClauses,
+) -> Result<Option<String>, SqlError> {
+    let Some(name) = &clauses.name else { return Ok(None) };
+    let mut parts = name_parts(name)?;
+    context.catalog.check_database_qualifier(context.session.database_id, &parts)?;
+
+    match &parts[..] {
+        [.., schema, _] if context.schema_oid(schema) != Some(table.schema_id) => {
+            Err(SqlError::unsupported("an identity's sequence in another schema than its table"))
+        }
+        _ => Ok(parts.pop()),
+    }
+}
+
+/// Applies the clauses about a new sequence's values.
+fn with_clauses(sequence: SequenceDescriptor, clauses: &SequenceClauses) -> Result<SequenceDescriptor, SqlError> {
+    let mut sequence = with_options(sequence, &clauses.options, true)?;
+    if let Some(value) = restart_value(&sequence, clauses)? {
+        sequence.restart(sequence.id, value);
+    }
+    Ok(sequence)
+}
+
 /// A sequence whose type changes. A bound that was its old type's is the new one's.
-pub(super) fn retyped(sequence: &SequenceDescriptor, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
+fn retyped(sequence: &SequenceDescriptor, ty: PgType) -> Result<SequenceDescriptor, SqlError> {
     let (old, new) = (largest(sequence.ty)?, largest(ty)?);
     let min = if sequence.min == -old - 1 { -new - 1 } else { sequence.min };
     Ok(SequenceDescriptor { ty, min, max: if sequence.max == old { new } else { sequence.max }, ..sequence.clone() })

@@ -17,10 +17,10 @@ use sqlparser::ast::{self, AlterColumnOperation};
 
 use crate::session::Session;
 use crate::session::ddl::build::name_of_column;
+use crate::session::ddl::dependents;
 use crate::session::ddl::foreign_key::check_columns;
 use crate::session::ddl::kept::{functions, needs_column};
 use crate::session::ddl::verify::null_in;
-use crate::session::ddl::{dependents, sequence};
 
 impl Session {
     /// A column whose value is the same in all rows there are is added without touching them.
@@ -228,7 +228,12 @@ impl Session {
             // A check may give another result under the new collation.
             rewrites |= column.collation != old.collation && !table.checks.is_empty();
             if let Some(counter) = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id)) {
-                self.put_descriptor(Descriptor::Sequence(sequence::retyped(counter, base)?)).await?;
+                let clauses = sql_parser::SequenceClauses {
+                    data_type: Some(sqlparser::ast::DataType::clone(data_type)),
+                    ..Default::default()
+                };
+                let retyped = self.altered((**counter).clone(), &clauses).await?;
+                self.put_descriptor(Descriptor::Sequence(retyped)).await?;
             }
         }
         builder.verify()?;

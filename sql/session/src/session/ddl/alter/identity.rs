@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use sql_bind::name_parts;
 use sql_catalog::{Descriptor, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
 use sql_parser::{IdentityChange, Statement};
 
 use crate::session::Session;
+use crate::session::ddl::dependents;
 use crate::session::ddl::sequence::identity_of;
-use crate::session::ddl::{dependents, place};
 
 impl Session {
     pub(super) async fn alter_identity(
@@ -33,16 +32,7 @@ impl Session {
                 return refusal("already has a default value");
             }
             (IdentityChange::Add(when, clauses), None) => {
-                let given = match &clauses.name {
-                    Some(given)
-                        if given.0.len() > 1
-                            && place(&context.catalog, &context.session, given)?.0 != table.schema_id =>
-                    {
-                        return Err(SqlError::unsupported("an identity's sequence in another schema than its table"));
-                    }
-                    given => given.as_ref().map(name_parts).transpose()?.and_then(|mut parts| parts.pop()),
-                };
-                builder.add_sequence(name, given, column.full_type().declared(), &clauses.options).await?;
+                builder.add_sequence(name, column.full_type().declared(), clauses).await?;
                 builder.table.columns[position].identity = Some(identity_of(*when));
             }
             (IdentityChange::Set(when, clauses), Some(sequence)) => {

@@ -27,7 +27,7 @@ impl TableBuilder<'_> {
             column.identity = of_model.identity.filter(|_| included.contains(&"identity"));
             let counted_by = column.identity.and(of_model.sequence_id);
             if let Some(counter) = counted_by.and_then(|id| self.context.catalog.sequence(id)).cloned() {
-                self.add_sequence(&of_model.name, None, counter.ty, &[]).await?;
+                self.add_sequence(&of_model.name, counter.ty, &sql_parser::SequenceClauses::default()).await?;
                 let SequenceDescriptor { start, increment, min, max, cycle, cache, .. } = *counter;
                 let own = self.sequences.pop();
                 self.sequences.extend(own.map(|own| SequenceDescriptor {

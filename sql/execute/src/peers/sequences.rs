@@ -1,0 +1,46 @@
+//! Inspects and revokes the sequence values that nodes have cached. See [`sql_catalog::sequence_cache`].
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use sql_catalog::mutation::{self, Mutant};
+use sql_catalog::peer_message::{Answer, Question};
+use sql_error::SqlError;
+
+use super::Peers;
+
+/// Longer than a round trip between regions. A later answer costs only a gap in the sequence.
+const BLOCK_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Peers {
+    /// Returns once no node can use the values that it has reserved from a counter so far.
+    pub(crate) async fn revoke_sequence_blocks(&self, counter: u32) -> Result<(), SqlError> {
+        self.manager.sequence_cache.unused(counter, true);
+        if mutation::is(Mutant::SetvalStaysLocal) {
+            return Ok(());
+        }
+
+        // The leases say who may have a block. This node's view of the membership may be out of date.
+        let others = self.manager.leased_nodes().await?.into_iter().filter(|node| *node != self.node_id);
+        let question = Question::SequenceBlock { counter, revoke: true };
+        let answers = join_all(others.map(|node| self.ask_within(node, &question, BLOCK_TIMEOUT))).await;
+        if answers.iter().all(Result::is_ok) { Ok(()) } else { self.manager.raise_sequence_epoch().await }
+    }
+
+    /// The first unused position of the block that ends at `end`. If its node does not answer, it counts as used up.
+    pub(crate) async fn first_unused_position(&self, counter: u32, end: i64, revoke: bool) -> i64 {
+        let start_of = |block: Option<(i64, i64)>| block.filter(|block| block.1 == end).map(|block| block.0);
+        if let Some(start) = start_of(self.manager.sequence_cache.unused(counter, revoke)) {
+            return start;
+        }
+
+        let question = Question::SequenceBlock { counter, revoke };
+        let live = self.others().filter(|peer| peer.is_live);
+        let answers = join_all(live.map(|peer| self.ask_within(peer.node_id, &question, BLOCK_TIMEOUT))).await;
+        let starts = answers.into_iter().filter_map(|answer| match answer {
+            Ok(Answer::SequenceBlock(block)) => start_of(block),
+            _ => None,
+        });
+        starts.max().unwrap_or(end)
+    }
+}
