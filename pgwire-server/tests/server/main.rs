@@ -13,4 +13,5 @@ mod startup;
 mod statement_log;
 mod stores;
 mod support;
+mod temp_file_limit;
 mod time_zones;
