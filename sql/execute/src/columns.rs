@@ -19,9 +19,10 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::buffer::OffsetBuffer;
 use datafusion::arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
+use sql_bind::tree::{Expr, Op};
 use sql_error::SqlError;
 use sql_storage::{Decimal, RowCodec, StoredValue, integer_datum, pack, unpack};
-use sql_types::{Datum, PgType, Type};
+use sql_types::{CastContext, Datum, PgType, Type};
 
 type Result<T> = std::result::Result<T, SqlError>;
 
@@ -45,6 +46,14 @@ pub(crate) fn is_plain(ty: PgType) -> bool {
 /// Whether equal values are identical in Arrow, so that DataFusion can group by them.
 pub(crate) fn has_plain_equality(ty: &Type) -> bool {
     data_type(ty.base) != DataType::Binary && (ty.base != PgType::Bpchar || ty.typmod >= 0)
+}
+
+/// Casts a `bpchar` to text, which Arrow compares correctly. Other expressions are unchanged.
+pub(crate) fn unpadded(expr: &Expr) -> Expr {
+    match expr.ty.base {
+        PgType::Bpchar => Expr::new(Op::Cast(CastContext::Explicit), vec![expr.clone()], PgType::Text),
+        _ => expr.clone(),
+    }
 }
 
 pub(crate) fn datum_at(ty: PgType, array: &ArrayRef, at: usize) -> Result<Datum> {

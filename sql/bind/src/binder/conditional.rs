@@ -10,7 +10,7 @@
 //! Source: PostgreSQL's `eval_const_expressions`, which is asked by its results.
 
 use sql_error::code;
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr as Ast};
 
 use super::literal::null;
@@ -103,6 +103,9 @@ impl Binder<'_> {
 
     pub(super) fn null_if(&mut self, value: Expr, other: Expr) -> Result<Expr> {
         let [value, other] = self.comparable("=", value, other)?;
+        // The result has the type that the operator takes, which drops the padding here.
+        let is_text = [value.ty.base, other.ty.base] == [PgType::Bpchar, PgType::Text];
+        let value = if is_text { self.coerce(value, other.ty.base)? } else { value };
         self.sharing(value, |binder, value| {
             let is_equal = binder.test(Op::Compare(Comparison::Equal), vec![value.clone(), other])?;
             let nothing = Expr::constant(Datum::Null, value.ty.clone());

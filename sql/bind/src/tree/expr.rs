@@ -323,7 +323,17 @@ impl Expr {
     pub fn new(op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Expr {
         let mut ty: Type = ty.into();
         if !matches!(op, Op::Let) {
-            ty = ty.collated_like(args.iter().map(|arg| &arg.ty));
+            // A string that is cast to name keeps its collation, rather than taking "C".
+            ty = ty.collated_like(args.iter().map(|arg| match (&arg.op, &arg.args[..]) {
+                (Op::Cast(_), [inner])
+                    if inner.ty.base.is_collatable()
+                        && arg.ty.collation.is_default()
+                        && !arg.ty.has_explicit_collation =>
+                {
+                    &inner.ty
+                }
+                _ => &arg.ty,
+            }));
         }
         // The text of a row within a row has each quote twice.
         let own = op.traits() | Traits::COSTLY.when(ty.base == PgType::Record);

@@ -14,6 +14,7 @@ use sql_types::{Datum, PgType, Type};
 
 use super::expression::{EXPRESSION_LEVELS_MAX, WireExpr, types_of};
 use crate::column_cache::ColumnKey;
+use crate::columns::unpadded;
 use crate::executor::{Execution, Result};
 
 /// Of an order, at most so many first rows are picked at the leaseholders.
@@ -88,6 +89,7 @@ impl Fragment {
             Node::Aggregate(aggregate) => {
                 let (keys, mut calls) = (Columns::from_iter(aggregate.keys.iter().copied()), Vec::new());
                 for (_, AggregateCall { function, args, .. }) in &aggregate.calls {
+                    let args = &Vec::from_iter(args.iter().map(unpadded));
                     for name in if function.name == "avg" { vec!["sum", "count"] } else { vec![function.name] } {
                         let id = run.plan.columns.len() + calls.len();
                         self.types.insert(id, AggregateFunction::resolve(name, &types_of(args)).ok()?.result.base);

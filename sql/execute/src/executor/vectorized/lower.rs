@@ -15,7 +15,7 @@ use sql_types::{CastContext, PgType};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::leaves::{Leaf, Leaves};
-use crate::columns::{BatchBuilder, has_plain_equality, is_plain};
+use crate::columns::{BatchBuilder, has_plain_equality, is_plain, unpadded};
 use crate::engine::to_datafusion;
 use crate::executor::cursor::Cursor;
 use crate::executor::distributed::DistributedScan;
@@ -127,8 +127,8 @@ fn native(call: &AggregateCall) -> Option<fn(logical::Expr) -> logical::Expr> {
         ("sum", Some(PgType::Int2 | PgType::Int4)) => Some(sum),
         ("sum", Some(PgType::Int8 | PgType::Numeric)) => Some(exact_sum),
         ("avg", Some(PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Numeric)) => Some(exact_average),
-        ("min", Some(ty)) if is_plain(ty) => Some(min),
-        ("max", Some(ty)) if is_plain(ty) => Some(max),
+        ("min", Some(_)) if has_plain_equality(&call.args[0].ty) => Some(min),
+        ("max", Some(_)) if has_plain_equality(&call.args[0].ty) => Some(max),
         _ => None,
     }
 }
@@ -242,7 +242,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
                 let input = below(Parallelism::of(rel, aggregate))?;
                 let mut calls = Vec::new();
                 for (id, call) in &aggregate.calls {
-                    let argument = call.args.first().map_or(Ok(lit(1_i64)), |arg| self.expr(arg, false))?;
+                    let argument = call.args.first().map_or(Ok(lit(1_i64)), |arg| self.expr(&unpadded(arg), false))?;
                     calls.extend(native(call).map(|native| native(argument).alias(name(*id))));
                 }
                 input.aggregate(columns(&aggregate.keys), calls)?
@@ -250,7 +250,23 @@ impl<'a, 'p> Lowering<'a, 'p> {
             Node::Join(kind, _) => self.join(rel, *kind, parallelism.max(Parallelism::Useful))?,
             _ => unreachable!("no other operator gives batches"),
         };
-        lowered.project(columns(&rel.columns))
+        lowered.project(rel.columns.iter().map(|id| self.output(rel, *id)).collect::<Result<Vec<_>>>()?)
+    }
+
+    /// An output column of an operator. `min` and `max` of a `character(n)` are computed without padding, and get it back here.
+    fn output(&mut self, rel: &Rel, id: ColumnId) -> Result<logical::Expr> {
+        if let Node::Aggregate(aggregate) = &rel.node
+            && let Some((_, call)) = aggregate.calls.iter().find(|(own, _)| *own == id)
+            && call.function.result.base == PgType::Bpchar
+        {
+            let padded = Expr::new(
+                Op::Cast(CastContext::Explicit),
+                vec![Expr::column(id, PgType::Text)],
+                call.args[0].ty.clone(),
+            );
+            return Ok(self.function(padded, false)?.alias(name(id)));
+        }
+        Ok(ident(name(id)))
     }
 
     pub fn stable_sort(&mut self, input: Cursor<'p>, keys: &[ColumnId]) -> Result<LogicalPlanBuilder> {
@@ -344,14 +360,8 @@ impl<'a, 'p> Lowering<'a, 'p> {
         let mut all: Vec<logical::Expr> = input.schema().columns().into_iter().map(logical::Expr::Column).collect();
         let mut names = Vec::new();
         for expr in exprs {
-            let key = match expr.ty.base {
-                // The cast drops the padding, and matches a text key on the other side of a join.
-                PgType::Bpchar => {
-                    self.function(Expr::new(Op::Cast(CastContext::Explicit), vec![expr.clone()], PgType::Text), false)?
-                }
-                ty => self.expr(expr, !is_plain(ty))?,
-            };
-            names.push(match key {
+            let key = unpadded(expr);
+            names.push(match self.expr(&key, !is_plain(key.ty.base))? {
                 logical::Expr::Column(column) => column,
                 computed => {
                     let name = self.new_name();
