@@ -10,6 +10,8 @@ use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_types::row_bytes;
 
+use crate::referrers::LiveReferrers;
+
 /// A constraint that may be broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Subject {
@@ -34,7 +36,11 @@ pub(crate) enum Check {
 /// What the open transaction of a session has put off. Nothing is taken out before its end, not even what SET CONSTRAINTS has had checked:
 /// the transaction may go back to a savepoint at which it did not hold.
 #[derive(Debug, Default)]
-pub struct DeferredChecks(Mutex<State>);
+pub struct DeferredChecks {
+    state: Mutex<State>,
+    /// For the checks and actions that are put off only until the end of their statement.
+    pub(crate) referrers: LiveReferrers,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -60,17 +66,17 @@ pub struct ConstraintModes {
 impl DeferredChecks {
     /// Whether there is nothing to check.
     pub fn is_empty(&self) -> bool {
-        self.0.lock().checks.is_empty()
+        self.state.lock().checks.is_empty()
     }
 
     /// The transaction has ended.
     pub fn clear(&self) {
-        *self.0.lock() = State::default();
+        *self.state.lock() = State::default();
     }
 
     /// SET CONSTRAINTS, of these or, without any, of all.
     pub fn set_mode(&self, constraints: &[u32], are_deferred: bool) {
-        let modes = &mut self.0.lock().modes;
+        let modes = &mut self.state.lock().modes;
         if constraints.is_empty() {
             *modes = ConstraintModes { all: Some(are_deferred), named: BTreeMap::new() };
         }
@@ -79,28 +85,28 @@ impl DeferredChecks {
 
     /// The modes as they are, for a savepoint.
     pub fn modes(&self) -> ConstraintModes {
-        self.0.lock().modes.clone()
+        self.state.lock().modes.clone()
     }
 
     /// Goes back to the modes of a savepoint.
     pub fn restore(&self, modes: ConstraintModes) {
-        self.0.lock().modes = modes;
+        self.state.lock().modes = modes;
     }
 
     pub(crate) fn is_deferred(&self, constraint: u32, declared: Deferrability) -> bool {
-        let modes = &self.0.lock().modes;
+        let modes = &self.state.lock().modes;
         let said = modes.named.get(&constraint).copied().or(modes.all);
         !declared.is_immediate() && said.unwrap_or(declared == Deferrability::InitiallyDeferred)
     }
 
     pub(crate) fn add(&self, subject: Subject, values: Vec<Row>, memory: &ClientMemory) -> Result<(), SqlError> {
         let held = memory.hold(size_of::<Deferred>() + values.iter().map(|row| row_bytes(row)).sum::<usize>())?;
-        self.0.lock().checks.push(Arc::new(Deferred { subject, values, _held: held }));
+        self.state.lock().checks.push(Arc::new(Deferred { subject, values, _held: held }));
         Ok(())
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Deferred>> {
-        self.0.lock().checks.clone()
+        self.state.lock().checks.clone()
     }
 }
 

@@ -24,6 +24,7 @@ mod index_scan;
 pub mod mutation;
 pub mod outbox;
 pub mod peers;
+mod referrers;
 pub mod report;
 pub mod routines;
 mod rows;

@@ -1,6 +1,7 @@
 //! When the constraints between rows are acted on and checked: at the end of a statement, at SET CONSTRAINTS, at the commit.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -19,11 +20,13 @@ use super::triggers::fire;
 use crate::Running;
 use crate::codec::decode_row;
 use crate::deferred::{Check, Subject, restricted_deferral};
+use crate::referrers::Referrers;
 
 /// Does what a statement has left to be done, or puts it off where its constraint is deferred.
 pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {
     while let Some((exclusions, events)) = pending.take() {
         check_or_defer(running, exclusions).boxed().await?;
+        let _indexes = index_referrers(running, &events).boxed().await?;
         for event in events {
             process(running, event, &mut pending).boxed().await?;
         }
@@ -36,6 +39,39 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
         }
     }
     Ok(())
+}
+
+/// Builds a [temporary index](crate::referrers) for each foreign key that several of these events will search.
+async fn index_referrers(running: &Running, events: &[Event]) -> Result<Vec<Arc<Referrers>>, SqlError> {
+    let mut searches = BTreeMap::<(u32, u32), Vec<&[Row]>>::new();
+    for event in events {
+        match event {
+            Event::Action(removal, key) => {
+                searches.entry((removal.table, removal.constraint)).or_default().push(std::slice::from_ref(key));
+            }
+            Event::Batch(batch) => {
+                for (removal, keys) in &batch.actions {
+                    searches.entry((removal.table, removal.constraint)).or_default().push(keys);
+                }
+                for (subject, keys) in &batch.checks {
+                    if subject.check == Check::Removal && !is_deferred(running, *subject) {
+                        searches.entry((subject.table, subject.constraint)).or_default().push(keys);
+                    }
+                }
+            }
+            Event::RowTrigger(_) | Event::StatementTriggers(..) => {}
+        }
+    }
+    searches.retain(|_, searches| searches.len() > 1);
+
+    let mut indexes = Vec::new();
+    for ((table, constraint), searches) in searches {
+        let Some(table) = running.catalog.table(table) else { continue };
+        let Some(key) = table.foreign_keys.iter().find(|key| key.id == constraint) else { continue };
+        let keys = Vec::from_iter(searches.into_iter().flatten());
+        indexes.extend(ForeignKey::new(&running.catalog, table, key)?.index_referrers(running, &keys).await?);
+    }
+    Ok(indexes)
 }
 
 async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {

@@ -22,10 +22,11 @@ use txn::{GetOptions, ReadKind};
 use super::error_detail;
 use super::pending::{Pending, Removal};
 use super::prefetch::References;
-use super::search::{first_found, search, values_at};
+use super::search::{first_found, search, search_among, values_at};
 use crate::Running;
-use crate::codec::{is_possible, key_prefix};
+use crate::codec::{is_possible, key_prefix, row_key};
 use crate::deferred::{Check, Subject, restricted_deferral};
+use crate::referrers::Referrers;
 
 /// A foreign key with the two tables that it joins. Its keys are values in the order of its columns.
 pub struct ForeignKey<'c> {
@@ -95,9 +96,35 @@ impl<'c> ForeignKey<'c> {
             Some(key) => visit(row_key, *key),
             None => Ok(None),
         };
+        let candidates =
+            running.deferred.referrers.of(self.descriptor.id).iter().find_map(|known| known.candidates(keys.keys()));
+        if let Some(candidates) = candidates {
+            return search_among(running, self.table, &candidates, &visit).await;
+        }
+
         let searches: Vec<_> =
             prefixes.into_values().map(|prefix| search(running, (self.table, index), prefix, &visit)).collect();
         first_found(searches).await
+    }
+
+    /// Speeds up searches for these keys until the result is dropped. Does nothing if the table has a suitable index.
+    pub(super) async fn index_referrers(
+        &self,
+        running: &Running,
+        keys: &[&Row],
+    ) -> Result<Option<Arc<Referrers>>, SqlError> {
+        let width = self.positions.len();
+        if self.best_index().1.len() >= width {
+            return Ok(None);
+        }
+
+        let keys = by_key(keys.iter().map(|key| &key[..]), width);
+        let referrers = Referrers::new(keys.keys().cloned().collect(), &running.memory)?;
+        self.referring_rows(running, &keys, |row, (_, key)| {
+            referrers.offer(&comparable(&key[..width]), &row).map(|()| None::<()>)
+        })
+        .await?;
+        Ok(Some(running.deferred.referrers.register(self.descriptor.id, referrers)))
     }
 
     /// The index of the referencing table that begins with the most of the key's columns, and their places in the key. Without any,
@@ -206,6 +233,23 @@ pub(super) fn new_references(
         }
     }
     Ok(wanted)
+}
+
+/// Keeps the temporary indexes of a table's foreign keys complete.
+pub(super) fn offer_to_referrers(
+    running: &Running,
+    table: &Table,
+    rows: &[(Option<&Row>, &Row)],
+) -> Result<(), SqlError> {
+    for key in &table.foreign_keys {
+        for referrers in running.deferred.referrers.of(key.id) {
+            let positions = table.positions_of_ids(&key.columns);
+            for (_, row) in rows {
+                referrers.offer(&comparable(positions.iter().map(|at| &row[*at])), &row_key(table, row)?)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Looks keys up. Returns a check for each that is not there yet, with the index of its row and in that order.

@@ -60,6 +60,29 @@ pub(super) async fn search<T>(
     Ok(None)
 }
 
+/// The same for those of the rows with these keys that exist.
+pub(super) async fn search_among<T>(
+    running: &Running,
+    table: &Table,
+    mut keys: &[Bytes],
+    visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
+) -> Result<Option<T>, SqlError> {
+    let options = GetOptions { kind: ReadKind::Constraint, ..GetOptions::default() };
+    while !keys.is_empty() {
+        let page = &keys[..keys.len().min(LARGEST_PAGE_ROWS as usize)];
+        let values = running.transaction.get_within(page, options, PIECE_BYTES).await?;
+        keys = &keys[values.len()..];
+
+        for (key, value) in page.iter().zip(values) {
+            let Some(value) = value else { continue };
+            if let Some(found) = visit(key.clone(), decode_row(table, &value)?)? {
+                return Ok(Some(found));
+            }
+        }
+    }
+    Ok(None)
+}
+
 /// The answer of the first of these searches that has one; several are under way together.
 pub(super) async fn first_found<T>(
     searches: impl IntoIterator<Item = impl Future<Output = Result<Option<T>, SqlError>>>,

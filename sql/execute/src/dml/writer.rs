@@ -11,7 +11,7 @@ use sql_types::Datum;
 
 use super::bulk_load::BulkLoad;
 use super::exclusion::unique_violation;
-use super::foreign_key::{missing_references, new_references, note_removal};
+use super::foreign_key::{missing_references, new_references, note_removal, offer_to_referrers};
 use super::pending::Pending;
 use super::rules::Rules;
 use super::triggers::Turn;
@@ -225,6 +225,7 @@ impl<'a> Writer<'a> {
     /// Verifies the check options of written rows, and queues their foreign key events and AFTER triggers.
     async fn relate<'r>(&mut self, rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>) -> Result<(), SqlError> {
         let rows: Vec<_> = rows.collect();
+        offer_to_referrers(self.running, self.table, &rows)?;
         let mut wanted = new_references(self.running, self.table, &rows)?;
         if let Some(prefetched) = &mut self.pending.prefetched {
             prefetched.references.extend(std::mem::take(&mut wanted));
