@@ -63,18 +63,12 @@ fn name_parts(mut rest: &str) -> Option<(Vec<Datum>, &str)> {
     let (mut parts, is_letter) = (Vec::new(), |c: char| c.is_ascii_alphabetic() || c == '_' || !c.is_ascii());
     loop {
         rest = rest.trim_ascii_start();
-        let mut part = String::new();
-        if rest.starts_with(is_letter) {
-            let end = rest.find(|c: char| !is_letter(c) && !c.is_ascii_digit() && c != '$').unwrap_or(rest.len());
-            (part, rest) = (rest[..end].to_ascii_lowercase(), &rest[end..]);
-        } else {
-            // A quote within stands twice, and so between two pieces.
-            while let Some(quoted) = rest.strip_prefix('"') {
-                let (piece, behind) = quoted.split_once('"')?;
-                part.extend([piece, if behind.starts_with('"') { "\"" } else { "" }]);
-                rest = behind;
-            }
+        if !rest.starts_with(|c| is_letter(c) || c == '"') {
+            return None;
         }
+
+        let part;
+        (part, rest) = sql_types::identifiers::leading_name(rest, |c| is_letter(c) || c.is_ascii_digit() || c == '$')?;
         parts.push(Datum::Text(Some(part).filter(|part| !part.is_empty())?));
         match rest.trim_ascii_start().strip_prefix('.') {
             Some(more) => rest = more,

@@ -246,7 +246,8 @@ impl Binder<'_> {
     fn table_calls(&mut self, written: &ast::ObjectName, args: &[ast::FunctionArg]) -> Result<Vec<(String, Expr)>> {
         let name = function_name(written)?;
         let lists = if name == "unnest" && !args.is_empty() { args.chunks(1).collect() } else { vec![args] };
-        lists.into_iter().map(|args| Ok((name.clone(), self.named_call(written, args)?))).collect()
+        let label = name_parts(written)?.pop().unwrap_or_default();
+        lists.into_iter().map(|args| Ok((label.clone(), self.named_call(written, args)?))).collect()
     }
 
     /// The same within ROWS FROM, where it may also be a function with a syntax of its own.
@@ -418,14 +419,14 @@ impl Binder<'_> {
             };
             let name = match (declared, alias) {
                 (None, Some(alias)) if calls.len() == 1 => normalize(&alias.name),
-                _ => declared.or_else(|| name.rsplit('.').next()).unwrap_or_default().to_owned(),
+                _ => declared.unwrap_or(name).to_owned(),
             };
             columns.push(Output { name, expr: self.column(*id) });
         }
         let number = is_numbered.then(|| self.new_column(PgType::Int8));
         columns.extend(number.map(|id| Output { name: "ordinality".to_owned(), expr: self.column(id) }));
         let is_scalar = columns.len() == 1 && fields.is_empty();
-        let name = names.first().and_then(|first| first.rsplit('.').next()).map(str::to_owned);
+        let name = names.first().cloned();
         let item = Item { name, columns, is_scalar, ..Item::default() };
         Ok((Rel::leaf(Node::Functions(calls, number)).map(fields), item))
     }

@@ -123,6 +123,10 @@ impl Binder<'_> {
     /// The schemas in which a function of a possibly qualified name is looked for. The temporary one is only where it is named.
     fn function_schemas(&self, parts: &[String]) -> Result<Vec<u32>> {
         let FunctionContext { catalog, session } = self.context;
+        if self.rights.checks_names {
+            catalog.check_database_qualifier(session.database_id, parts)?;
+        }
+
         let id_of = |name: &String| {
             catalog.schema(session.database_id, unaliased_schema(name, &session.search_path)).map(|schema| schema.id)
         };

@@ -151,6 +151,13 @@ impl Context {
         }
     }
 
+    /// See [`sql_types::TypeSettings::object_oid`].
+    pub(super) fn object_oid(&self, name: &str, ty: PgType) -> Result<u32, SqlError> {
+        let mut settings = self.session.types.clone();
+        settings.names = Some(Arc::new(self.clone()));
+        settings.object_oid(name, ty)
+    }
+
     /// Whether an unqualified name finds this relation.
     pub(super) fn is_visible(&self, relation: &Relation) -> bool {
         let found = self.searched_schemas().into_iter().find_map(|schema| self.relation_id(schema, relation.name()));

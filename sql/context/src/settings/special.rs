@@ -39,6 +39,9 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
         "plpgsql.extra_errors" | "plpgsql.extra_warnings" if !is_list_of_checks(&value) => {
             return Err(known.invalid(&value));
         }
+        name if crate::names::is_name_list(name) && sql_types::identifiers::name_list(&value).is_none() => {
+            return Err(known.invalid(&value).detail("List syntax is invalid."));
+        }
         "xmloption" => settings.style.xml_is_document = value == "document",
         "bytea_output" => settings.style.escapes_bytea = value == "escape",
         "extra_float_digits" => {

@@ -62,6 +62,7 @@ pub(super) fn of_whole_transaction(error: SqlError) -> SqlError {
 /// The OIDs of all constraints of a name in the first schema that has one.
 fn constraints_named(running: &Running, name: &ObjectName, are_deferred: bool) -> Result<Vec<u32>, SqlError> {
     let (Running { catalog, view, .. }, mut parts) = (running, name_parts(name)?);
+    catalog.check_database_qualifier(view.database_id, &parts)?;
     let name = parts.pop().unwrap_or_default();
     let path = parts.pop().map_or_else(|| view.search_path.clone(), |schema| vec![schema]);
     for schema in

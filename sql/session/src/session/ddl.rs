@@ -29,6 +29,7 @@ mod lock_table;
 mod ownership;
 mod partition;
 mod policy;
+mod print;
 mod qualifiers;
 mod reindex;
 mod rename_schema;
@@ -423,6 +424,7 @@ impl Session {
 /// The schema that a new object goes to which is not temporary, if the session may create there, and its name.
 fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Result<(u32, String), SqlError> {
     let mut parts = name_parts(name)?;
+    catalog.check_database_qualifier(view.database_id, &parts)?;
     let own = parts.pop().unwrap_or_default();
     let missing =
         |schema: &str| SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"));

@@ -320,21 +320,11 @@ pub(super) enum Severity {
 
 /// Schema names from the setting's text. The session's temporary one comes first, unless the text names it.
 fn search_path(value: &str, user: &str, temporary: &str) -> Vec<String> {
-    let mut path: Vec<String> = value
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty())
-        .map(|part| {
-            let quoted = [('"', '"'), ('\'', '\'')]
-                .iter()
-                .find_map(|(open, close)| part.strip_prefix(*open).and_then(|part| part.strip_suffix(*close)));
-            match quoted {
-                Some("$user") => user.to_owned(),
-                Some(name) => name.to_owned(),
-                None => part.to_lowercase(),
-            }
-        })
-        .filter(|name| !is_temporary_schema(name))
+    let mut path: Vec<String> = sql_types::identifiers::name_list(value)
+        .into_iter()
+        .flatten()
+        .map(|name| if name == "$user" { user.to_owned() } else { name })
+        .filter(|name| !name.is_empty() && !is_temporary_schema(name))
         .collect();
     match path.iter_mut().find(|name| *name == "pg_temp") {
         Some(name) => temporary.clone_into(name),

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
+use sql_context::names::{is_name_list, quote_identifier};
 use sql_context::settings::definition;
 use sql_error::{SqlError, code};
 use sql_parser::{Annotations, Statement, StatementKind};
@@ -94,7 +95,9 @@ impl Session {
             self.discard_channels()?;
             self.advisory_locks.unlock_all().await?;
             self.close_all_cursors();
-            self.sequences = sql_execute::SessionSequences::new(&self.shared.sequences);
+        }
+        if matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::SEQUENCES) {
+            self.sequences.discard();
         }
         if self.has_temporary && matches!(what, ast::DiscardObject::ALL | ast::DiscardObject::TEMP) {
             let schema = self.view().temporary_schema.clone();
@@ -259,15 +262,11 @@ pub(super) fn setting_value(name: &str, values: &[Expr]) -> Result<Option<String
 
 /// One value of a setting as text.
 pub(super) fn setting_text(value: &Expr, name: &str) -> String {
-    match value {
-        Expr::Value(value) => match value.value.clone().into_string() {
-            // The schemas of a search path are names, and stay quoted as such.
-            Some(text) if name == "search_path" && !text.is_empty() => format!("\"{text}\""),
-            Some(text) => text,
-            None => value.to_string(),
-        },
-        Expr::Identifier(ident) if name == "search_path" => ident.to_string(),
+    let text = match value {
+        Expr::Value(value) => value.value.clone().into_string().unwrap_or_else(|| value.to_string()),
         Expr::Identifier(ident) => normalize(ident),
         other => other.to_string(),
-    }
+    };
+    // An empty list of tablespaces stays empty, which is its only supported value.
+    if is_name_list(name) && (name == "search_path" || !text.is_empty()) { quote_identifier(&text) } else { text }
 }

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use sql_context::names::quote_identifier;
+use sql_context::names::{is_name_list, quote_identifier};
+use sql_types::identifiers::name_list;
 
 use super::{Context, Relation, names};
 use crate::{Command, Parameter, ParameterMode, RoutineDescriptor, RoutineVolatility, Table, TriggerDescriptor};
-
-/// The settings whose values are lists of names.
-const LIST_SETTINGS: [&str; 2] = ["search_path", "temp_tablespaces"];
 
 fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
@@ -85,9 +83,9 @@ impl Context {
         ];
         lines.extend(Some(options.into_iter().flatten().collect::<String>()).filter(|line| !line.is_empty()));
         lines.extend(routine.settings.iter().map(|(name, value)| {
-            let values: Vec<String> = match LIST_SETTINGS.contains(&name.as_str()) {
-                true => value.split(',').map(|one| literal(one.trim().trim_matches('"'))).collect(),
-                false => vec![literal(value)],
+            let values: Vec<String> = match name_list(value).filter(|_| is_name_list(name)) {
+                Some(list) => list.iter().map(|one| literal(one)).collect(),
+                None => vec![literal(value)],
             };
             format!(" SET {} TO {}", quote_identifier(name), values.join(", "))
         }));

@@ -1,10 +1,10 @@
 //! From names to OIDs and back, and what the search path shows.
 
 use sql_context::names::quote_identifier;
-use sql_error::SqlError;
-use sql_types::{Datum, Encoding, Names, PgType};
+use sql_error::{SqlError, code};
+use sql_types::{Datum, Encoding, PgType};
 
-use super::{Definition, fallible, oid_argument, optional, relation_argument, strict};
+use super::{Definition, fallible, oid_argument, optional, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::rows::function_name;
 
@@ -41,28 +41,26 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_ts_dict_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_dict", oid)),
     strict("pg_ts_parser_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_parser", oid)),
     strict("pg_ts_template_is_visible", PgType::Bool, (1, 1), |context, oid| visible(context, "pg_ts_template", oid)),
-    strict("to_regclass", PgType::Regclass, (1, 1), |context, arguments| {
-        relation_argument(context, arguments, 0).map_or(Datum::Null, Datum::Oid)
+    fallible("to_regclass", PgType::Regclass, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regclass)
     }),
-    strict("to_regtype", PgType::Regtype, (1, 1), |context, arguments| {
-        arguments[0].as_str().and_then(|name| context.session.types.type_oid(name)).map_or(Datum::Null, Datum::Oid)
+    fallible("to_regtype", PgType::Regtype, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regtype)
     }),
-    strict("to_regnamespace", PgType::Regnamespace, (1, 1), |context, arguments| {
-        let schema = arguments[0].as_str().and_then(|name| context.schema_id_of(name.trim_matches('"')));
-        schema.map_or(Datum::Null, Datum::Oid)
+    fallible("to_regnamespace", PgType::Regnamespace, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regnamespace)
     }),
-    strict("to_regrole", PgType::Regrole, (1, 1), |context, arguments| {
-        let role = arguments[0].as_str().and_then(|name| context.role_oid(name.trim_matches('"')));
-        role.map_or(Datum::Null, Datum::Oid)
+    fallible("to_regrole", PgType::Regrole, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regrole)
     }),
-    strict("to_regproc", PgType::Regproc, (1, 1), |context, arguments| {
-        arguments[0].as_str().and_then(|name| context.function_oid(name)).map_or(Datum::Null, Datum::Oid)
+    fallible("to_regproc", PgType::Regproc, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regproc)
     }),
-    strict("to_regprocedure", PgType::Regprocedure, (1, 1), |context, arguments| {
-        arguments[0].as_str().and_then(|name| context.signature_oid(name)).map_or(Datum::Null, Datum::Oid)
+    fallible("to_regprocedure", PgType::Regprocedure, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regprocedure)
     }),
-    strict("to_regoperator", PgType::Regoperator, (1, 1), |context, arguments| {
-        arguments[0].as_str().and_then(|name| context.operator_oid(name)).map_or(Datum::Null, Datum::Oid)
+    fallible("to_regoperator", PgType::Regoperator, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regoperator)
     }),
     // Scans are not counted, as the same NULL in `pg_stat_all_tables` says.
     strict("pg_stat_get_numscans", PgType::Int8, (1, 1), super::null),
@@ -70,7 +68,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_get_userbyid", PgType::Name, (1, 1), |context, arguments| {
         Datum::Text(context.catalog.role_name(oid_argument(arguments, 0).unwrap_or(0)))
     }),
-    strict("pg_get_serial_sequence", PgType::Text, (2, 2), serial_sequence),
+    fallible("pg_get_serial_sequence", PgType::Text, (2, 2), serial_sequence),
     strict("current_schemas", PgType::NameArray, (1, 1), |context, arguments| {
         let implicit = arguments[0] == Datum::Bool(true);
         let named = |name: &str| context.session.search_path.iter().any(|path| path == name);
@@ -118,11 +116,34 @@ fn visible(context: &Context, table: &str, arguments: &[Datum]) -> Datum {
 }
 
 /// The qualified name of the sequence that belongs to a column: the table by name as SQL has it, the column by its bare name.
-fn serial_sequence(context: &Context, arguments: &[Datum]) -> Datum {
-    let found = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid)).and_then(|table| {
-        let column = table.column(arguments[1].as_str()?)?;
-        let sequence = context.catalog.owned_sequences(table.id, Some(column.id)).next()?;
-        Some(context.qualified_name(&crate::pg_catalog::context::Relation::Sequence(sequence.clone())))
-    });
-    optional(found)
+fn serial_sequence(context: &Context, arguments: &[Datum]) -> Result<Datum, SqlError> {
+    let oid = match oid_argument(arguments, 0) {
+        Some(oid) => oid,
+        None => context.object_oid(arguments[0].as_str().unwrap_or_default(), PgType::Regclass)?,
+    };
+    let Some(table) = context.catalog.table(oid) else { return Ok(Datum::Null) };
+
+    let name = arguments[1].as_str().unwrap_or_default();
+    let column = table.column(name).ok_or_else(|| {
+        SqlError::new(
+            code::UNDEFINED_COLUMN,
+            format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
+        )
+    })?;
+    let found = context.catalog.owned_sequences(table.id, Some(column.id)).next();
+    Ok(optional(found.map(|sequence| context.name_in_schema(sequence.schema_id, &sequence.name))))
+}
+
+/// `to_regclass` and the like: a cast that gives NULL for a missing object.
+fn find_object(context: &Context, arguments: &[Datum], ty: PgType) -> Result<Datum, SqlError> {
+    const MISSING: [&str; 4] =
+        [code::UNDEFINED_TABLE, code::UNDEFINED_OBJECT, code::UNDEFINED_FUNCTION, code::INVALID_SCHEMA_NAME];
+
+    let Some(name) = arguments[0].as_str() else {
+        return Ok(oid_argument(arguments, 0).map_or(Datum::Null, Datum::Oid));
+    };
+    match context.object_oid(name, ty) {
+        Err(error) if MISSING.contains(&error.code) => Ok(Datum::Null),
+        found => found.map(Datum::Oid),
+    }
 }

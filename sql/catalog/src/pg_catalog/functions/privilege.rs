@@ -4,7 +4,7 @@
 //! objects are given by name or by OID. A name that leads to nothing is an error, and such an OID gives NULL.
 
 use sql_error::{SqlError, code};
-use sql_types::{Datum, Names, PgType};
+use sql_types::{Datum, PgType};
 
 use super::{Compute, Definition, oid_argument, relation_argument, strict};
 use crate::pg_catalog::context::Relation;
@@ -148,16 +148,9 @@ fn object_id(context: &Context, object: &Datum, kind: ObjectKind) -> Result<u32,
             (context.catalog.database(name).map(|found| found.id), code::INVALID_CATALOG_NAME, "database")
         }
         ObjectKind::Schema => (context.schema_id_of(name), code::INVALID_SCHEMA_NAME, "schema"),
-        ObjectKind::Type => (context.session.types.type_oid(name), code::UNDEFINED_OBJECT, "type"),
-        ObjectKind::Routine => {
-            let built_in = || context.function_oid(name.split_once('(')?.0);
-            (
-                context.routine_of_signature(name).map(|found| found.id).or_else(built_in),
-                code::UNDEFINED_FUNCTION,
-                "function",
-            )
-        }
-        _ => (context.relation_oid(name), code::UNDEFINED_TABLE, "relation"),
+        ObjectKind::Type => return context.object_oid(name, PgType::Regtype),
+        ObjectKind::Routine => return context.object_oid(name, PgType::Regprocedure),
+        _ => return context.object_oid(name, PgType::Regclass),
     };
     found.ok_or_else(|| SqlError::new(sqlstate, format!("{word} \"{name}\" does not exist")))
 }

@@ -92,6 +92,9 @@ impl Session {
         let parts = name_parts(name)?;
         let own = parts.join(".");
         match class {
+            ObjectClass::Database | ObjectClass::Schema if parts.len() > 1 => {
+                Err(SqlError::syntax(format!("improper qualified name: {own}")))
+            }
             ObjectClass::Database => self.database_named(&own).map(|database| database.id),
             ObjectClass::Schema => self.schema_named(&own).map(|schema| schema.id),
             ObjectClass::Type => match find_type_named(catalog, session, &parts)? {

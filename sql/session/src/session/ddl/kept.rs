@@ -14,6 +14,7 @@ use sql_parser::{Statement, StatementKind, TableStatement, check_kept, parse_exp
 use sql_types::{PgType, parse_text};
 use sqlparser::ast::{self, Expr, Ident};
 
+use super::print::print_expression;
 use super::qualifiers::parse_unqualified;
 use super::visit::for_each_part;
 use crate::session::Session;
@@ -23,7 +24,7 @@ use crate::session::Session;
 /// # Errors
 /// 54001 when it nests too deeply.
 pub(super) fn kept(expr: &Expr) -> Result<String, SqlError> {
-    check_kept(expr).map(|()| expr.to_string())
+    check_kept(expr).map(|()| print_expression(expr.clone()))
 }
 
 impl Session {
@@ -107,7 +108,7 @@ pub(super) fn renamed(
                 respell(name);
             }
         });
-        *text = expr.to_string();
+        *text = print_expression(expr);
         if !bind(&names, text, context).is_ok_and(|means| means == meant) {
             return Err(SqlError::unsupported("a new name that an expression of the table cannot follow")
                 .hint("Drop the constraint or the index, and add it again afterwards."));

@@ -11,7 +11,7 @@ use std::ops::Range;
 use sql_bind::normalize;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Abbreviation, Descriptor, Privileges, SchemaDescriptor, ViewDefinition};
-use sql_context::names::quote_identifier;
+use sql_context::names::{may_mention, quote_identifier};
 use sql_error::SqlError;
 use sql_parser::qualified_names;
 use sql_types::Names;
@@ -35,9 +35,6 @@ impl Session {
         self.check_schema_name(&new)?;
         if context.catalog.is_temporary(old.id) {
             return Err(SqlError::unsupported("renaming a temporary schema"));
-        }
-        if [&old.name, &new].iter().any(|name| name.contains('\'')) {
-            return Err(SqlError::unsupported("renaming a schema from or to a name with an apostrophe"));
         }
         // A table has copies of the types that it uses, so those are written first.
         let mut ids = Vec::from_iter(objects_in(&context.catalog, old.database_id));
@@ -70,16 +67,16 @@ impl Renaming {
     /// Writes the new name into the texts of an object. Answers whether any of them may have had the old one.
     fn follow(&self, object: &mut Descriptor) -> Result<bool, SqlError> {
         let (written, mut is_concerned) = (quote_identifier(&self.new), false);
-        let mentions = |text: &str| text.to_ascii_lowercase().contains(&self.old.name.to_ascii_lowercase());
+        let mentions = |text: &str| may_mention(&text.to_ascii_lowercase(), &self.old.name.to_ascii_lowercase());
         for text in texts(object) {
             let places = self.places(text)?;
             is_concerned |= mentions(text) || !places.is_empty();
-            places.into_iter().for_each(|place| text.replace_range(place, &written));
+            places.into_iter().for_each(|(place, written)| text.replace_range(place, &written));
         }
         for definition in definitions(object) {
             let places = self.places(&definition.query)?;
             is_concerned |= mentions(&definition.query) || !places.is_empty();
-            for place in places {
+            for (place, written) in places {
                 let (old_end, new_end) = (place.end, place.start + written.len());
                 definition.query.replace_range(place, &written);
                 let behind = definition.abbreviations.iter_mut().filter(|(at, _)| *at >= old_end);
@@ -99,24 +96,29 @@ impl Renaming {
         Ok(is_concerned)
     }
 
-    /// Where the old name stands in a text, from the last place to the first.
-    fn places(&self, text: &str) -> Result<Vec<Range<usize>>, SqlError> {
-        let mut names = qualified_names(text);
+    /// Where the old name stands in a text and how the new one is written there, from the last place to the first.
+    fn places(&self, text: &str) -> Result<Vec<(Range<usize>, String)>, SqlError> {
+        let written = quote_identifier(&self.new);
+        let mut names = Vec::from_iter(qualified_names(text).into_iter().map(|found| (found, written.clone())));
         for (string, _) in self.context.named_relations(text) {
             let start = string.start + 1;
-            let within = qualified_names(text[start..].split('\'').next().unwrap_or_default());
-            names.extend(within.into_iter().map(|(bytes, names)| (start + bytes.start..start + bytes.end, names)));
+            let content = text[start..string.end].rsplit_once('\'').unwrap_or_default().0;
+            for (bytes, mut pair) in qualified_names(content) {
+                pair.iter_mut().for_each(|name| name.value = name.value.replace("''", "'"));
+                names.push(((start + bytes.start..start + bytes.end, pair), written.replace('\'', "''")));
+            }
         }
+
         let mut places = Vec::new();
-        for (bytes, [qualifier, name]) in names {
+        for ((bytes, [qualifier, name]), written) in names {
             match normalize(&qualifier) {
                 _ if !self.holds(&normalize(&name)) => {}
-                old if old == self.old.name => places.push(bytes),
+                old if old == self.old.name => places.push((bytes, written)),
                 new if new == self.new => return Err(cannot_follow(&format!("{qualifier}.{name} would be ambiguous"))),
                 _ => {}
             }
         }
-        places.sort_by_key(|bytes| std::cmp::Reverse(bytes.start));
+        places.sort_by_key(|(bytes, _)| std::cmp::Reverse(bytes.start));
         Ok(places)
     }
 

@@ -125,6 +125,7 @@ impl Session {
     /// The routine that a statement names.
     pub(super) fn routine_named(&mut self, named: &RoutineName) -> Result<Arc<RoutineDescriptor>, SqlError> {
         let (context, mut parts) = (self.context(), name_parts(&named.name)?);
+        context.catalog.check_database_qualifier(context.session.database_id, &parts)?;
         let (full, name) = (parts.join("."), parts.pop().unwrap_or_default());
         let schemas = match parts.pop() {
             Some(schema) if schema == "pg_catalog" => Vec::new(),

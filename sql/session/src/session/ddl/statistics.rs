@@ -83,6 +83,7 @@ impl Session {
         name: &ObjectName,
     ) -> Result<(TableDescriptor, usize), SqlError> {
         let parts = name_parts(name)?;
+        self.catalog().check_database_qualifier(self.view().database_id, &parts)?;
         let missing = || {
             SqlError::new(code::UNDEFINED_OBJECT, format!("statistics object \"{}\" does not exist", parts.join(".")))
         };

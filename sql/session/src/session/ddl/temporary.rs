@@ -27,7 +27,9 @@ impl Session {
     ) -> Result<(u32, String), SqlError> {
         self.begin_ddl().await?;
         let ((_, catalog, view), mut parts) = (self.ddl(), name_parts(name)?);
+        catalog.check_database_qualifier(view.database_id, &parts)?;
         let (own, schema) = (parts.pop().unwrap_or_default(), parts.pop());
+        let schema = schema.or_else(|| creates_in_pg_temp(&catalog, &view).then(|| "pg_temp".to_owned()));
         match schema.map(|schema| schema == "pg_temp" || schema == view.temporary_schema) {
             Some(false) if is_temporary => {
                 let message = "cannot create temporary relation in non-temporary schema";
@@ -120,4 +122,17 @@ impl Session {
             }
         });
     }
+}
+
+/// Whether the search path names `pg_temp` before any other schema that exists and may be used.
+fn creates_in_pg_temp(catalog: &sql_catalog::Catalog, view: &sql_context::SessionView) -> bool {
+    let written = view.settings.show("search_path").ok().and_then(sql_types::identifiers::name_list);
+    let exists = |name: &String| *name == view.temporary_schema || catalog.schema(view.database_id, name).is_some();
+
+    written.is_some_and(|names| names.iter().any(|name| name == "pg_temp"))
+        && catalog
+            .usable_path(view)
+            .into_iter()
+            .find(|name| name == "pg_catalog" || exists(name))
+            .is_some_and(|name| name == view.temporary_schema)
 }

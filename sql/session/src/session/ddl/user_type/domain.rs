@@ -170,7 +170,12 @@ fn add_check<'d>(
         ast::Expr::Identifier(word) if normalize(word) == "value" => *word = Ident::new("VALUE"),
         _ => {}
     });
-    domain.checks.push(CheckDescriptor { id, name, expression: condition.to_string(), not_valid: false });
+    domain.checks.push(CheckDescriptor {
+        id,
+        name,
+        expression: crate::session::ddl::print::print_expression(condition.clone()),
+        not_valid: false,
+    });
     Ok(domain.checks.last_mut().expect("one was just added"))
 }
 

@@ -12,6 +12,7 @@ use sql_parser::parse_expression;
 use sqlparser::ast::{self, DataType, Expr, Ident};
 
 use crate::session::ddl::kept::{draft, verify_conditions};
+use crate::session::ddl::print::print_expression;
 use crate::session::ddl::visit::for_each_part;
 
 /// Qualifies the names in an object's expressions, and notes in it what it depends on.
@@ -74,7 +75,7 @@ fn qualify_functions(text: &mut String, context: &Context) -> Result<(), SqlErro
         }
     });
     if is_changed {
-        *text = expr.to_string();
+        *text = print_expression(expr);
     }
     Ok(())
 }
@@ -118,7 +119,7 @@ pub(super) fn respell_types(
         named.push(ty.id);
     });
     if !named.is_empty() {
-        *text = expr.to_string();
+        *text = print_expression(expr);
     }
     Ok(named)
 }
@@ -136,7 +137,7 @@ pub(super) fn respell_literal(text: &str, old: &str, place: usize, new: &str) ->
             seen += 1;
         }
     });
-    Ok((seen > place).then(|| expr.to_string()))
+    Ok((seen > place).then(|| print_expression(expr)))
 }
 
 /// Binds all expressions of a table, a view or a domain, so that a wrong one shows now.
