@@ -44,7 +44,7 @@ pub use query::{Output, Query, is_bare};
 pub use references::{Examined, Qualifier, Reference};
 pub use routine::ProcedureCall;
 pub use scope::{Clause, ColumnInfo};
-pub use type_name::{find_type, find_type_named};
+pub use type_name::{find_stored_type, find_type, find_type_named};
 pub use variable::{VariableName, Variables};
 pub use with::Steps;
 pub use written::{Written, WrittenRow};

@@ -62,7 +62,7 @@ pub enum AttributeChange {
 
 impl TypeStatement {
     /// The expressions in it.
-    pub(crate) fn expressions(&self) -> Vec<&Expr> {
+    pub fn expressions(&self) -> Vec<&Expr> {
         match self {
             TypeStatement::CreateDomain { options, .. } => {
                 let expressions = options.iter().filter_map(|option| match &option.option {

@@ -34,7 +34,8 @@ impl Binder<'_> {
         let found = if self.rights.checks_names {
             catalog.resolve_for(session, &parts)?
         } else {
-            catalog.resolve(session.database_id, &session.search_path, &parts)?
+            let path = if self.is_within_view() { &session.search_path } else { &catalog.usable_path(session) };
+            catalog.resolve(session.database_id, path, &parts)?
         };
 
         match found {

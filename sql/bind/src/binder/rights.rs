@@ -47,6 +47,13 @@ impl Binder<'_> {
         self
     }
 
+    /// For an expression that a client has just written: its names need USAGE on their schemas.
+    #[must_use]
+    pub fn checking_names(mut self) -> Self {
+        self.rights.checks_names = true;
+        self
+    }
+
     /// Whose privileges count.
     pub fn roles(&self) -> EnabledRoles {
         self.rights.counted()
@@ -60,8 +67,9 @@ impl Binder<'_> {
         Rights { roles, checks_names: false, ..self.rights }
     }
 
+    /// Whether unqualified names are searched in a schema. Views and policies keep what they found when they were defined.
     pub(super) fn may_use_schema(&self, schema_id: u32) -> bool {
-        !self.rights.checks_names || self.context.catalog.may_use_schema(&self.rights.roles, schema_id)
+        self.is_within_view() || self.context.catalog.may_use_schema(&self.rights.roles, schema_id)
     }
 
     pub(super) fn require_schema_usage(&self, schema_id: u32) -> Result<()> {

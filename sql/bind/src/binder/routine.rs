@@ -85,6 +85,9 @@ impl Binder<'_> {
     /// The call of a function by its name, if a user or an extension has made one of that name.
     pub(super) fn made_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Option<Expr>> {
         let parts = name_parts(name)?;
+        if self.rights.checks_names {
+            self.context.catalog.require_qualifier_usage(self.context.session, &parts)?;
+        }
         let Some(own) = parts.last().filter(|own| self.context.catalog.may_have_function(own)) else { return Ok(None) };
         let extension =
             self.context.catalog.extension_with(&self.function_schemas(&parts)?, own).map(|extension| extension.id);

@@ -8,12 +8,24 @@ use sqlparser::ast::{ArrayElemTypeDef, DataType};
 
 use super::{Result, fail, name_parts};
 
+/// Where a type name comes from, which decides how schema USAGE applies to it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NameOrigin {
+    /// A client's statement: it needs USAGE on the schema.
+    Client,
+    /// A default, check or index expression: qualified names are checked when it is defined.
+    StoredExpression,
+    /// A view or policy, which has its own search path and records the types that it found.
+    StoredQuery,
+}
+
 /// The type that a statement names.
 ///
 /// # Errors
-/// 42704 when there is none; 0A000 for one of PostgreSQL's that is not here; 42601 for a modifier that it does not take.
+/// 42704 when there is none; 0A000 for one of PostgreSQL's that is not here; 42601 for a modifier that it does not take;
+/// 42501 without USAGE on its schema.
 pub fn find_type(catalog: &Catalog, view: &SessionView, data_type: &DataType) -> Result<Type> {
-    let ty = find_stored_type(catalog, view, data_type)?;
+    let ty = resolve_type(catalog, view, data_type, NameOrigin::Client)?;
     check_modifiers(data_type, &ty).map(|()| ty)
 }
 
@@ -38,7 +50,19 @@ fn check_modifiers(written: &DataType, found: &Type) -> Result<()> {
 }
 
 /// As [`find_type`], for stored definitions. Earlier releases accepted modifiers on any built-in type.
-pub(super) fn find_stored_type(catalog: &Catalog, view: &SessionView, data_type: &DataType) -> Result<Type> {
+///
+/// # Errors
+/// As [`find_type`], except for 42501.
+pub fn find_stored_type(catalog: &Catalog, view: &SessionView, data_type: &DataType) -> Result<Type> {
+    resolve_type(catalog, view, data_type, NameOrigin::StoredExpression)
+}
+
+pub(super) fn resolve_type(
+    catalog: &Catalog,
+    view: &SessionView,
+    data_type: &DataType,
+    origin: NameOrigin,
+) -> Result<Type> {
     let (mut element, mut is_array) = (data_type, false);
     while let DataType::Array(ArrayElemTypeDef::SquareBracket(inner, _)) = element {
         (element, is_array) = (inner, true);
@@ -53,7 +77,7 @@ pub(super) fn find_stored_type(catalog: &Catalog, view: &SessionView, data_type:
     if matches!(&parts[..], [only] if PgType::from_typname(only).is_some()) {
         return built_in;
     }
-    let Some(found) = find_type_named(catalog, view, &parts)? else {
+    let Some(found) = user_type(catalog, view, &parts, origin)? else {
         return built_in.map_err(|error| {
             if error.code == code::UNDEFINED_OBJECT { missing(catalog, view, &parts, is_array) } else { error }
         });
@@ -67,9 +91,17 @@ pub(super) fn find_stored_type(catalog: &Catalog, view: &SessionView, data_type:
 /// The type of a possibly qualified name among those that users have made, and the arrays of them.
 ///
 /// # Errors
-/// 3F000 for an unknown schema, 0A000 for a name in another database.
+/// 3F000 for an unknown schema, 0A000 for a name in another database, 42501 without USAGE on the schema.
 pub fn find_type_named(catalog: &Catalog, view: &SessionView, parts: &[String]) -> Result<Option<PgType>> {
-    catalog.resolve_type(view.database_id, &view.search_path, &parts.iter().map(String::as_str).collect::<Vec<_>>())
+    user_type(catalog, view, parts, NameOrigin::Client)
+}
+
+fn user_type(catalog: &Catalog, view: &SessionView, parts: &[String], origin: NameOrigin) -> Result<Option<PgType>> {
+    if origin == NameOrigin::Client {
+        catalog.require_qualifier_usage(view, parts)?;
+    }
+    let path = if origin == NameOrigin::StoredQuery { &view.search_path } else { &catalog.usable_path(view) };
+    catalog.resolve_type(view.database_id, path, &parts.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 fn missing(catalog: &Catalog, view: &SessionView, parts: &[String], is_array: bool) -> SqlError {

@@ -20,7 +20,7 @@ use super::lock::{LockMode, Lockable};
 use super::query::only_expression;
 use super::rights::Rights;
 use super::scope::{Item, Scope, only_column, visible};
-use super::type_name::find_type;
+use super::type_name::{NameOrigin, find_stored_type, find_type, resolve_type};
 use super::{Binder, Clause, Output, Query, Result, fail, name_parts};
 use crate::tree::{ColumnId, Columns, Expr, Node, Rel};
 
@@ -352,15 +352,19 @@ impl Binder<'_> {
         let is_passed = |ty: &Type| {
             self.views.definition.zip(ty.declared().user_oid()).is_some_and(|(view, oid)| !view.types.contains(&oid))
         };
-        let find = if self.is_from_catalog() { super::type_name::find_stored_type } else { find_type };
-        let mut ty = find(catalog, session, name)?;
+        let find = |session: &SessionView| match self.views.definition {
+            Some(_) => resolve_type(catalog, session, name, NameOrigin::StoredQuery),
+            None if self.is_from_catalog() => find_stored_type(catalog, session, name),
+            None => find_type(catalog, session, name),
+        };
+        let mut ty = find(session)?;
         for passed in 1..session.search_path.len() {
             if is_passed(&ty) {
                 let base = SessionBase {
                     search_path: session.search_path[passed..].to_vec(),
                     ..SessionBase::clone(&session.base)
                 };
-                ty = find(catalog, &SessionView { base: Arc::new(base), types: session.types.clone() }, name)?;
+                ty = find(&SessionView { base: Arc::new(base), types: session.types.clone() })?;
             }
         }
         self.note_type(&ty);

@@ -154,6 +154,16 @@ impl Catalog {
         closed.map_or(Ok(()), |schema| Err(schema.securable().denied()))
     }
 
+    /// Requires USAGE on the schema of a qualified name, if that schema exists.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_qualifier_usage(&self, session: &SessionBase, parts: &[impl AsRef<str>]) -> Result<(), SqlError> {
+        let [.., schema, _] = parts else { return Ok(()) };
+        let schema = self.schema(session.database_id, schema.as_ref());
+        schema.map_or(Ok(()), |schema| self.require_schema_usage(&self.enabled_in(session), schema.id))
+    }
+
     /// The search path of a session without the schemas that its user may not use.
     pub fn usable_path(&self, session: &SessionBase) -> Vec<String> {
         let roles = self.enabled_in(session);
@@ -168,11 +178,7 @@ impl Catalog {
     /// # Errors
     /// 42501 for a schema that it may not use; those of [`Catalog::resolve`].
     pub fn resolve_for(&self, session: &SessionBase, parts: &[&str]) -> Result<Option<RelationRef>, SqlError> {
-        if let [.., schema, _] = parts
-            && let Some(schema) = self.schema(session.database_id, schema)
-        {
-            self.require_schema_usage(&self.enabled_in(session), schema.id)?;
-        }
+        self.require_qualifier_usage(session, parts)?;
         self.resolve(session.database_id, &self.usable_path(session), parts)
     }
 }

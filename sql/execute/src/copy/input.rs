@@ -187,7 +187,8 @@ impl CopyIn {
     /// What binding it meets; 0A000 if it needs more than the row as it comes.
     pub fn only_where(self, condition: Option<&str>) -> Result<Self, SqlError> {
         let Some(text) = condition else { return Ok(self) };
-        let (expr, mut binder) = (parse_expression(text)?, Binder::new(self.running.functions(), "", &[]));
+        let (expr, mut binder) =
+            (parse_expression(text)?, Binder::new(self.running.functions(), text, &[]).checking_names());
         binder.add_table(&self.table)?;
         let conditions =
             with_room(KEPT_LEVELS_MAX, || binder.conditions(Some(&expr), Clause::Plain("COPY FROM WHERE conditions")))?;

@@ -63,8 +63,9 @@ pub(super) fn of_whole_transaction(error: SqlError) -> SqlError {
 fn constraints_named(running: &Running, name: &ObjectName, are_deferred: bool) -> Result<Vec<u32>, SqlError> {
     let (Running { catalog, view, .. }, mut parts) = (running, name_parts(name)?);
     catalog.check_database_qualifier(view.database_id, &parts)?;
+    catalog.require_qualifier_usage(view, &parts)?;
     let name = parts.pop().unwrap_or_default();
-    let path = parts.pop().map_or_else(|| view.search_path.clone(), |schema| vec![schema]);
+    let path = parts.pop().map_or_else(|| catalog.usable_path(view), |schema| vec![schema]);
     for schema in
         path.iter().filter_map(|name| catalog.schema(view.database_id, unaliased_schema(name, &view.search_path)))
     {

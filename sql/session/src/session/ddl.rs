@@ -36,6 +36,7 @@ mod rename_schema;
 mod role;
 mod routine;
 mod schema;
+mod schema_usage;
 mod sequence;
 mod split;
 mod staging;
@@ -65,6 +66,7 @@ use sql_parser::{AccessStatement, GrantClauses, ObjectStatement, RoutineStatemen
 use sql_types::Datum;
 use sqlparser::ast;
 
+pub(super) use schema_usage::require_schema_usage;
 pub(super) use staging::may_stage;
 
 use crate::session::{DdlState, Handle, Outcome, Session, done};
@@ -447,6 +449,12 @@ fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Resul
     };
     catalog.enabled_in(view).require(schema.securable(), Privileges::CREATE)?;
     Ok((schema.id, own))
+}
+
+/// Requires the privilege to add a name to a schema. A session always has it on its temporary schema.
+fn require_create(context: &pg_catalog::Context, schema_id: u32) -> Result<(), SqlError> {
+    let schema = context.catalog.schema_by_id(schema_id).filter(|_| !context.catalog.is_temporary(schema_id));
+    schema.map_or(Ok(()), |schema| context.roles().require(schema.securable(), Privileges::CREATE))
 }
 
 /// The name that PostgreSQL gives to what a table has on these columns: `table_columns_label`, with a number if that is not free.

@@ -42,6 +42,7 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
         self.check_operator(&statement.kind)?;
+        super::ddl::require_schema_usage(self, &statement.kind).await?;
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => self.run_do(body).await.and(done("DO")),
@@ -49,6 +50,7 @@ impl Session {
             StatementKind::Analyze { tag, tables } => Box::pin(self.analyze(tables)).await.and(done(*tag)),
             StatementKind::Maintenance { tag, why, objects } => {
                 self.find_maintained(objects).await?;
+                self.check_maintainer(tag, objects)?;
                 self.notice(format!("{tag} does nothing: {why}"));
                 done(*tag)
             }

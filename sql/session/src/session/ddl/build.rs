@@ -433,6 +433,8 @@ impl TableBuilder<'_> {
 
     /// The name of a new index or sequence: the given one, or one made of the table's, these columns' and a label.
     fn relation_name(&mut self, given: Option<String>, columns: &str, label: &str) -> Result<String, SqlError> {
+        super::require_create(&self.context, self.table.schema_id)?;
+
         let is_free = |name: &String| {
             self.context.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name)
         };

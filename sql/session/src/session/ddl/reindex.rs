@@ -23,6 +23,7 @@ pub(super) async fn reindex(session: &mut Session, kind: ObjectType, name: &Obje
         }
         ObjectType::Table => match session.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await {
             Err(_) if is_system_table(&parts) => {
+                session.roles().require_superuser("reindex a system catalog")?;
                 session.notice("REINDEX does nothing: system catalogs have no indexes")
             }
             found => {

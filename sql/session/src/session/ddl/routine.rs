@@ -53,6 +53,9 @@ impl Session {
         };
         self.take_options(&mut routine, &new.options)?;
         check_definition(&context, &routine)?;
+        for ty in routine.types() {
+            super::user_type::require_usage(&context.catalog, &context.session, &ty.pg_type().into())?;
+        }
         match namesake(&context, &routine) {
             Some(old) if new.or_replace => {
                 self.roles().require_ownership(old.securable())?;

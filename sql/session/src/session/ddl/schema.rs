@@ -68,6 +68,7 @@ impl Session {
         let values = [("search_path".to_owned(), path.join(", "))];
         let entered = self.settings.enter_routine(Some(self.user_of(schema.owner)?), &values, None)?;
         for (_, element) in elements {
+            super::require_schema_usage(self, element).await?;
             match element {
                 StatementKind::Sql(sql) => self.run_ddl(statement, sql).await?,
                 StatementKind::Table(about) => self.run_table_statement(statement, about, &Arc::from([])).await?,

@@ -96,6 +96,7 @@ impl Session {
                 }
             }
             SequenceChange::Rename(name) => {
+                super::require_create(&self.context(), sequence.schema_id)?;
                 sequence.name = normalize(name);
                 self.follow_new_name(&sequence).await?;
             }

@@ -94,6 +94,7 @@ impl Session {
             // Another node may have created it since this one last looked.
             self.begin_ddl().await?;
         }
+        self.catalog().require_qualifier_usage(&self.view(), &parts)?;
         let (table, id) = find(self).ok_or_else(missing)?;
         let table = self.table_to_change_by_id(table).await?.descriptor().clone();
         let at = table.statistics.iter().position(|object| object.id == id).ok_or_else(missing)?;

@@ -47,6 +47,33 @@ impl Session {
         Ok(())
     }
 
+    /// Applies PostgreSQL's privileges to the maintenance statement with this command tag.
+    pub(super) fn check_maintainer(&mut self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
+        let (catalog, view, roles) = (self.catalog(), self.view(), self.roles());
+        if tag == "CHECKPOINT" {
+            return roles.require_superuser("do CHECKPOINT");
+        }
+
+        for object in objects {
+            let name = match object {
+                Maintained::Relation(name, _) | Maintained::Index(name, _) => name,
+                Maintained::Database(name) => {
+                    let database = catalog.database(&normalize(name));
+                    return database.map_or(Ok(()), |database| roles.require_ownership(database.securable()));
+                }
+            };
+            let Ok(table) = find_table(&catalog, &view, &name_parts(name)?) else { continue };
+
+            if tag != "VACUUM" {
+                roles.require_ownership(table.securable())?;
+            } else if !roles.has(table.owner) && !roles.has(DATABASE_OWNER_OID) {
+                let message = format!("skipping \"{}\" --- only table or database owner can vacuum it", table.name);
+                self.warning(SqlError::new(code::WARNING, message));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn find_maintained(&mut self, objects: &[Maintained]) -> Result<(), SqlError> {
         let find_all = |catalog: &Catalog| objects.iter().try_for_each(|object| find(object, catalog, &self.view()));
         let manager = &self.shared.manager;

@@ -20,6 +20,7 @@ use crate::session::ddl::build::name_of_column;
 use crate::session::ddl::dependents;
 use crate::session::ddl::foreign_key::check_columns;
 use crate::session::ddl::kept::{functions, needs_column};
+use crate::session::ddl::user_type::require_usage;
 use crate::session::ddl::verify::null_in;
 
 impl Session {
@@ -218,6 +219,7 @@ impl Session {
             let Type { base, typmod, domain, collation: inherited, .. } =
                 find_type(&context.catalog, &context.session, data_type)?;
             (column.ty, column.typmod, column.domain) = (base, typmod, domain);
+            require_usage(&context.catalog, &context.session, &column.full_type())?;
             column.collation = collation.as_ref().map_or(Ok(inherited), |name| find_collation(name, base))?;
             column.tuning.storage = None;
             if values.insert(old.id, new_value(statement, original, column, using.as_ref(), &context)?).is_some() {

@@ -116,6 +116,7 @@ fn attribute(definition: &ColumnDef, before: usize, context: &Context) -> Result
     }
     let (name, mut ty) =
         (normalize(&definition.name), find_type(&context.catalog, &context.session, &definition.data_type)?);
+    super::require_usage(&context.catalog, &context.session, &ty)?;
     if is_pseudo_type(ty.base) {
         return Err(SqlError::new(
             code::INVALID_TABLE_DEFINITION,

@@ -2,7 +2,7 @@
 //!
 //! The name of a type, a sequence or a routine is kept with its schema, so that it means the same under every search path.
 
-use sql_bind::{Binder, Clause, find_type, is_built_in, name_parts};
+use sql_bind::{Binder, Clause, find_stored_type, is_built_in, name_parts};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, DomainDefinition, TypeDefinition, TypeDescriptor};
 use sql_error::{SqlError, code};
@@ -109,7 +109,7 @@ pub(super) fn respell_types(
         let (Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. })) = part else {
             return;
         };
-        let Ok(found) = find_type(&context.catalog, &context.session, data_type).map(|ty| ty.declared()) else {
+        let Ok(found) = find_stored_type(&context.catalog, &context.session, data_type).map(|ty| ty.declared()) else {
             return;
         };
         let Some(ty) = found.user_oid().and_then(|id| context.catalog.type_by_id(id)) else { return };
