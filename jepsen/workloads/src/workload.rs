@@ -12,6 +12,7 @@
 //! | [`monotonic`] | add the highest number plus one | numbers rise with real time |
 //! | [`register`] | read, write, compare-and-set single rows | linearizability of each row |
 //! | [`scan`] | insert rows and read all of them while ranges split | every row is in every scan, once and in order |
+//! | [`sequence`] | call `nextval` and `setval`, and alter the sequence | no value twice, and none from before a `setval` |
 //! | [`sequential`] | write keys one after the other | who sees a later one sees the earlier ones |
 //! | [`set`] | insert rows | every acknowledged row is there at the end once, and none that failed |
 //! | [`transactions`] | append to lists or write registers, and read them | strict serializability, by cycles of dependencies |
@@ -37,6 +38,7 @@ pub mod long_fork;
 pub mod monotonic;
 pub mod register;
 pub mod scan;
+pub mod sequence;
 pub mod sequential;
 pub mod set;
 pub mod transactions;
@@ -102,6 +104,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
     ("register", || Box::new(register::Registers::default())),
     ("register-txn", || Box::new(Transactions::new(Model::Register))),
     ("scan", || Box::new(scan::Scan::default())),
+    ("sequence", || Box::new(sequence::SequenceResets)),
     ("sequential", || Box::new(sequential::Sequential::default())),
     ("set", || Box::new(set::Set)),
     ("triples", || Box::new(triples::Triples)),
