@@ -26,6 +26,28 @@ fn with_sessions(test: impl AsyncFnOnce(Session, Session)) {
     });
 }
 
+#[test]
+fn padding_survives_vectorized_and_distributed_execution() {
+    with_sessions(async |mut far, _near| {
+        // A tab sorts below the blanks of the padding, but above the end of a string.
+        run(&mut far, r"UPDATE t SET s = E'2\t' WHERE id = 1").await.expect("updated");
+        for query in [
+            "SELECT to_json(min(s)), to_json(max(s)) FROM t",
+            "SELECT to_json(s), count(*) FROM t GROUP BY s ORDER BY s",
+            "SELECT to_json(s::char(3)), count(*) FROM t GROUP BY s::char(3) ORDER BY s::char(3)",
+            "SELECT count(*) FROM t GROUP BY CASE WHEN k > 9 THEN s ELSE s::char(6) END ORDER BY 1",
+            "SELECT count(*) FROM t a JOIN t b ON a.s = b.id::char(6)",
+        ] {
+            let expected =
+                run(&mut far, &format!("SET vectorize = off; SET distsql = off; {query}")).await.expect(query);
+            for distsql in ["off", "always"] {
+                let found = run(&mut far, &format!("SET vectorize = always; SET distsql = {distsql}; {query}")).await;
+                assert_eq!(found.expect(query), expected, "{query}");
+            }
+        }
+    });
+}
+
 /// Holds a query's answer to that of the gateway alone. Returns what the other node has done for it.
 async fn pushed_down(session: &mut Session, query: &str) -> String {
     let expected = run(session, &format!("SET distsql = off; {query}")).await.expect(query);

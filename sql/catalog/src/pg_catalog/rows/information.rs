@@ -57,6 +57,8 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "routines" => routines::routines,
         "parameters" => routines::parameters,
         "triggers" => routines::triggers,
+        "collations" => collations,
+        "collation_character_set_applicability" => collation_character_sets,
         "character_sets" => character_sets,
         _ => return None,
     })
@@ -222,5 +224,22 @@ fn character_sets(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows =
         Rows::new(table, ["character_set_name", "character_repertoire", "form_of_use", "default_collate_catalog"]);
     rows.push([text("UTF8"), text("UCS"), text("UTF8"), catalog(context)]);
+    rows.finish()
+}
+
+fn collations(table: &SystemTable, context: &Context) -> Vec<Row> {
+    collation_rows(table, context, "pad_attribute", "NO PAD")
+}
+
+fn collation_character_sets(table: &SystemTable, context: &Context) -> Vec<Row> {
+    collation_rows(table, context, "character_set_name", "UTF8")
+}
+
+/// A row for each collation, with one more column that is the same for all.
+fn collation_rows(table: &SystemTable, context: &Context, column: &'static str, value: &str) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["collation_catalog", "collation_schema", "collation_name", column]);
+    for collation in layout::table("pg_catalog", "pg_collation").into_iter().flat_map(|all| all.rows(context)) {
+        rows.push([catalog(context), text("pg_catalog"), collation[1].clone(), text(value)]);
+    }
     rows.finish()
 }

@@ -2,13 +2,13 @@
 
 use sql_types::Type;
 
-use super::columns::{Sizes, data_type, interval_fields, type_identifier};
+use super::columns::{Sizes, collation_identifier, data_type, interval_fields, type_identifier};
 use super::visibility::usable_types;
 use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
 use crate::pg_catalog::rows::{int4, optional, shown_default};
 
 /// The columns that describe a type, in the order of [`described`].
-const DESCRIPTION: [&str; 8] = [
+const DESCRIPTION: [&str; 11] = [
     "data_type",
     "character_maximum_length",
     "character_octet_length",
@@ -17,13 +17,17 @@ const DESCRIPTION: [&str; 8] = [
     "numeric_scale",
     "datetime_precision",
     "interval_type",
+    "collation_catalog",
+    "collation_schema",
+    "collation_name",
 ];
 
-fn described(ty: &Type) -> Vec<Datum> {
+fn described(context: &Context, ty: &Type) -> Vec<Datum> {
     [data_type(ty.declared())]
         .into_iter()
         .chain(Sizes::listed(ty.declared(), ty.typmod))
         .chain([optional(interval_fields(ty.declared(), ty.typmod))])
+        .chain(collation_identifier(context, ty))
         .collect()
 }
 
@@ -34,12 +38,12 @@ fn joined<T: Clone, const N: usize>(groups: &[&[T]]) -> [T; N] {
 
 pub(super) fn domains(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = ["domain_catalog", "domain_schema", "domain_name", "udt_catalog", "udt_schema", "udt_name"];
-    let mut rows = Rows::<16>::new(table, joined(&[&names, &DESCRIPTION, &["domain_default", "dtd_identifier"]]));
+    let mut rows = Rows::<19>::new(table, joined(&[&names, &DESCRIPTION, &["domain_default", "dtd_identifier"]]));
     for (ty, domain) in usable_types(context).filter_map(|ty| Some((ty, ty.domain()?))) {
         let over = &domain.over;
         let default = domain.default.as_ref().map(|default| shown_default(context, over.base, default));
         let [own, of_base] = [ty.pg_type(), over.declared()].map(|ty| type_identifier(context, ty));
-        rows.push(joined(&[&own, &of_base, &described(over), &[optional(default), text("1")]]));
+        rows.push(joined(&[&own, &of_base, &described(context, over), &[optional(default), text("1")]]));
     }
     rows.finish()
 }
@@ -92,12 +96,12 @@ pub(super) fn attributes(table: &SystemTable, context: &Context) -> Vec<Row> {
     let of_type = ["udt_catalog", "udt_schema", "udt_name"];
     let of_field = ["attribute_udt_catalog", "attribute_udt_schema", "attribute_udt_name"];
     let own = ["attribute_name", "ordinal_position", "dtd_identifier", "is_nullable", "is_derived_reference_attribute"];
-    let mut rows = Rows::<19>::new(table, joined(&[&of_type, &of_field, &own, &DESCRIPTION]));
+    let mut rows = Rows::<22>::new(table, joined(&[&of_type, &of_field, &own, &DESCRIPTION]));
     for ty in usable_types(context).filter(|ty| ty.pg_type().is_row()) {
         for (number, field) in (1..).zip(ty.attributes()) {
             let [of_type, of_field] = [ty.pg_type(), field.ty.declared()].map(|ty| type_identifier(context, ty));
             let own = [text(&*field.name), int4(number), text(number.to_string()), yes_or_no(true), yes_or_no(false)];
-            rows.push(joined(&[&of_type, &of_field, &own, &described(&field.ty)]));
+            rows.push(joined(&[&of_type, &of_field, &own, &described(context, &field.ty)]));
         }
     }
     rows.finish()
