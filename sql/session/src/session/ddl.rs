@@ -431,10 +431,6 @@ fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Resul
         let message = format!("cross-database references are not implemented: \"{}\"", parts.join("."));
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
-    if parts.len() > 2 && parts[..parts.len() - 2] != [view.database.as_str()] {
-        let message = format!("cross-database references are not implemented: \"{}\"", parts.join("."));
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-    }
     let own = parts.pop().unwrap_or_default();
     let missing =
         |schema: &str| SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"));
