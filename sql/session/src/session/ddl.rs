@@ -427,10 +427,6 @@ impl Session {
 fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Result<(u32, String), SqlError> {
     let mut parts = name_parts(name)?;
     catalog.check_database_qualifier(view.database_id, &parts)?;
-    if parts.len() > 2 && parts[..parts.len() - 2] != [view.database.as_str()] {
-        let message = format!("cross-database references are not implemented: \"{}\"", parts.join("."));
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-    }
     let own = parts.pop().unwrap_or_default();
     let missing =
         |schema: &str| SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"));
