@@ -43,6 +43,9 @@ impl PeerNetwork for OneRange {
         self.handlers[&self.node_id].get_or_init(|| handler);
     }
     async fn ask_peer(&self, node_id: u64, question: Bytes, _: Duration) -> Result<Bytes, String> {
+        if UNREACHABLE_PEER.get() == Some(node_id) {
+            return Err("it is unreachable".to_owned());
+        }
         self.handlers[&node_id].get().ok_or("it has not started")?(question).await
     }
 }
@@ -159,6 +162,11 @@ pub async fn nodes_behind(
         nodes.push(SqlNode::start(config).await.expect("the node starts"));
     }
     nodes
+}
+
+thread_local! {
+    /// The node that does not answer the other SQL nodes in this thread's test.
+    pub static UNREACHABLE_PEER: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
 }
 
 /// A session of the superuser.

@@ -146,6 +146,9 @@ fn of_definitions(table: &Table, context: &Context, note: Note<'_>) {
             let columns = if read.columns.is_empty() { &[0][..] } else { &read.columns };
             columns.iter().for_each(|column| note(dependent, ("pg_class", read.table, *column), 'n'));
         }
+        for (_, on) in context.named_relations(&definition.query) {
+            note(dependent, ("pg_class", on, 0), 'n');
+        }
         definition.types.iter().for_each(|ty| note(dependent, ("pg_type", *ty, 0), 'n'));
         definition.routines.iter().for_each(|id| note(dependent, function(context, *id), 'n'));
     }
