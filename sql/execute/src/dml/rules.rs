@@ -142,7 +142,9 @@ impl Rules {
             let expr = parse_expression(&check.expression)?;
             let condition =
                 binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
-            if std::mem::take(&mut binder.calls_routines) && binder.params.is_empty() {
+            let calls_session =
+                std::mem::take(&mut binder.calls_routines) | std::mem::take(&mut binder.changes_settings);
+            if calls_session && binder.params.is_empty() {
                 let columns = (0..table.columns.len()).collect();
                 rules
                     .waiting_checks
