@@ -24,7 +24,7 @@ pub(super) struct Session {
 pub(super) async fn clean_up(port: u16) -> Result<()> {
     let admin = connect(port).await?;
     for sql in [format!("DROP DATABASE IF EXISTS {DATABASE} WITH (FORCE)"), format!("DROP ROLE IF EXISTS {ROLES}")] {
-        admin.batch_execute(&sql).await.with_context(|| format!("{sql} on port {port}"))?;
+        execute(&admin, &sql).await.with_context(|| format!("{sql} on port {port}"))?;
     }
     Ok(())
 }
@@ -32,10 +32,10 @@ pub(super) async fn clean_up(port: u16) -> Result<()> {
 impl Session {
     pub async fn open(port: u16) -> Result<Self> {
         clean_up(port).await?;
-        connect(port).await?.batch_execute(&format!("CREATE DATABASE {DATABASE}")).await?;
+        execute(&connect(port).await?, &format!("CREATE DATABASE {DATABASE}")).await?;
 
         let client = connect_to_database(([127, 0, 0, 1], port).into(), DATABASE).await?;
-        client.batch_execute(include_str!("observer.sql")).await?;
+        execute(&client, include_str!("observer.sql")).await?;
         Ok(Self { client })
     }
 
@@ -67,6 +67,10 @@ impl Session {
         lines.sort();
         Ok(lines)
     }
+}
+
+async fn execute(client: &Client, sql: &str) -> Result<()> {
+    Ok(tokio::time::timeout(STEP_TIMEOUT, client.batch_execute(sql)).await.context("the server did not answer")??)
 }
 
 fn line(message: &SimpleQueryMessage) -> Option<String> {
