@@ -43,7 +43,7 @@ pub struct ChangePlan {
     direct: Option<Projection>,
     change: RowChange,
     /// See [`super::batching`].
-    is_row_by_row: bool,
+    pub(super) is_row_by_row: bool,
     current_of: Option<CurrentOf>,
     /// What is returned of each row.
     pub returning: Option<Returning>,
@@ -135,8 +135,8 @@ impl ChangePlan {
         Ok(ChangePlan { table, source, direct, change, is_row_by_row, current_of, returning })
     }
 
-    pub(super) fn is_order_sensitive(&self) -> bool {
-        self.is_row_by_row || self.change.rules.triggers.is_some()
+    pub(super) fn has_triggers(&self) -> bool {
+        self.change.rules.triggers.is_some()
     }
 
     /// `UPDATE` or `DELETE`.

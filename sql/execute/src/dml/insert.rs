@@ -42,7 +42,7 @@ pub struct InsertPlan {
     new_rows: NewRows,
     conflict: Option<OnConflict>,
     /// See [`super::batching`].
-    is_row_by_row: bool,
+    pub(super) is_row_by_row: bool,
     /// What is returned of each row.
     pub returning: Option<Returning>,
 }
@@ -182,8 +182,8 @@ impl InsertPlan {
         Ok(InsertPlan { table, source, new_rows, conflict, is_row_by_row, returning })
     }
 
-    pub(super) fn is_order_sensitive(&self) -> bool {
-        self.is_row_by_row || self.all_rules().any(|rules| rules.triggers.is_some())
+    pub(super) fn has_triggers(&self) -> bool {
+        self.all_rules().any(|rules| rules.triggers.is_some())
     }
 
     /// The rules for inserted rows, and for those that ON CONFLICT updates.

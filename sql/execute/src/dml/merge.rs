@@ -38,7 +38,7 @@ pub struct MergePlan {
     /// Each with where its values are.
     actions: Vec<(Action, Range<usize>)>,
     /// See [`super::batching`].
-    is_row_by_row: bool,
+    pub(super) is_row_by_row: bool,
 }
 
 enum Action {
@@ -111,8 +111,8 @@ impl MergePlan {
         Ok(MergePlan { table, source, actions, is_row_by_row })
     }
 
-    pub(super) fn is_order_sensitive(&self) -> bool {
-        self.is_row_by_row || self.actions.iter().any(|(action, _)| action.rules().triggers.is_some())
+    pub(super) fn has_triggers(&self) -> bool {
+        self.actions.iter().any(|(action, _)| action.rules().triggers.is_some())
     }
 
     pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
@@ -129,7 +129,7 @@ impl MergePlan {
             }
         } else {
             let (mut rows, _held) = stream.keep(&running.memory).await?.into_parts();
-            if !self.is_order_sensitive() {
+            if !self.is_row_by_row && !self.has_triggers() {
                 self.group(&mut rows);
             }
             changed.rows = self.write(running, &mut rows, pending).await?;

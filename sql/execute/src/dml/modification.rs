@@ -87,10 +87,18 @@ impl Modification {
     fn is_order_sensitive(&self) -> bool {
         has_effects(self.parts().1)
             || match self {
-                Modification::Insert(plan) => plan.is_order_sensitive(),
-                Modification::Change(plan) => plan.is_order_sensitive(),
-                Modification::Merge(plan) => plan.is_order_sensitive(),
+                Modification::Insert(plan) => plan.is_row_by_row,
+                Modification::Change(plan) => plan.is_row_by_row,
+                Modification::Merge(plan) => plan.is_row_by_row,
             }
+    }
+
+    fn has_triggers(&self) -> bool {
+        match self {
+            Modification::Insert(plan) => plan.has_triggers(),
+            Modification::Change(plan) => plan.has_triggers(),
+            Modification::Merge(plan) => plan.has_triggers(),
+        }
     }
 
     async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
@@ -196,7 +204,7 @@ impl WithSteps {
         plan: &Arc<QueryPlan>,
         demand: Demand,
     ) -> Result<RowStream, SqlError> {
-        if !self.must_interleave(running, has_effects(plan)) {
+        if !self.must_interleave(running, has_effects(plan), false) {
             self.before_query(running).await?;
             return execute_for(plan, running, demand).await;
         }
@@ -211,7 +219,7 @@ impl WithSteps {
     pub async fn modify(&self, mut running: Running, modification: &Modification) -> Result<Changed, SqlError> {
         let mut pending = Pending::new(&running.memory);
         if !self.is_empty() {
-            if self.must_interleave(&running, modification.is_order_sensitive()) {
+            if self.must_interleave(&running, modification.is_order_sensitive(), modification.has_triggers()) {
                 let (outputs, shared) = (self.open_on_demand(&mut running), pending.share());
                 let main = modification.execute(&running, &mut pending).boxed();
                 return Box::pin(self.interleave(&running, outputs, shared, main)).await;
@@ -225,9 +233,12 @@ impl WithSteps {
         end_statement(&running, pending).await.map(|()| changed)
     }
 
-    fn must_interleave(&self, running: &Running, is_main_sensitive: bool) -> bool {
+    fn must_interleave(&self, running: &Running, is_main_sensitive: bool, main_has_triggers: bool) -> bool {
+        // The AFTER triggers of a single part fire in the same order either way.
+        let with_triggers =
+            self.changes().filter(|change| change.has_triggers()).count() + usize::from(main_has_triggers);
         running.routines.is_some()
-            && (is_main_sensitive || self.steps.iter().any(|(_, step)| step.is_order_sensitive()))
+            && (is_main_sensitive || with_triggers > 1 || self.steps.iter().any(|(_, step)| step.is_order_sensitive()))
     }
 
     fn open_on_demand(&self, running: &mut Running) -> Vec<StepProducer> {
