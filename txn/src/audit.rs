@@ -14,7 +14,7 @@ pub(crate) fn began(meta: &TxnMeta) {
     );
 }
 
-/// A strict transaction is about to be acknowledged; its effect is visible from the timestamp on.
+/// A transaction is about to be acknowledged; its effect is visible from the timestamp on.
 pub(crate) fn acknowledged(meta: &TxnMeta, effect: Timestamp) {
     tracing::trace!(
         target: "audit",

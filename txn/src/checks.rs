@@ -55,7 +55,7 @@ impl Checks {
             spans.to_sorted().into_iter().map(|span| (span, *from, *only_deletions))
         });
         let due = exact.chain(condensed).filter(|(_, from, _)| *from < to);
-        due.map(|(span, from, only_deletions)| Refresh { span, from, only_deletions }).collect()
+        due.map(|(span, from, only_deletions)| Refresh { span, from, only_deletions, locked_at: None }).collect()
     }
 
     /// All of them were shown to hold at a timestamp.

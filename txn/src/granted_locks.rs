@@ -7,17 +7,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kv_types::api::{LockStrength, Request, RequestKind, Span, UNREPLICATED_LOCKS_MAX};
+use kv_types::api::{LockStrength, Refresh, Request, RequestKind, Span, UNREPLICATED_LOCKS_MAX};
 
 use crate::spans::successor;
 
 /// The most locks that are tracked. Well below what a range keeps, so every tracked lock was really taken.
 const TRACKED_MAX: usize = UNREPLICATED_LOCKS_MAX / 2;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Grant {
     strength: LockStrength,
-    /// The transaction's sequence number when the lock became strong enough for a write.
+    /// The transaction's sequence number when it first took the lock.
     locked_at: u32,
 }
 
@@ -38,10 +38,8 @@ impl GrantedLocks {
             }
 
             // Copied, because a key of a response would keep the whole response alive.
-            let grant = self.grants.entry(Bytes::copy_from_slice(key)).or_default();
-            if grant.strength < LockStrength::NoKeyUpdate {
-                grant.locked_at = sequence;
-            }
+            let grant =
+                self.grants.entry(Bytes::copy_from_slice(key)).or_insert(Grant { strength, locked_at: sequence });
             grant.strength = grant.strength.max(strength);
         }
     }
@@ -66,6 +64,13 @@ impl GrantedLocks {
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// The same for the checks of foreign keys, which lock a key without writing it.
+    pub fn mark_checks(&self, checks: &mut [Refresh]) {
+        for check in checks.iter_mut().filter(|check| check.only_deletions && check.span.end.is_empty()) {
+            check.locked_at = self.grants.get(&check.span.start).map(|grant| grant.locked_at);
         }
     }
 

@@ -110,6 +110,8 @@ struct State {
     non_blocking: bool,
     /// It reads for its root, which has the same identity; see [`leaf`].
     is_leaf: bool,
+    /// See [`Transaction::promote`].
+    was_read_committed: bool,
     phase: Phase,
     /// Why nothing but a rollback is left.
     failure: Option<Error>,
@@ -214,6 +216,7 @@ impl Transaction {
             min_timestamp: options.min_timestamp,
             non_blocking: false,
             is_leaf: false,
+            was_read_committed: false,
             phase: Phase::Active,
             failure: None,
             must_rewind: None,

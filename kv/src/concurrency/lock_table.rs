@@ -268,7 +268,7 @@ impl Inner {
         let state = self.locks.entry(key.clone()).or_default();
         match state.holders.iter_mut().find(|holder| holder.txn.id == txn.id) {
             Some(LockHolder { txn: known, holding, locked_at, .. }) => {
-                if holding.unreplicated < LockStrength::NoKeyUpdate {
+                if holding.unreplicated == LockStrength::None {
                     *locked_at = txn.sequence;
                 }
                 // Readers go by where the intent stands, which a lock does not tell.

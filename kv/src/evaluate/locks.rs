@@ -58,7 +58,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Refuses a write whose transaction locked the key at sequence number `locked_at`, and has not held it ever since
+    /// Refuses a request whose transaction locked the key at sequence number `locked_at`, and has not held it ever since
     /// (`locks_hold`). A rival may have taken and released the lock in between without leaving a version.
     pub(super) fn check_lock_held(
         &self,

@@ -124,6 +124,7 @@ impl Evaluation<'_> {
         let changes = if refresh.only_deletions { Changes::Deletions } else { Changes::Any };
         match mvcc::refresh(&self.overlay, &start, &end, refresh.from, &self.read_at(), changes)? {
             RefreshOutcome::Unchanged => {
+                self.check_lock_held(&start, LockStrength::KeyShare, refresh.locked_at)?;
                 let end = (!refresh.span.end.is_empty()).then_some(end);
                 self.served(start, end);
                 Ok(())

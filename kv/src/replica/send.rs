@@ -22,7 +22,7 @@ use super::{Replica, merge, resolve};
 use crate::api::*;
 use crate::concurrency::latches::LatchGuard;
 use crate::concurrency::lock_table::{Blocked, Holding, LockAccess};
-use crate::concurrency::{LockWaiter, QueuedRequest};
+use crate::concurrency::{LockUpdate, LockWaiter, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
 use crate::keys;
@@ -418,7 +418,7 @@ impl Replica {
         if let (Some(txn), false) = (&batch.header.txn, evaluated.locks.is_empty()) {
             self.concurrency.acquire_locks(&evaluated.locks, txn, self.clock_now()?);
         }
-        let Evaluated { response, command, lock_updates, rest, too_old, .. } = evaluated;
+        let Evaluated { response, command, mut lock_updates, rest, too_old, .. } = evaluated;
         if let Some(conflict) = too_old {
             return Err(KvError::WriteTooOld(conflict));
         }
@@ -429,6 +429,11 @@ impl Replica {
                 ProposalOutcome::Applied
             }
             Some(command) => {
+                // The command is acknowledged before it applies, and a release latches no key. If it waited until then, it could
+                // remove a lock that the transaction has taken again since rolling back to a savepoint.
+                let releases = lock_updates.extract_if(.., |update| matches!(update, LockUpdate::Release { .. }));
+                self.concurrency.update_locks(&Vec::from_iter(releases));
+
                 *phase.lock() = Phase::Proposed;
                 cost.consensus_rounds += 1;
                 cost.log_syncs += self.view.read().descriptor.voters().count() as u32 / 2 + 1;

@@ -37,7 +37,10 @@ fn requests() {
             all_written: true, deadline: Some(TIMESTAMP), locks: vec![Span::default()], stage: true,
         }
         Span { start: blob(), end: blob() }
-        Refresh { span: Span { start: blob(), ..Default::default() }, from: TIMESTAMP, only_deletions: true }
+        Refresh {
+            span: Span { start: blob(), ..Default::default() }, from: TIMESTAMP, only_deletions: true,
+            locked_at: Some(U32),
+        }
         HeartbeatTxn { now: TIMESTAMP, withdraw: true, committing: true }
         PushTxn {
             pushee: TxnMeta { anchor: blob(), ..Default::default() }, pusher: Some(TxnMeta::default()),

@@ -123,9 +123,18 @@ impl AdvisoryLocks {
             let strength = if is_shared { LockStrength::Share } else { LockStrength::Exclusive };
             (key_of(caller.session.database_id, args), strength)
         };
+        let holder = self.current_holder().filter(|_| !matches!(what, Advisory::Lock { .. }));
+        if let Some(holder) = holder {
+            // A lock that is released here will not fence the commit.
+            Box::pin(caller.transaction.confirm_alive(&holder)).await?;
+        }
+
         match what {
             Advisory::Lock { scope, is_shared, is_tried } => {
                 let is_granted = self.lock(caller, lock(is_shared), scope, is_tried).await?;
+                if is_granted {
+                    caller.transaction.see_previous_holder().await?;
+                }
                 Ok(if is_tried { Datum::Bool(is_granted) } else { Datum::Text(String::new()) })
             }
             Advisory::Unlock { is_shared } => {
@@ -218,10 +227,15 @@ impl AdvisoryLocks {
 
     /// Makes a transaction's commit depend on the locks that the session holds now.
     pub fn fence(&self, transaction: &Transaction) {
-        let state = self.0.lock();
-        if let Some(holder) = state.holder.clone().filter(|_| !state.held.is_empty()) {
+        if let Some(holder) = self.current_holder() {
             transaction.fence_by(holder);
         }
+    }
+
+    /// The holder, if the session has any lock.
+    fn current_holder(&self) -> Option<Arc<Transaction>> {
+        let state = self.0.lock();
+        state.holder.clone().filter(|_| !state.held.is_empty())
     }
 
     /// # Errors

@@ -70,3 +70,18 @@ fn deleting_a_row_after_updating_it_takes_the_stronger_lock() {
         assert_eq!(refusal(&mut b, KEY_SHARE).await, "55P03");
     });
 }
+
+#[test]
+fn read_committed_sees_the_previous_holder_of_a_lock_even_after_ddl() {
+    for lock in ["SELECT pg_advisory_xact_lock(1)", "SELECT * FROM gate FOR UPDATE"] {
+        in_runtime(async {
+            let [one, other] = two_nodes().await;
+            let (mut a, mut b) = (session(&one).await, session(&other).await);
+            run(&mut a, "CREATE TABLE gate AS SELECT 1 AS id; CREATE TABLE t (n int)").await.expect("made");
+
+            run(&mut a, "BEGIN ISOLATION LEVEL READ COMMITTED; CREATE TEMP TABLE z (n int)").await.expect("begun");
+            run(&mut b, &format!("BEGIN; {lock}; INSERT INTO t VALUES (1); COMMIT")).await.expect("committed");
+            assert_eq!(run(&mut a, &format!("{lock}; SELECT n FROM t")).await.expect("read"), [[Datum::Int4(1)]]);
+        });
+    }
+}

@@ -368,8 +368,8 @@ impl Transaction {
 
     fn audit_acknowledgement(&self) {
         let state = self.state.lock();
-        if !state.meta.relaxed && !self.historical {
-            crate::audit::acknowledged(&state.meta, state.observed);
+        if !self.historical {
+            crate::audit::acknowledged(&state.meta, state.effect());
         }
     }
 
@@ -377,8 +377,7 @@ impl Transaction {
     pub(super) async fn wait_for_effect(&self) -> Result<Duration, HlcError> {
         let (effect, relaxed) = {
             let state = self.state.lock();
-            // A strict writer's version is not uncertain to a later reader with a slower clock, who would miss it.
-            (if state.meta.relaxed { state.observed_strict } else { state.observed }, state.meta.relaxed)
+            (state.effect(), state.meta.relaxed)
         };
         if (relaxed && mutation::is(Mutant::RelaxedReaderSkipsWait)) || mutation::is(Mutant::NoCommitWait) {
             return Ok(Duration::ZERO);
@@ -394,6 +393,12 @@ impl Transaction {
 }
 
 impl super::State {
+    /// The timestamp that must be in the past before the client is answered. Even a relaxed transaction waits for the
+    /// versions of strict writers: those are not uncertain to a later reader with a slower clock, who would miss them.
+    fn effect(&self) -> Timestamp {
+        if self.meta.relaxed { self.observed_strict } else { self.observed }
+    }
+
     fn has_read_nothing(&self) -> bool {
         self.reads.is_empty() && self.statement_reads.is_empty() && self.checks.is_empty()
     }

@@ -53,7 +53,10 @@ impl Transaction {
     }
 
     /// Fails this transaction unless `holder` is alive now. Sends nothing while the holder's heartbeats are on time.
-    async fn confirm_alive(&self, holder: &Transaction) -> Result<(), Error> {
+    ///
+    /// # Errors
+    /// [`Error::Retry`].
+    pub async fn confirm_alive(&self, holder: &Transaction) -> Result<(), Error> {
         let now = self.gateway.hlc.now()?.max(self.read_timestamp());
         if holder.alive_until() < now {
             beat_once(holder, &self.gateway.sender, &self.gateway.hlc).await;

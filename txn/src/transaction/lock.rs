@@ -73,6 +73,10 @@ impl Transaction {
                 Ok(response) => {
                     self.state.lock().absorb(&response);
                     std::mem::forget(unanswered);
+                    // Only for rows. Whoever passes over locked rows does not depend on their holders.
+                    if !matches!(policy, WaitPolicy::Skip(_)) && keys[0].starts_with(&[kv_types::keys::TABLE]) {
+                        self.see_previous_holder().await?;
+                    }
                     return Ok(HeldLocks { sequence });
                 }
                 // Whoever gives up waiting has broken the circle; what it holds, it may keep.

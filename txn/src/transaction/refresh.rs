@@ -147,7 +147,7 @@ impl Transaction {
         from: Timestamp,
         spans: impl Iterator<Item = &'a Span>,
     ) -> Result<(), KvError> {
-        let refresh = |span: &Span| Refresh { span: span.clone(), from, only_deletions: false };
+        let refresh = |span: &Span| Refresh { span: span.clone(), from, ..Refresh::default() };
         let refreshes = spans.map(refresh).collect();
         self.send_refreshes(meta, refreshes).await
     }

@@ -41,15 +41,17 @@ const LOCKS: &[Lock] = &[
     exclusive(1, "SELECT n FROM gates WHERE id = 1 FOR NO KEY UPDATE"),
     exclusive(2, "WITH old AS (DELETE FROM gates WHERE id = 2 RETURNING n) INSERT INTO gates SELECT 2, n FROM old"),
     shared(2, "SELECT n FROM gates WHERE id = 2 FOR KEY SHARE"),
-    exclusive(3, "SELECT pg_advisory_xact_lock(3)"),
-    exclusive(3, "SELECT pg_advisory_lock(3)"),
-    shared(3, "SELECT pg_advisory_xact_lock_shared(3)"),
+    exclusive(3, "SELECT n FROM gates WHERE id = 3 FOR UPDATE"),
+    shared(3, "INSERT INTO visits (n) VALUES (3)"),
+    exclusive(5, "SELECT pg_advisory_xact_lock(5)"),
+    exclusive(5, "SELECT pg_advisory_lock(5)"),
+    shared(5, "SELECT pg_advisory_xact_lock_shared(5)"),
     exclusive(4, "LOCK TABLE turnstile IN EXCLUSIVE MODE"),
     shared(4, "LOCK TABLE turnstile IN ROW SHARE MODE"),
 ];
 
 /// Resources below this are rows of `gates`.
-const GATES: u64 = 3;
+const GATES: u64 = 4;
 
 const ALL_TURNS: &str = "SELECT resource, is_shared::int, exclusive_before, shared_before FROM turns";
 
@@ -110,8 +112,10 @@ impl Workload for Locks {
         let gates =
             format!("INSERT INTO gates SELECT generate_series(0, {}), 0 ON CONFLICT DO NOTHING", GATES + PROBES);
         let statements = [
-            "DROP TABLE IF EXISTS gates, turnstile, turns",
+            "DROP TABLE IF EXISTS visits, gates, turnstile, turns",
             "CREATE TABLE IF NOT EXISTS gates (id int PRIMARY KEY, n bigint NOT NULL)",
+            "CREATE TABLE IF NOT EXISTS visits (n int REFERENCES gates)",
+            "CREATE INDEX IF NOT EXISTS visits_n ON visits (n)",
             "CREATE TABLE IF NOT EXISTS turnstile (id int PRIMARY KEY)",
             "CREATE TABLE IF NOT EXISTS turns (resource int, id bigint, is_shared bool, exclusive_before int, \
              shared_before int, PRIMARY KEY (resource, id))",
@@ -125,7 +129,9 @@ impl Workload for Locks {
     }
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
-        let clients = Lockers { next_turn: AtomicU64::new(1), has_ranges: database.dialect() == Dialect::Meridian };
+        let hot_resource = LOCKS[(load.seed % LOCKS.len() as u64) as usize].resource;
+        let clients =
+            Lockers { hot_resource, next_turn: AtomicU64::new(1), has_ranges: database.dialect() == Dialect::Meridian };
         clients::work(&clients, database, load, recorder).await;
     }
 
@@ -202,6 +208,8 @@ fn overlaps(turns: &[Turn]) -> Vec<String> {
 struct Lockers {
     next_turn: AtomicU64,
     has_ranges: bool,
+    /// The resource that most turns want, so that a rival is waiting when a fault strikes its holder.
+    hot_resource: u64,
 }
 
 #[async_trait]
@@ -216,9 +224,17 @@ impl Clients for Lockers {
             };
         }
 
-        let (lock, turn) = (random.range(0, LOCKS.len() as u64), self.next_turn.fetch_add(1, Ordering::Relaxed));
-        // Some hold their lock for long enough that a fault strikes meanwhile.
-        let seconds = if random.chance(0.2) { random.range(1, 15) as f64 / 10.0 } else { 0.0 };
+        let is_hot = random.chance(0.7);
+        let choices =
+            Vec::from_iter((0..LOCKS.len()).filter(|index| !is_hot || LOCKS[*index].resource == self.hot_resource));
+        let lock = choices[random.range(0, choices.len() as u64) as usize];
+        let turn = self.next_turn.fetch_add(1, Ordering::Relaxed);
+        // A few hold their lock for longer than a lease takes to fail over.
+        let seconds = match random.range(0, 16) {
+            0 => 4.0,
+            1..=4 => 0.2,
+            _ => 0.0,
+        };
         Step { f: "turn", value: json!([lock, turn, random.chance(0.4), seconds]) }
     }
 

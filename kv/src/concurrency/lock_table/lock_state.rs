@@ -67,7 +67,7 @@ pub struct LockHolder {
     pub txn: TxnMeta,
     /// In which ways.
     pub holding: Holding,
-    /// The transaction's sequence number when its unreplicated lock became strong enough for a write.
+    /// The transaction's sequence number when it first took its unreplicated lock.
     pub locked_at: u32,
     /// When the lock was taken or met, by this node's clock.
     pub last_active: Timestamp,

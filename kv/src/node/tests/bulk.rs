@@ -294,7 +294,7 @@ fn neither_a_query_nor_a_refresh_waits_for_the_resolution_of_a_span() {
                 (row("9"), before.prev(), before, false, true),
                 (row("9"), timestamp, after, false, true),
             ] {
-                let refresh = Refresh { span: Span { start: row("0100"), end }, from, only_deletions };
+                let refresh = Refresh { span: Span { start: row("0100"), end }, from, only_deletions, locked_at: None };
                 let header = BatchHeader { read_timestamp: to, ..BatchHeader::default() };
                 let batch = BatchRequest { header, requests: vec![RequestKind::Refresh(refresh).into()] };
                 match cluster.send_batch(1, batch).await {

@@ -89,7 +89,12 @@ impl Runner {
             "refresh" => {
                 let meta = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?;
                 let span = Span { start: key(&words[0]), end: key(&words[1]) };
-                kinds.push(RequestKind::Refresh(Refresh { span, from: meta.begin_timestamp, only_deletions }));
+                kinds.push(RequestKind::Refresh(Refresh {
+                    span,
+                    from: meta.begin_timestamp,
+                    only_deletions,
+                    locked_at: None,
+                }));
             }
             "gc" => {
                 let threshold = self.hlc.now()?;

@@ -349,6 +349,9 @@ pub struct Refresh {
     /// All that was read is that keys exist: only deletions count.
     #[prost(bool, tag = "3")]
     pub only_deletions: bool,
+    /// As [`Put::locked_at`], for one key that was locked against deletion.
+    #[prost(uint32, optional, tag = "4")]
+    pub locked_at: Option<u32>,
 }
 
 /// See [`RequestKind::HeartbeatTxn`]. Creates the record when there is none yet and none ended before.

@@ -97,7 +97,8 @@ fn a_prepared_statement_follows_its_name_to_a_table_of_the_same_shape() {
         client.ask("ALTER TABLE t ALTER id TYPE bigint").await;
         client.send(b'B', &bind("", "s", "0")).await;
         assert_eq!(run(client, "", 0).await.until(b'Z').await, ["2", "ERROR 0A000", "Z"]);
-        assert_eq!(client.ask("EXECUTE s(0)").await, ["ERROR 0A000", "Z"]);
+        // A simple query describes its rows anew, so the client cannot misread them.
+        assert!(client.ask("EXECUTE s(0)").await.iter().all(|reply| !reply.starts_with("ERROR")));
     });
 }
 

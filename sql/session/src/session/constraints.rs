@@ -39,6 +39,11 @@ impl Session {
     pub(super) async fn before_commit(&mut self) -> Result<(), SqlError> {
         self.advisory_locks.check_still_held()?;
         let running = self.running(Arc::from([]));
+        if self.may_have_lost_table_locks() {
+            // A commit beyond the lease verifies the locks.
+            running.transaction.refresh_to_now().await.map_err(|error| of_whole_transaction(error.into()))?;
+        }
+
         let mut attempt = 0;
         loop {
             attempt += 1;

@@ -231,7 +231,10 @@ impl Session {
     /// was committed that did not change the catalog.
     pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
-            && (self.has_commit_actions || !self.deferred.is_empty() || !self.advisory_locks.is_empty())
+            && (self.has_commit_actions
+                || !self.deferred.is_empty()
+                || !self.advisory_locks.is_empty()
+                || self.may_have_lost_table_locks())
             && let Err(error) = contained_async(0, Box::pin(self.before_commit())).await
         {
             Box::pin(self.roll_back()).await;
@@ -241,6 +244,12 @@ impl Session {
             return Box::pin(self.commit_with_outbox()).await;
         }
         self.commit_checked().await
+    }
+
+    /// Whether the open transaction has locked tables under a catalog lease that has run out.
+    pub(super) fn may_have_lost_table_locks(&self) -> bool {
+        let is_expired = |handle: &Handle| !self.shared.database.now().is_ok_and(|now| handle.pin.covers(now));
+        !self.open.locked.is_empty() && self.open.handle.as_ref().is_some_and(is_expired)
     }
 
     /// The rest of [`Session::commit_open`], once all that was put off until then is done.

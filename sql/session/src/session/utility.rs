@@ -234,7 +234,6 @@ impl Session {
     async fn run_nested(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Outcome, SqlError> {
         self.handle().await?;
         let planned = self.plan(&prepared.statement, &prepared.given).await?;
-        prepared.check_result(&planned)?;
         self.use_planned(&planned).await?;
         self.run(&planned, &prepared.statement, &params.into()).await
     }
