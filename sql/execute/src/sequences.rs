@@ -13,12 +13,15 @@ use std::sync::Arc;
 use sql_catalog::sequence_cache::{Block, BlockLease};
 use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
 use sql_catalog::{Catalog, CatalogManager, SequenceDescriptor, sequence_key, sequence_offset_key};
-use sql_error::{SqlError, code};
+use sql_error::{RetryScope, SqlError, code};
 
 use crate::peers::Peers;
 
 /// A sequence with fewer values is not cached by default: other nodes would find it exhausted too early.
 const CACHED_VALUES_MIN: u64 = 1024;
+
+/// How often `setval` tries to read the leases while their range is unavailable.
+const REVOKE_ATTEMPTS: u32 = 5;
 
 /// The sequences, as all sessions of a node use them. Methods take a sequence with the catalog that it was found in.
 pub struct NodeSequences {
@@ -73,7 +76,22 @@ impl NodeSequences {
     }
 
     /// Returns once no node can use the values that were reserved before the counter's record `old` was replaced.
+    ///
+    /// Its error must not make the session retry the statement: setting the counter again would repeat values.
     async fn revoke(&self, sequence: &SequenceDescriptor, old: CounterRecord) -> Result<(), SqlError> {
+        let mut attempts = 1;
+        while let Err(error) = self.try_revoke(sequence, old).await {
+            if error.retry == RetryScope::None || attempts == REVOKE_ATTEMPTS {
+                let message =
+                    format!("sequence \"{}\" is set, but other nodes may still use cached values", sequence.name);
+                return Err(SqlError::new(code::STATEMENT_COMPLETION_UNKNOWN, message).detail(error.message.clone()));
+            }
+            attempts += 1;
+        }
+        Ok(())
+    }
+
+    async fn try_revoke(&self, sequence: &SequenceDescriptor, old: CounterRecord) -> Result<(), SqlError> {
         // An unused counter has no blocks, as when a dump is restored.
         if old != CounterRecord::default() {
             self.peers.revoke_sequence_blocks(sequence.counter().id).await?;

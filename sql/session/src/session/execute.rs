@@ -346,7 +346,7 @@ impl Session {
         let transaction = handle.transaction.clone();
         transaction.set_lock_timeout(lock_timeout);
         transaction.set_non_blocking(may_push && is_query);
-        let writer = handle.ddl.as_ref().map(|ddl| ddl.writer.clone());
+        let writer = handle.ddl.as_ref().map(|ddl| (ddl.writer.clone(), ddl.handovers.clone()));
         let (mark, requests) = (transaction.statement(), handle.outbox.count());
         let limit = RowLimit::of_portal(options, self.open.explicit);
         let mut result = {
@@ -373,7 +373,7 @@ impl Session {
                     return Err(error.retrying(RetryScope::Transaction));
                 };
                 match (writer, &mut handle.ddl) {
-                    (Some(writer), Some(ddl)) => ddl.writer = writer,
+                    (Some(writer), Some(ddl)) => (ddl.writer, ddl.handovers) = writer,
                     (None, ddl) => *ddl = None,
                     _ => {}
                 }
