@@ -47,6 +47,10 @@ pub struct Feature {
 }
 
 impl Feature {
+    /// Older nodes cannot follow a sequence from its retired counter to the next one, and would fail `nextval`.
+    pub const SEQUENCE_HANDOVER: Feature =
+        Feature { name: "this change of a used sequence without RESTART", since: ClusterVersion(5) };
+
     /// Older nodes expect stored `bpchar` values to have no trailing blanks, and would compute wrong index keys.
     pub const BPCHAR_BLANKS: Feature =
         Feature { name: "storing trailing blanks in a bpchar without a length", since: ClusterVersion(5) };

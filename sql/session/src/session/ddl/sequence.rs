@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_bind::{name_parts, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, Identity, RelationRef, SequenceDescriptor, TableDescriptor};
@@ -155,11 +156,30 @@ impl Session {
             let state = Box::pin(self.shared.sequences.state(&catalog, &old)).await?;
             check_within("RESTART", state.last_value, &new)?;
 
+            if let Err(gated) = self.shared.cluster.require(Feature::SEQUENCE_HANDOVER) {
+                let can_stay = can_keep_counter(&old, &new);
+                if !state.is_called && (!can_stay || new.increment != old.increment) {
+                    new.restart(self.shared.manager.allocate_id().await?, state.last_value);
+                } else if !can_stay {
+                    return Err(gated);
+                }
+                return Ok(new);
+            }
+
             let handover = Box::pin(CounterHandover::begin(&self.shared.sequences, &old, &mut new, state)).await?;
             self.open_handle().ddl.as_mut().expect("the statement has begun DDL").handovers.push(handover);
         }
         Ok(new)
     }
+}
+
+/// Whether an altered sequence can continue on its counter, as it must at cluster version 4.
+fn can_keep_counter(old: &SequenceDescriptor, new: &SequenceDescriptor) -> bool {
+    let step = old.counter().step;
+    // The value of a cycling sequence depends on its bounds and its increment.
+    let changes_cycle =
+        old.cycle && (old.min, old.max, old.increment, true) != (new.min, new.max, new.increment, new.cycle);
+    !changes_cycle && new.increment.checked_rem(step) == Some(0) && new.increment.signum() == step.signum()
 }
 
 /// The value that a RESTART clause asks for, if there is one.
