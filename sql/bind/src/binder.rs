@@ -14,6 +14,7 @@ mod from;
 mod generated;
 mod grouping;
 mod json_record;
+mod legacy_index;
 mod literal;
 mod lock;
 mod name_literal;

@@ -7,13 +7,14 @@ use sql_error::SqlError;
 
 const INVALID_NAME: &str = "42602";
 
-/// The parts of a possibly qualified name.
+/// The parts of a possibly qualified name. Unlike in PostgreSQL, an unquoted part may contain spaces: earlier releases
+/// accepted and stored such names.
 ///
 /// # Errors
 /// 42602 for invalid syntax.
 pub fn qualified_name(text: &str) -> Result<Vec<String>, SqlError> {
     let parts = split_unquoted(text, '.').map(|part| {
-        let (name, rest) = leading_name(part, |next| !next.is_ascii_whitespace())?;
+        let (name, rest) = leading_name(part, |_| true)?;
         (rest.is_empty() && !part.is_empty()).then_some(name)
     });
     parts.collect::<Option<_>>().ok_or_else(invalid_name)

@@ -246,6 +246,9 @@ impl Binder<'_> {
 
     fn call_of(&mut self, mut function: Resolved, args: Vec<Expr>) -> Result<Expr> {
         let args = self.coerce_all(args, function.argument_types())?;
+        if let Some(call) = self.legacy_call(&function, &args)? {
+            return Ok(call);
+        }
         if function.uses_collation() {
             function.letters = self.letters_for(&args);
         }

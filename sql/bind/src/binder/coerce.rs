@@ -95,6 +95,10 @@ impl Binder<'_> {
         if !can_cast(&expr, to.base, how) {
             return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {}", expr.ty.base, to.base));
         }
+        if !self.applies_collations && (expr.ty.base, to.base) == (PgType::Bpchar, PgType::QChar) {
+            // An index from cluster version 4 did not see the padding.
+            expr = self.coerce(expr, PgType::Text)?;
+        }
         // Only a modifier makes the context matter, and GROUP BY must know a cast however it came about.
         self.make(Op::Cast(if to.typmod < 0 { CastContext::Explicit } else { how }), vec![expr], to.clone())
     }

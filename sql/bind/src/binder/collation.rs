@@ -27,7 +27,7 @@ impl Binder<'_> {
     /// `expr COLLATE name`.
     pub(super) fn collate(&mut self, expr: &ast::Expr, name: &ObjectName) -> Result<Expr> {
         let mut value = self.bind(expr)?;
-        if value.ty.base.or_text().is_collatable() || !self.is_from_catalog() {
+        if value.ty.base.or_text().is_collatable() || !(self.is_from_catalog() || self.is_in_routine()) {
             value.ty.collation = find_collation(name, value.ty.base)?;
             value.ty.has_explicit_collation = true;
         }
@@ -39,12 +39,17 @@ impl Binder<'_> {
         self.is_stored_text || self.text.is_empty() || self.is_within_view()
     }
 
+    /// Whether the text is a routine's body. An earlier release may have stored it, but its names need privileges.
+    pub(super) fn is_in_routine(&self) -> bool {
+        !matches!(self.variables, super::variable::Known::None)
+    }
+
     /// Rejects arguments with different COLLATE clauses.
     pub(super) fn check_collations(&self, args: &[Expr]) -> Result<()> {
         let mut explicit = args.iter().filter(|arg| arg.ty.has_explicit_collation).map(|arg| arg.ty.collation.name());
         if let Some(first) = explicit.next()
             && let Some(other) = explicit.find(|other| *other != first)
-            && !self.is_from_catalog()
+            && !(self.is_from_catalog() || self.is_in_routine())
         {
             return fail(
                 "42P21",

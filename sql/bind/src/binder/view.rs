@@ -258,13 +258,19 @@ impl Binder<'_> {
         self.tables.insert(view.id);
         let mut computed = Vec::new();
         for (position, output) in outputs.into_iter().enumerate().take(view.columns.len()) {
-            let id = self.new_column(output.expr.ty.clone());
+            let value = self.as_view_column(output.expr, &view.columns[position])?;
+            let id = self.new_column(value.ty.clone());
             self.columns[id].origin = Some((view.clone(), position));
-            computed.push((id, output.expr));
+            computed.push((id, value));
         }
         let names = view.columns.iter().map(|column| column.name.clone()).collect();
         let columns = self.named_columns(names, &computed.iter().map(|(id, _)| *id).collect::<Vec<_>>());
         Ok((computed, Item { columns, relation: Some(view.id), ..Item::default() }))
+    }
+
+    /// Casts an output of a view's query to its column's type, which an earlier release may have derived differently.
+    pub fn as_view_column(&mut self, value: Expr, column: &sql_catalog::ColumnDescriptor) -> Result<Expr> {
+        if value.ty.base == column.ty || !column.ty.is_string() { Ok(value) } else { self.assign(value, column) }
     }
 
     pub(super) fn is_within_view(&self) -> bool {
@@ -355,6 +361,7 @@ impl Binder<'_> {
         let find = |session: &SessionView| match self.views.definition {
             Some(_) => resolve_type(catalog, session, name, NameOrigin::StoredQuery),
             None if self.is_from_catalog() => find_stored_type(catalog, session, name),
+            None if self.is_in_routine() => resolve_type(catalog, session, name, NameOrigin::Client),
             None => find_type(catalog, session, name),
         };
         let mut ty = find(session)?;

@@ -170,8 +170,14 @@ impl Triggers {
     ) -> Result<Option<TriggerCall>, SqlError> {
         let table = &self.table;
         if let Some(condition) = condition {
-            let both =
+            let mut both =
                 [old, new].map(|row| row.map_or_else(|| vec![Datum::Null; table.columns.len()], <[Datum]>::to_vec));
+            if table.triggers[*place].is_before {
+                // Earlier releases let the condition use generated columns of NEW, which still had their old values.
+                for at in (0..table.columns.len()).filter(|at| table.columns[*at].generated.is_some()) {
+                    both[1][at] = both[0][at].clone();
+                }
+            }
             if condition.apply(running, vec![both.concat()]).await?[0] != [Datum::Bool(true)] {
                 return Ok(None);
             }

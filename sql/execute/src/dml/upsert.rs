@@ -53,7 +53,14 @@ impl OnConflict {
     ) -> Result<Self, SqlError> {
         let (table, columns) = (written.table(), &row.columns);
         let mut used = Columns::new();
-        let arbiters = find_arbiters(conflict.conflict_target.as_ref(), inference, target, &mut used, binder)?;
+        let named = conflict.conflict_target.as_ref();
+        let has_legacy_index = table.columns.iter().any(|column| column.is_virtual() && !column.applies_collations);
+        let arbiters = match find_arbiters(named, inference, target, &mut used, binder) {
+            Err(_) if has_legacy_index => {
+                binder.as_legacy_index(|binder| find_arbiters(named, inference, target, &mut used, binder))?
+            }
+            found => found?,
+        };
         if let Some(index) = arbiters.iter().find(|index| index.is_checked_afterwards()) {
             let message =
                 "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";

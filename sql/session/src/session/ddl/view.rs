@@ -136,7 +136,11 @@ impl Session {
             let mut binder = Binder::new(running.functions(), "", &[]);
             let view = table.view.as_ref().ok_or_else(|| SqlError::internal("a table has no query"))?;
             let Query { rel, outputs } = binder.view_query(table.id, view)?;
-            let outputs = outputs.into_iter().map(|output| output.expr).collect();
+            let outputs = outputs
+                .into_iter()
+                .zip(&table.visible_positions)
+                .map(|(output, position)| binder.as_view_column(output.expr, &table.columns[*position]))
+                .collect::<Result<_, _>>()?;
             let is_eager = binder.has_effects();
             let Binder { columns, tables, calls_routines, .. } = binder;
             (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, is_eager)

@@ -20,7 +20,7 @@ use sql_types::{Datum, Dimension, PgType, Type};
 use super::Boxed;
 use super::body::Body;
 use super::frame::Frame;
-use super::values::{check_structure, convert, fields_of_type, routine_type, void};
+use super::values::{check_structure, convert, fields_of_type, variable_type, void};
 use crate::session::Session;
 
 /// After so many steps others get their turn, and it is looked whether the statement was cancelled.
@@ -256,7 +256,7 @@ impl<'a> Interpreter<'a> {
         {
             return Ok(place.ty);
         }
-        let (ty, typmod) = routine_type(&names, written)?;
+        let (ty, typmod) = variable_type(&names, written)?;
         names.catalog.type_of(ty).map(|ty| Type { typmod: if typmod < 0 { ty.typmod } else { typmod }, ..ty })
     }
 
@@ -336,7 +336,7 @@ impl<'a> Interpreter<'a> {
                 if let Datum::Record(row) = &value
                     && self.result.base.is_row()
                 {
-                    check_structure(&names, &row.fields, &self.result)?;
+                    check_structure(&names, &row.fields, &row.values, &self.result)?;
                 }
                 convert(&names, value, &ty, &self.result)?
             }

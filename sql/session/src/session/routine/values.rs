@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::tree::{EvalContext, Expr};
-use sql_bind::{Binder, find_relation, find_type, name_parts};
+use sql_bind::{Binder, find_relation, find_stored_type, find_type, name_parts};
 use sql_catalog::RoutineType;
 use sql_catalog::pg_catalog::Context;
 use sql_context::Column;
@@ -35,6 +35,19 @@ pub(in crate::session) fn routine_type(
         }
     };
     Ok((RoutineType::Plain(ty.declared()), ty.typmod))
+}
+
+/// The same for a variable. Earlier releases ignored invalid modifiers, as in `text(3)`, so stored bodies may have them.
+pub(super) fn variable_type(names: &Context, written: &TypeSyntax) -> Result<(RoutineType, i32), SqlError> {
+    match (routine_type(names, written), written) {
+        (Err(error), TypeSyntax::Named(name))
+            if [code::SYNTAX_ERROR, code::INVALID_PARAMETER_VALUE].contains(&error.code) =>
+        {
+            let ty = find_stored_type(&names.catalog, &names.session, name)?;
+            Ok((RoutineType::Plain(ty.declared()), ty.typmod))
+        }
+        (found, _) => found,
+    }
 }
 
 /// The only value of the type `void`.
@@ -76,20 +89,22 @@ pub(super) fn of_row(
     convert(names, Datum::record(fields.clone(), row)?, &PgType::Record.into(), to)
 }
 
-/// Refuses the rows of RETURN QUERY, or a returned row, unless they have the declared types. PL/pgSQL does not cast them.
-pub(super) fn check_structure(names: &Context, fields: &[Field], to: &Type) -> Result<(), SqlError> {
-    let wanted = match fields_of_type(names, to) {
-        _ if !to.base.is_row() => vec![to.base],
-        Some(wanted) if !is_one_value(names, fields, to) => wanted.iter().map(|field| field.ty.base).collect(),
+/// Rejects a row of RETURN QUERY, or a returned row, if conversion to the declared types would change a value.
+/// PostgreSQL requires equal types, but earlier releases converted, and stored routines rely on that.
+pub(super) fn check_structure(names: &Context, fields: &[Field], row: &[Datum], to: &Type) -> Result<(), SqlError> {
+    let declared = fields_of_type(names, to);
+    let wanted = match &declared {
+        _ if !to.base.is_row() => vec![to],
+        Some(wanted) if !is_one_value(names, fields, to) => wanted.iter().map(|field| &field.ty).collect(),
         _ => return Ok(()),
     };
     if wanted.len() != fields.len() {
         return Err(other_structure(fields.len(), wanted.len()));
     }
 
-    for (column, (field, wanted)) in (1_usize..).zip(fields.iter().zip(wanted)) {
-        let given = field.ty.base;
-        if given != wanted && !(given.is_row() && wanted.is_row()) {
+    for (column, ((field, value), wanted)) in (1_usize..).zip(fields.iter().zip(row).zip(wanted)) {
+        if !keeps_value(names, value, &field.ty, wanted) {
+            let (given, wanted) = (field.ty.base, wanted.base);
             return Err(SqlError::new(
                 code::DATATYPE_MISMATCH,
                 "structure of query does not match function result type",
@@ -98,6 +113,24 @@ pub(super) fn check_structure(names: &Context, fields: &[Field], to: &Type) -> R
         }
     }
     Ok(())
+}
+
+/// Whether a value survives conversion to another type.
+fn keeps_value(names: &Context, value: &Datum, from: &Type, to: &Type) -> bool {
+    if from.base == to.base || value.is_null() || (from.base.is_row() && to.base.is_row()) {
+        return true;
+    }
+    let Ok(converted) = convert(names, value.clone(), from, to) else { return false };
+
+    match (from.base, to.base) {
+        (_, PgType::Text | PgType::Varchar) | (PgType::Json, PgType::Jsonb) => true,
+        // These differ only beyond the precision of a float, as when `avg` is returned as double precision.
+        (PgType::Numeric, PgType::Float8) | (PgType::Float8, PgType::Numeric) if to.typmod < 0 => true,
+        // Text is parsed like a literal, and need not be in the canonical form.
+        (given, wanted) if given.is_string() && !wanted.is_string() => true,
+        _ => convert(names, converted, to, from)
+            .is_ok_and(|back| back == *value || (from.is_comparable() && sql_types::compare(&back, value).is_eq())),
+    }
 }
 
 /// A value as one of another type: by a cast where an assignment would use one, else by its text.

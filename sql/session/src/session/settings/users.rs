@@ -94,7 +94,7 @@ impl Settings {
         if definer.is_some() {
             self.put_users(Users { definer, ..self.base.users.clone() });
         }
-        if let Err(error) = values.iter().try_for_each(|(name, value)| self.put(name, value)) {
+        if let Err(error) = values.iter().try_for_each(|(name, value)| self.put_stored(name, value)) {
             (self.base, self.version) = around;
             return Err(error);
         }
@@ -116,6 +116,22 @@ impl Settings {
                 .extend(mark.after_local.values.get(&name).map(|after| (name.clone(), after.clone())));
         }
         self.put_users(Users { definer: mark.base.users.definer.clone(), ..self.base.users.clone() });
+    }
+
+    /// Applies a routine's SET clause, which an earlier release may have stored without validation.
+    fn put_stored(&mut self, name: &str, value: &str) -> Result<(), SqlError> {
+        self.put(name, value).or_else(|error| match name {
+            // One name, whose inner quotes were not doubled.
+            "search_path" => {
+                let schema = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(value);
+                self.put(name, &sql_context::names::quote_identifier(schema))
+            }
+            _ if name.starts_with("plpgsql.") => {
+                self.base.activity.warn(error);
+                Ok(())
+            }
+            _ => Err(error),
+        })
     }
 
     pub(super) fn stands_at(&self, (base, version): &(Arc<SessionBase>, u64)) -> bool {

@@ -144,7 +144,7 @@ impl<'a> Interpreter<'a> {
             return Err(SqlError::new(code::DATATYPE_MISMATCH, "cannot use RETURN QUERY in a non-SETOF function"));
         }
         let ((fields, answer), names) = (self.query(source, Wanted::All).await?, self.session.names());
-        check_structure(&names, &fields, &self.result)?;
+        answer.rows.iter().try_for_each(|row| check_structure(&names, &fields, row, &self.result))?;
         self.count(answer.rows.len() as u64);
         answer
             .rows
