@@ -29,7 +29,9 @@ impl Item {
 impl Binder<'_> {
     /// For SQL text from the catalog, whose column references may name a schema that the relation has left.
     #[must_use]
-    pub fn for_stored_text(self) -> Self {
+    pub fn for_stored_text(mut self) -> Self {
+        // Schema USAGE was required of its author.
+        self.rights.checks_names = false;
         Binder { is_stored_text: true, ..self }
     }
 

@@ -93,8 +93,9 @@ impl Binder<'_> {
             self.context.catalog.extension_with(&self.function_schemas(&parts)?, own).map(|extension| extension.id);
         let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
         // What a table keeps means the same under every search path: there, a routine's name has its schema.
-        let is_passed =
-            is_built_in && !(sql_functions::exists(own) && (self.rights.checks_names || self.is_within_view()));
+        let is_passed = is_built_in
+            && !(sql_functions::exists(own)
+                && (self.rights.checks_names || self.is_defining_view() || self.is_within_view()));
         let found = if is_passed { Vec::new() } else { self.routines_of(&parts)? };
         if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {
             return Ok(None);

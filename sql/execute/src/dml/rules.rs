@@ -295,7 +295,7 @@ pub fn default_of(
     session: &Arc<SessionView>,
 ) -> Result<Expr, SqlError> {
     let session = &*session.in_default_style();
-    let binder = |text| Binder::new(FunctionContext { catalog, session }, text, &[]);
+    let binder = |text| Binder::new(FunctionContext { catalog, session }, text, &[]).for_stored_text();
     match (column.identity.and(column.sequence_id), &column.default) {
         _ if column.generated.is_some() => Ok(Expr::constant(Datum::Null, column.full_type())),
         _ if column.is_row_id() => binder("").call("unique_rowid", Vec::new()),
