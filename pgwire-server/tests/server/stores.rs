@@ -51,6 +51,31 @@ async fn stores_of_every_format_open() -> Result<()> {
     futures::future::try_join_all(checks).await.map(drop)
 }
 
+#[tokio::test]
+async fn a_sequence_keeps_its_counter_until_finalization() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    tar(directory.path(), "-xf", &fixtures().join("format-4-lenient.tar.xz"), &[])?;
+    let node = Node::start(&directory.path().join("data")).await?;
+    let client = node.connect().await?;
+    client.batch_execute("set cluster setting cluster.preserve_downgrade_option = '4'").await?;
+
+    client.batch_execute("create sequence ticket cache 1").await?;
+    assert_eq!(rows(&client, "select nextval('ticket')").await?, ["1"]);
+    client.batch_execute("alter sequence ticket increment 5").await?;
+    assert_eq!(rows(&client, "select nextval('ticket')").await?, ["6"]);
+
+    let reverse = "alter sequence ticket increment -1";
+    let error = client.batch_execute(reverse).await.expect_err("this needs a new counter");
+    assert_eq!(error.code().map(|state| state.code()), Some("0A000"));
+
+    client.batch_execute("reset cluster setting cluster.preserve_downgrade_option").await?;
+    client.batch_execute("set cluster setting version = '5'").await?;
+    client.batch_execute(reverse).await?;
+    assert_eq!(rows(&client, "select nextval('ticket')").await?, ["5"]);
+    drop(client);
+    node.stop().await
+}
+
 async fn check(archive: &Path, current_format: u32) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let root = directory.path();

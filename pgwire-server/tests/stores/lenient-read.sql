@@ -1,0 +1,17 @@
+insert into padded (id, note) values (3, 'É  ') on conflict (lower(note collate "C")) do nothing;
+insert into padded (id, label) values (3, 'É') on conflict (lower(label)) do nothing;
+insert into padded (id, code, kind) values (3, '', 'c') on conflict (code) where kind > 'Z' do nothing;
+select count(*) from padded;
+select distinct pg_typeof(code) = 'bpchar'::regtype, pg_typeof(client) from retyped;
+refresh materialized view snapshot;
+select coalesce(client, '127.0.0.1') like '127.0.0.1%' from snapshot;
+select name, nextval('order number'), to_regclass('no such table') is null from spaced;
+select modifiers(), quoted_path(), bad_setting();
+select * from converted();
+select converted_row();
+update doubled set n = 1 returning *;
+update doubled set n = 2 returning *;
+delete from padded;
+check table padded;
+set role writer;
+insert into diary default values returning *;
