@@ -91,8 +91,8 @@ fn a_large_transaction_fills_the_table_only_so_far() {
     let (table, txn) = (LockTable::default(), TxnMeta::default());
     let key = |number: usize| Bytes::from(number.to_be_bytes().to_vec());
     let holding = Holding { unreplicated: LockStrength::Exclusive, ..Holding::default() };
-    (0..HELD_MAX + 10).for_each(|number| table.acquire(&key(number), &txn, holding, Timestamp::MIN));
-    assert_eq!(table.inner.lock().locks.len(), HELD_MAX);
-    (0..HELD_MAX).for_each(|number| table.note_intent(&key(number), txn.id));
+    (0..UNREPLICATED_LOCKS_MAX + 10).for_each(|number| table.acquire(&key(number), &txn, holding, Timestamp::MIN));
+    assert_eq!(table.inner.lock().locks.len(), UNREPLICATED_LOCKS_MAX);
+    (0..UNREPLICATED_LOCKS_MAX).for_each(|number| table.note_intent(&key(number), txn.id));
     assert_eq!(table.inner.lock().locks.len(), KEPT_BESIDE_INTENTS);
 }
