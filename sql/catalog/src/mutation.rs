@@ -5,8 +5,6 @@ clock::mutants! {
     AlterWaitsForNobody = "alter-waits-for-nobody",
     /// ALTER within a transaction reads the table as of its lock, without what those whom it waited for have committed since.
     AlterAtOldSnapshot = "alter-at-old-snapshot",
-    /// A node goes on using its cached sequence values after a gap in its catalog lease.
-    SequenceBlockOutlivesLease = "sequence-block-outlives-lease",
     /// `setval` revokes the cached sequence values of its own node only.
     SetvalStaysLocal = "setval-stays-local",
 }

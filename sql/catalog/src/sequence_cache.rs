@@ -20,7 +20,6 @@ use parking_lot::Mutex;
 use txn::{Expiration, Timestamp};
 
 use crate::SequenceDescriptor;
-use crate::mutation::{self, Mutant};
 use crate::sequence_counter::value_ending_at;
 
 /// The conditions under which a block is reserved or used.
@@ -54,8 +53,7 @@ impl Block {
 
     /// Whether it has values that may be used under this definition and these conditions.
     pub fn is_usable(&self, sequence: &SequenceDescriptor, current: &BlockLease) -> bool {
-        let is_leased = current.now < self.lease.expiration.get() || mutation::is(Mutant::SequenceBlockOutlivesLease);
-        is_leased
+        current.now < self.lease.expiration.get()
             && self.lease.generation >= current.generation
             && self.lease.epoch >= current.epoch
             && self.sequence.has_same_values(sequence)
