@@ -98,6 +98,14 @@ fn relation_argument(context: &Context, arguments: &[Datum], place: usize) -> Op
     oid_argument(arguments, place).or_else(|| context.relation_oid(arguments.get(place)?.as_str()?))
 }
 
+/// The same for the first argument, with 42P01 for an unknown name.
+fn existing_relation(context: &Context, arguments: &[Datum]) -> Result<Option<u32>, SqlError> {
+    match (relation_argument(context, arguments, 0), arguments[0].as_str()) {
+        (None, Some(name)) => Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist"))),
+        (found, _) => Ok(found),
+    }
+}
+
 fn optional(value: Option<impl Into<String>>) -> Datum {
     value.map_or(Datum::Null, |value| Datum::Text(value.into()))
 }

@@ -303,7 +303,7 @@ pub fn default_of(
             let sequence = Expr::constant(Datum::Oid(sequence), PgType::Regclass);
             binder("").assign(Expr::new(Op::Effect(Effect::NextIdentity), vec![sequence], PgType::Int8), column)
         }
-        (None, Some(text)) => binder(text).bind_assigned(&parse_expression(text)?, column),
+        (None, Some(text)) => binder(text).for_stored_text().bind_assigned(&parse_expression(text)?, column),
         (None, None) => binder("").default_of_type(column),
     }
 }

@@ -3,7 +3,7 @@
 use sql_context::names::quote_identifier;
 use sql_types::{Datum, PgType};
 
-use super::{Compute, Definition, oid_argument, optional, relation_argument, strict};
+use super::{Compute, Definition, existing_relation, fallible, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::{Relation, index_columns};
 use crate::pg_catalog::rows::{Signature, built_in_type_name, comment_on, function_signature};
@@ -53,11 +53,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
             Some(context.trigger_definition(table, trigger, pretty))
         }))
     }),
-    strict("pg_get_viewdef", PgType::Text, (1, 2), |context, arguments| {
-        optional(
-            relation_argument(context, arguments, 0)
-                .and_then(|oid| context.view_definition(context.catalog.table(oid)?)),
-        )
+    fallible("pg_get_viewdef", PgType::Text, (1, 2), |context, arguments| {
+        let view = existing_relation(context, arguments)?.and_then(|oid| context.catalog.table(oid));
+        Ok(optional(view.and_then(|view| context.view_definition(view))))
     }),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_definition(id)))

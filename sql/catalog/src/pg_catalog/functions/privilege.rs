@@ -6,7 +6,7 @@
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
-use super::{Compute, Definition, oid_argument, relation_argument, strict};
+use super::{Compute, Definition, existing_relation, fallible, oid_argument, strict};
 use crate::pg_catalog::context::Relation;
 use crate::pg_catalog::rows::{acl_text, function_name};
 use crate::pg_catalog::{Context, layout};
@@ -47,9 +47,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         on_system_object(context, arguments, "pg_tablespace", "tablespace")
     }),
     asking("pg_has_role", 2, has_role),
-    strict("row_security_active", PgType::Bool, (1, 1), |context, arguments| {
-        let table = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid));
-        Datum::Bool(table.is_some_and(|table| context.roles().is_subject_to_policies(table)))
+    fallible("row_security_active", PgType::Bool, (1, 1), |context, arguments| {
+        let table = existing_relation(context, arguments)?.and_then(|oid| context.catalog.table(oid));
+        Ok(Datum::Bool(table.is_some_and(|table| context.roles().is_subject_to_policies(table))))
     }),
     strict("acldefault", PgType::TextArray, (2, 2), |context, arguments| {
         let kind = arguments[0].as_str().unwrap_or_default();
