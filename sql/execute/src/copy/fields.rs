@@ -30,6 +30,8 @@ pub(super) struct Cutter {
     names: Vec<String>,
     /// The end-of-data marker was met: whatever follows is ignored.
     ended: bool,
+    /// A line had the marker after its data. More data is an error; PostgreSQL 15 would silently drop it.
+    must_end: bool,
 }
 
 impl Cutter {
@@ -45,6 +47,7 @@ impl Cutter {
             header_due,
             names,
             ended: false,
+            must_end: false,
         }
     }
 
@@ -147,11 +150,19 @@ impl Cutter {
 
     /// A line of `kept`, unless it is a header or the end.
     fn line(&mut self, start: usize, end: usize) -> Result<Option<Vec<Field>>, SqlError> {
-        let line = &self.kept[start..end];
+        let mut line = &self.kept[start..end];
         if line == b"\\." {
             self.ended = true;
             return Ok(None);
         }
+        if self.must_end {
+            return Err(malformed("data after end-of-copy marker"));
+        }
+        if self.options.format != CopyFormat::Csv && ends_in_marker(line) {
+            line = &line[..line.len() - 2];
+            self.must_end = true;
+        }
+
         let fields = || if self.options.format == CopyFormat::Csv { self.csv(line) } else { self.text(line) };
         if !self.header_due {
             return fields().map(Some);
@@ -247,6 +258,11 @@ impl Cutter {
     }
 }
 
+/// Whether a text line ends in `\.` whose backslash is not itself escaped.
+fn ends_in_marker(line: &[u8]) -> bool {
+    line.strip_suffix(b".").is_some_and(|rest| rest.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1)
+}
+
 fn unescape(raw: &[u8]) -> Result<String, SqlError> {
     if !raw.contains(&b'\\') {
         return utf8(raw.to_vec());
@@ -265,6 +281,7 @@ fn unescape(raw: &[u8]) -> Result<String, SqlError> {
         };
         rest = after;
         match escaped {
+            b'.' => return Err(malformed("end-of-copy marker corrupt")),
             b'b' => out.push(0x08),
             b'f' => out.push(0x0c),
             b'n' => out.push(b'\n'),

@@ -46,6 +46,19 @@ fn text_is_cut_and_unescaped() {
 }
 
 #[test]
+fn an_end_marker_within_a_line_is_never_data() {
+    assert_eq!(cut(CopyFormat::Text, "a\\\\.\nb\\.\n", 1), [[some("a\\.")], [some("b")]]);
+    assert_eq!(cut(CopyFormat::Csv, "a\\.\nb\n", 1), [[some("a\\.")], [some("b")]]);
+
+    for data in ["a\\.b\n", "\\.b\n", "a\\.\nb\n"] {
+        let mut cutter = Cutter::new(options(CopyFormat::Text), Vec::new());
+        cutter.push(data.as_bytes());
+        let error = cutter.next_row().and_then(|_| cutter.next_row()).expect_err(data);
+        assert_eq!(error.code, sql_error::code::BAD_COPY_FILE_FORMAT);
+    }
+}
+
+#[test]
 fn csv_is_cut_and_unquoted() {
     let data = "1,one\r\n2,\n3,\"\"\n4,\"a,\"\"b\"\"\nc\"\n5,last";
     let rows = vec![
