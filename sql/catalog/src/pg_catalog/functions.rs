@@ -7,6 +7,7 @@ mod privilege;
 mod size;
 
 use sql_error::SqlError;
+use sql_types::identifiers::qualified_name;
 use sql_types::{Datum, Names, PgType};
 
 use super::Context;
@@ -98,8 +99,12 @@ fn relation_argument(context: &Context, arguments: &[Datum], place: usize) -> Op
     oid_argument(arguments, place).or_else(|| context.relation_oid(arguments.get(place)?.as_str()?))
 }
 
-/// The same for the first argument, with 42P01 for an unknown name.
+/// The same for the first argument, with 42P01 for an unknown name and 42501 without USAGE on its schema.
 fn existing_relation(context: &Context, arguments: &[Datum]) -> Result<Option<u32>, SqlError> {
+    if let Some(name) = arguments[0].as_str() {
+        context.check_qualifier(&qualified_name(name)?)?;
+    }
+
     match (relation_argument(context, arguments, 0), arguments[0].as_str()) {
         (None, Some(name)) => Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist"))),
         (found, _) => Ok(found),

@@ -68,17 +68,27 @@ impl Names {
     fn add_table_statement(&mut self, statement: &TableStatement) {
         match statement {
             TableStatement::Create { elements, .. } => elements.iter().for_each(|element| match element {
-                TableElement::Column(column) => self.add(column),
+                TableElement::Column(column) => self.add_column(column),
                 TableElement::Constraint(constraint) => self.add(constraint),
                 TableElement::Exclusion(exclusion) => self.add_exclusion(exclusion),
                 TableElement::Like(..) => {}
             }),
             TableStatement::Alter { changes, .. } => changes.iter().for_each(|change| match change {
+                TableChange::Sql(ast::AlterTableOperation::AddColumn { column_def, .. }) => self.add_column(column_def),
                 TableChange::Sql(operation) => self.add(operation),
                 TableChange::AddExclusion(exclusion) => self.add_exclusion(exclusion),
                 _ => {}
             }),
             _ => {}
+        }
+    }
+
+    fn add_column(&mut self, column: &ast::ColumnDef) {
+        self.add(column);
+        for option in &column.options {
+            if let ast::ColumnOption::Default(default) = &option.option {
+                self.add_cast(default, &column.data_type);
+            }
         }
     }
 
