@@ -100,11 +100,16 @@ impl WrittenRow {
             .map_or_else(|| self.columns.clone(), |named| named.columns.iter().map(|(id, _)| *id).collect())
     }
 
-    /// Those of the table's rows that the views show, with the views' columns.
-    pub fn shown(&self, rows: Rel) -> Rel {
+    /// Those of the table's rows that the views show, with the view columns in `used`. Others are not computed, even
+    /// if they are volatile.
+    pub fn shown(&self, rows: Rel, mut used: Columns) -> Rel {
+        used.extend(self.views.iter().flat_map(|view| &view.conditions).flat_map(Expr::columns));
+        let needed: Columns = self.computed_for(used).into_iter().map(|(id, _)| id).collect();
+
         self.views.iter().fold(rows, |rows, ViewRow { view, conditions, columns }| {
             let rows = rows.filter(conditions.clone());
-            if view.has_option("security_barrier") { rows.then(Node::Barrier) } else { rows }.map(columns.clone())
+            let columns = columns.iter().filter(|(id, _)| needed.contains(id)).cloned().collect();
+            if view.has_option("security_barrier") { rows.then(Node::Barrier) } else { rows }.map(columns)
         })
     }
 

@@ -408,6 +408,14 @@ impl Expr {
         self.traits.has(Traits::VOLATILE)
     }
 
+    /// Whether it is volatile outside its uncorrelated subqueries, which run only once.
+    pub fn is_volatile_per_row(&self) -> bool {
+        let runs_once = matches!(&self.op, Op::Subquery(subquery) if subquery.outer.is_empty());
+        self.is_volatile()
+            && ((!runs_once && self.op.traits().has(Traits::VOLATILE))
+                || self.args.iter().any(|arg| level(|| arg.is_volatile_per_row())))
+    }
+
     /// Visits itself and its arguments, but not the inside of subqueries.
     pub fn walk<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
         visit(self);

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::tree::{EvalContext, Expr, JoinKind, Node, Traits};
+use sql_bind::tree::{Columns, EvalContext, Expr, JoinKind, Node, Traits};
 use sql_bind::{Binder, Clause};
 use sql_catalog::{Command, Table};
 use sql_context::Row;
@@ -96,12 +96,12 @@ impl ChangePlan {
             Assignments::bind(clauses.assignments.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
         let returning = Returning::bind(clauses.returning, &target.row, binder)?;
         let mut change = RowChange::bind_checked(&target.written, clauses.assignments.map(|_| assignments), binder)?;
-        let used = conditions.iter().chain(&values).flat_map(Expr::columns);
-        let used = used.chain(returning.iter().flat_map(|returning| returning.used.iter().copied())).collect();
+        let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
+        let used = inputs.iter().chain(returning.iter().flat_map(|returning| &returning.used)).copied().collect();
         let (seen_by, Target { written, rel, row }) = (select_if(target.require_reading(&used)?), target);
         let (table, columns, commands) = (written.table().clone(), row.columns.clone(), [&[command], seen_by].concat());
-        let mut rel =
-            row.shown(binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &columns, &commands))?);
+        let rel = binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &columns, &commands))?;
+        let mut rel = row.shown(rel, inputs);
         if command == Command::Update {
             change.rules.bind_row_checks(&written, command, seen_by, binder)?;
         }

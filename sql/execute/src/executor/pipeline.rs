@@ -22,7 +22,7 @@ struct Filter<'p> {
 /// Whether a condition is tested once, before the input starts: PostgreSQL's one-time filter. A condition on outer columns may be
 /// part of a join, and fail for rows that have no partner. So it is tested early only to prevent effects.
 fn is_one_time(condition: &Expr, input: &Rel) -> bool {
-    if condition.is_volatile() || condition.uses(|id| input.columns.contains(&id)) {
+    if condition.is_volatile_per_row() || condition.uses(|id| input.columns.contains(&id)) {
         return false;
     }
     !condition.uses(|_| true) || input.traits().has(Traits::EFFECTS)

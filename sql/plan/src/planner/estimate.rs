@@ -1,6 +1,6 @@
 //! How many rows an operator gives: by the statistics of its tables, and from its shape where they have none.
 
-use sql_bind::tree::{ColumnId, JoinKind, Node, Path, Rel, Scan};
+use sql_bind::tree::{ColumnId, JoinKind, Node, Path, Rel, Scan, Traits};
 use sql_error::stack::level;
 
 use super::selectivity::{Analyzed, EQUAL, OTHER, rows_of_path};
@@ -32,6 +32,7 @@ fn rows(rel: &Rel, analyzed: &Analyzed<'_>) -> f64 {
         Node::Unit | Node::WorkTable(..) => 1.0,
         Node::Scan(scan) => rows_read(scan),
         Node::Values(_, rows) => rows.len() as f64,
+        Node::Functions(..) | Node::Cte(..) if is_one_row_with_effects(rel) => 1.0,
         Node::System(..) | Node::Functions(..) | Node::Cte(..) | Node::Step(..) => TABLE_ROWS * OTHER,
         Node::Filter(conditions) => match &rel.inputs[0].node {
             // Its paths say nothing that the conditions do not.
@@ -74,4 +75,21 @@ pub(super) fn rows_read(scan: &Scan) -> f64 {
         rows * OTHER.powi(if scan.access.is_rechecked { 0 } else { path.bounds.len() as i32 })
     };
     scan.access.paths.iter().map(|path| rows_of_path(scan, path).unwrap_or_else(|| guess(path))).sum()
+}
+
+/// Whether an operator has side effects and gives at most one row, like `SELECT set_config(…)`.
+pub(super) fn is_one_row_with_effects(rel: &Rel) -> bool {
+    is_one_row(rel) && [Traits::VOLATILE, Traits::EFFECTS].into_iter().all(|wanted| rel.traits().has(wanted))
+}
+
+fn is_one_row(rel: &Rel) -> bool {
+    match &rel.node {
+        Node::Unit => true,
+        Node::Values(_, rows) => rows.len() == 1,
+        Node::Scan(scan) => scan.access.is_point(&scan.table),
+        Node::Functions(calls, _) => calls.iter().all(|(_, call)| !call.returns_set()),
+        Node::Cte(cte, _) => level(|| is_one_row(&cte.rel)),
+        Node::Map(_) | Node::Filter(_) | Node::Limit(..) => level(|| is_one_row(&rel.inputs[0])),
+        _ => false,
+    }
 }

@@ -10,7 +10,7 @@ use sql_catalog::IndexColumn;
 use sql_error::stack::level;
 
 use super::access;
-use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, LOOKUP_COST, estimate, rows_read};
+use super::estimate::{EQUAL_ROWS, INDEXED_ROWS, LOOKUP_COST, estimate, is_one_row_with_effects, rows_read};
 use super::leakproof::implied;
 use super::pushdown::{conjuncts, filtered, hashed, probe, push, scan_below};
 use super::selectivity::{Analyzed, OTHER};
@@ -41,6 +41,8 @@ struct Item {
     defined: Columns,
     outer: Vec<ColumnId>,
     rows: f64,
+    /// It is one row with side effects, such as a new setting or a lock. These precede the scans, as they usually do in PostgreSQL.
+    goes_first: bool,
 }
 
 /// A condition, with the columns of the items that it uses.
@@ -125,7 +127,11 @@ pub(super) fn plan_full(Rel { node, mut inputs, .. }: Rel) -> Rel {
 }
 
 fn gather(mut rel: Rel, items: &mut Vec<Item>, conditions: &mut Vec<Expr>) {
-    let item = |rel: Rel, on| Item { on, defined: rel.defined(), outer: rel.outer(), rows: estimate(&rel), rel };
+    let item = |rel: Rel, on: Option<Vec<Expr>>| {
+        let outer = rel.outer();
+        let goes_first = on.is_none() && outer.is_empty() && is_one_row_with_effects(&rel);
+        Item { on, defined: rel.defined(), outer, rows: estimate(&rel), goes_first, rel }
+    };
     match &mut rel.node {
         Node::Join(JoinKind::Inner, own) | Node::Filter(own)
             if !own.iter().any(Expr::is_volatile) || (items.is_empty() && rel.inputs.len() == 2) =>
@@ -159,8 +165,10 @@ impl Graph<'_> {
             Vec::from_iter(self.conditions.iter().map(|waiting| (&waiting.condition, waiting.needed.clone())));
         let mut missing = self.all.clone();
         while !left.is_empty() {
-            let candidates =
-                left.iter().take(CANDIDATES_MAX).filter(|place| first.is_none_or(|first| first == **place));
+            let candidates = left.iter().take(CANDIDATES_MAX);
+            let forced =
+                candidates.clone().copied().find(|place| self.items[*place].goes_first).or_else(|| first.take());
+            let candidates = candidates.filter(|place| forced.is_none_or(|forced| forced == **place));
             // The right side of a LEFT JOIN needs a left side, even one that has no columns.
             let candidates = candidates.filter(|place| !chain.is_empty() || self.items[**place].on.is_none());
             let links = candidates.filter_map(|place| self.link(*place, &waiting, &missing));
@@ -174,7 +182,6 @@ impl Graph<'_> {
             });
             left.retain(|place| *place != link.place);
             chain.push(link);
-            first = None;
         }
         Some(chain)
     }
@@ -264,7 +271,9 @@ fn join(left: Rel, item: Item, ready: Vec<Expr>, all: &Columns) -> Rel {
     let (volatile, on): (Vec<_>, _) = on.into_iter().partition(Expr::is_volatile);
     let is_lateral = item.outer.iter().any(|id| all.contains(id));
     let right = if is_lateral { push(item.rel, on) } else { probe(item.rel, on) }.filter(volatile);
-    let is_vectorized = is_hashed(&left, &right).unwrap_or_else(|| estimate(&left) > LOOKUP_ROWS_MAX);
+    // A vectorized join reads its right side first.
+    let is_vectorized = !is_one_row_with_effects(&left)
+        && is_hashed(&left, &right).unwrap_or_else(|| estimate(&left) > LOOKUP_ROWS_MAX);
     filtered(Rel { is_vectorized, ..Rel::new(Node::Join(kind, Vec::new()), vec![left, right]) }, above)
 }
 

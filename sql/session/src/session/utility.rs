@@ -9,11 +9,13 @@ mod show;
 
 use std::sync::Arc;
 
+use sql_bind::tree::Traits;
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
 use sql_context::names::{is_name_list, quote_identifier};
 use sql_context::settings::definition;
 use sql_error::{SqlError, code};
+use sql_execute::executor::Projection;
 use sql_parser::{Annotations, Statement, StatementKind};
 use sql_types::Datum;
 use sqlparser::ast::{self, Expr};
@@ -143,7 +145,7 @@ impl Session {
             }
             ast::Statement::Execute { name: Some(name), parameters, .. } => {
                 let prepared = self.prepared(&plain(name))?;
-                let params = self.execute_arguments(statement, &prepared, parameters)?;
+                let params = Box::pin(self.execute_arguments(statement, &prepared, parameters)).await?;
                 Box::pin(self.run_nested(&prepared, params)).await
             }
             ast::Statement::Deallocate { name, .. } => {
@@ -205,8 +207,8 @@ impl Session {
         done("SET")
     }
 
-    fn execute_arguments(
-        &self,
+    async fn execute_arguments(
+        &mut self,
         statement: &Statement,
         prepared: &Prepared,
         arguments: &[Expr],
@@ -219,13 +221,22 @@ impl Session {
             )));
         }
         let running = self.running(Arc::from([]));
-        let mut binder = Binder::of_statement(running.functions(), statement, &[]);
         let mut values = Vec::with_capacity(arguments.len());
         for (argument, ty) in arguments.iter().zip(&prepared.params) {
-            let value = binder.bind(argument)?;
-            let ty = running.catalog.user_types().resolve(&(*ty).into())?;
-            let value = binder.assign_to(value, &ty, || format!("parameter ${}", values.len() + 1))?;
-            values.push(value.eval(&running.eval_context())?);
+            let projection = {
+                let mut binder = Binder::of_statement(running.functions(), statement, &[]);
+                let value = binder.bind(argument)?;
+                let ty = running.catalog.user_types().resolve(&(*ty).into())?;
+                let value = binder.assign_to(value, &ty, || format!("parameter ${}", values.len() + 1))?;
+
+                // Sizes, sequences and the clock need the executor. Subqueries and routines are not supported here.
+                if !value.traits.has(Traits::WAITS) || value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES) {
+                    values.push(value.eval(&running.eval_context())?);
+                    continue;
+                }
+                Projection::new(Vec::new(), vec![value], &binder.columns)
+            };
+            values.extend(projection.apply(&running, vec![Vec::new()]).await?.into_iter().flatten());
         }
         Ok(values)
     }

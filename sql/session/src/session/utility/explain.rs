@@ -91,7 +91,7 @@ impl Session {
         let (mut params, mut given) = (params.clone(), params.iter().map(Datum::natural_type).collect::<Vec<_>>());
         if let Some(ast::Statement::Execute { name: Some(name), parameters, .. }) = statement.ast() {
             let prepared = self.prepared(&plain(name))?;
-            params = self.execute_arguments(&statement, &prepared, parameters)?.into();
+            params = Box::pin(self.execute_arguments(&statement, &prepared, parameters)).await?.into();
             (statement, given) = (prepared.statement.clone(), prepared.given.clone());
         }
         self.handle().await?;
