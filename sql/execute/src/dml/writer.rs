@@ -94,6 +94,8 @@ impl<'a> Writer<'a> {
     }
 
     /// Replaces rows. As in PostgreSQL, a row may take a unique key that an earlier row gave up, but not a later one.
+    ///
+    /// PostgreSQL's rows are not in primary key order. So a batch may also shift keys down, which works in the index's order.
     pub async fn update(&mut self, changes: &mut [Replacement]) -> Result<(), SqlError> {
         let (mut claims, mut puts, mut stale) = (Vec::new(), Vec::with_capacity(changes.len()), Vec::new());
         changes
@@ -108,6 +110,7 @@ impl<'a> Writer<'a> {
                 stale.push(key.clone());
                 self.tell_cursors(key, Departure::Moved)?;
             }
+            let mut shifted_down = Vec::new();
             for index in &self.table.indexes {
                 let mut before = index_entries(self.table, index, old)?.peekable();
                 for after in index_entries(self.table, index, new)? {
@@ -119,12 +122,15 @@ impl<'a> Writer<'a> {
                         None => add_entry(after, index, new, &mut claims, &mut puts),
                     }
                 }
+                shifted_down.extend((index.unique && before.peek().is_some()).then_some(index.index_id));
                 stale.extend(before.map(|gone| gone.key));
             }
 
             premature = stale[first_stale..].iter().filter_map(|key| claimed.get(key).copied()).chain(premature).min();
             for (at, claim) in claims.iter().enumerate().skip(first_claim) {
-                claimed.entry(claim.key.clone()).or_insert(at);
+                if !shifted_down.contains(&claim.index.index_id) {
+                    claimed.entry(claim.key.clone()).or_insert(at);
+                }
             }
         }
         for key in stale {
