@@ -62,13 +62,7 @@ pub(super) fn register(r: &mut Registry) {
     }
     r.strict("current_schema", &[], Name, |call, _| {
         let (catalog, session) = (call.context.catalog, call.context.session);
-        let exists = |name: &&String| *name == "pg_catalog" || catalog.schema(session.database_id, name).is_some();
-        Ok(catalog
-            .usable_path(session)
-            .iter()
-            .filter(|name| **name != session.temporary_schema)
-            .find(exists)
-            .map_or(Datum::Null, |schema| Datum::from(schema.as_str())))
+        Ok(catalog.explicit_path(session).first().map_or(Datum::Null, |schema| Datum::from(schema.as_str())))
     })
     .stable();
     r.strict("pg_backend_pid", &[], Int4, |call, _| Ok(Datum::Int4(call.context.session.activity.backend_pid as i32)))

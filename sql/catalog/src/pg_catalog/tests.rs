@@ -306,7 +306,7 @@ fn definitions_are_written_as_postgresql_writes_them() {
         (
             "pg_get_indexdef",
             vec![oid(16_402), Datum::Int4(0), Datum::Bool(true)],
-            "CREATE INDEX orders_at ON public.orders USING btree (at DESC, price NULLS FIRST, id DESC NULLS LAST)",
+            "CREATE INDEX orders_at ON orders USING btree (at DESC, price NULLS FIRST, id DESC NULLS LAST)",
         ),
         ("pg_get_indexdef", vec![oid(16_402), Datum::Int8(2), Datum::Bool(true)], "price"),
         ("pg_get_constraintdef", vec![oid(16_401)], "PRIMARY KEY (id)"),

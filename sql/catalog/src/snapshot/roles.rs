@@ -173,6 +173,24 @@ impl Catalog {
         session.search_path.iter().filter(is_usable).cloned().collect()
     }
 
+    /// The usable schemas that `search_path` names and that exist. `pg_temp` need not exist yet if it comes first.
+    pub fn explicit_path(&self, view: &SessionBase) -> Vec<String> {
+        let written = view.settings.show("search_path").ok().and_then(sql_types::identifiers::name_list);
+        let names_pg_temp = written.is_some_and(|names| names.iter().any(|name| name == "pg_temp"));
+
+        let mut path = Vec::new();
+        for name in self.usable_path(view) {
+            let exists = matches!(name.as_str(), "pg_catalog" | "information_schema")
+                || self.schema(view.database_id, &name).is_some();
+            let is_listed =
+                if name == view.temporary_schema { names_pg_temp && (exists || path.is_empty()) } else { exists };
+            if is_listed && !path.contains(&name) {
+                path.push(name);
+            }
+        }
+        path
+    }
+
     /// As [`Catalog::resolve`], for a name that a session's client has written.
     ///
     /// # Errors

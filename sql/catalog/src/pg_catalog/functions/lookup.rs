@@ -70,13 +70,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     fallible("pg_get_serial_sequence", PgType::Text, (2, 2), serial_sequence),
     strict("current_schemas", PgType::NameArray, (1, 1), |context, arguments| {
-        let implicit = arguments[0] == Datum::Bool(true);
-        let named = |name: &str| context.session.search_path.iter().any(|path| path == name);
-        let schemas = context.searched_schemas().into_iter().filter_map(|id| context.schema_name_of(id));
-        let is_implicit =
-            |name: &str| name == context.session.temporary_schema || (name == "pg_catalog" && !named(name));
-        let shown = schemas.filter(|name| implicit || !is_implicit(name));
-        Datum::array(PgType::Name, shown.map(Datum::from).collect())
+        let explicit = context.catalog.explicit_path(&context.session);
+        let temporary = context.schema_id_of("pg_temp").map(|_| context.session.temporary_schema.as_str());
+        let is_shown = |name: &&str| arguments[0] == Datum::Bool(true) && explicit.iter().all(|named| named != name);
+        let implicit = temporary.into_iter().chain(["pg_catalog"]).filter(is_shown);
+        Datum::array(PgType::Name, implicit.chain(explicit.iter().map(String::as_str)).map(Datum::from).collect())
     }),
     strict("quote_ident", PgType::Text, (1, 1), |_, arguments| optional(arguments[0].as_str().map(quote_identifier))),
     strict("pg_encoding_to_char", PgType::Name, (1, 1), |_, arguments| {

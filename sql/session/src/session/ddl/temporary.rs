@@ -126,13 +126,5 @@ impl Session {
 
 /// Whether the search path names `pg_temp` before any other schema that exists and may be used.
 fn creates_in_pg_temp(catalog: &sql_catalog::Catalog, view: &sql_context::SessionView) -> bool {
-    let written = view.settings.show("search_path").ok().and_then(sql_types::identifiers::name_list);
-    let exists = |name: &String| *name == view.temporary_schema || catalog.schema(view.database_id, name).is_some();
-
-    written.is_some_and(|names| names.iter().any(|name| name == "pg_temp"))
-        && catalog
-            .usable_path(view)
-            .into_iter()
-            .find(|name| name == "pg_catalog" || exists(name))
-            .is_some_and(|name| name == view.temporary_schema)
+    catalog.explicit_path(view).first() == Some(&view.temporary_schema)
 }
