@@ -149,13 +149,13 @@ impl Session {
         let may_wait = self.open.explicit && streaming < STREAMING_MAX;
         let streams = may_wait && !planned.is_eager;
         let limit = RowLimit::Resumable(0);
-        let stream = if may_wait && limit.suspends_after(planned, query).is_some() {
+        let stream = if may_wait && planned.suspends_after(limit, query).is_some() {
             Ok(self.start_suspended(query, running, &planned.tables, 0).await?)
         } else {
             // From before its first read: the query goes on by itself, and cannot be retried after a conflict.
             let read_on = streams.then(|| running.transaction.read_on());
             let begun = Box::pin(async {
-                let mut rows = executor::execute_for(query, &running, limit.demand(planned, query)).await?;
+                let mut rows = executor::execute_for(query, &running, planned.demand(limit, query)).await?;
                 if planned.calls_session {
                     rows.materialize(&running.memory).await?;
                 }

@@ -210,6 +210,7 @@ impl Session {
                 Some(Box::pin(self.roll_back_to_savepoint(name, options)).await)
             }
             ast::Statement::Rollback { chain, .. } => {
+                self.restore_read_only(0);
                 let next = self.next_in_chain(*chain);
                 if !self.open.explicit {
                     self.no_transaction();
@@ -429,7 +430,7 @@ impl Session {
             Plan::Empty => Ok(Outcome::Empty),
             Plan::Utility => Box::pin(self.run_utility(statement, params)).await,
             Plan::Cursor(cursor) => Box::pin(self.declare(cursor, planned, statement, params)).await,
-            Plan::Rows(query) if let Some(count) = limit.suspends_after(planned, query) => {
+            Plan::Rows(query) if let Some(count) = planned.suspends_after(limit, query) => {
                 let running = self.running_plan(planned, params);
                 let rows = Box::pin(self.start_suspended(query, running, &planned.tables, count)).await?;
                 Ok(Outcome::Rows {
@@ -499,7 +500,7 @@ async fn read_or_write(planned: &Planned, mut running: Running, limit: RowLimit)
         }
         _ => return Err(SqlError::internal("a plan neither reads nor writes")),
     };
-    let demand = limit.demand(planned, source);
+    let demand = planned.demand(limit, source);
     let mut rows = match planned.with.is_empty() {
         true => sql_execute::executor::execute_for(source, &running, demand).await?,
         false => Box::pin(planned.with.query(&mut running, source, demand)).await?,

@@ -1,6 +1,7 @@
 //! From a statement to what executes it.
 
 mod cursor;
+mod demand;
 
 use std::sync::Arc;
 

@@ -7,12 +7,11 @@ use std::sync::Arc;
 
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
-use sql_execute::executor::{Demand, execute_for, has_effects, has_effects_after_first_row};
+use sql_execute::executor::{Demand, execute_for};
 use sql_execute::routines::Routines;
 use sql_execute::{KeptRows, RowStream, Running, SuspendedQuery};
 use sql_plan::QueryPlan;
 
-use super::plan::Planned;
 use super::{ExecuteOptions, Session};
 
 /// How many rows the caller of a query asks for.
@@ -32,26 +31,6 @@ impl RowLimit {
             None => RowLimit::None,
             Some(rows) if options.end_of_implicit && !is_in_block => RowLimit::Final(rows),
             Some(rows) => RowLimit::Resumable(rows),
-        }
-    }
-
-    /// The number of rows after which a query is suspended, if it has to be.
-    pub fn suspends_after(self, planned: &Planned, query: &QueryPlan) -> Option<usize> {
-        let RowLimit::Resumable(rows) = self else { return None };
-        let has_later_effects = if rows == 0 { has_effects(query) } else { has_effects_after_first_row(query) };
-        // A query that locks rows runs to its end, while a conflict can still retry it.
-        (planned.is_eager && planned.query_writes.is_none() && planned.call_targets.is_none() && has_later_effects)
-            .then_some(rows)
-    }
-
-    /// The demand on a query that is not suspended.
-    pub fn demand(self, planned: &Planned, query: &QueryPlan) -> Demand {
-        match self {
-            RowLimit::None => Demand::All,
-            RowLimit::Final(rows) => Demand::First(rows),
-            RowLimit::Resumable(_) if planned.is_eager => Demand::All,
-            RowLimit::Resumable(1..) if has_effects(query) && !has_effects_after_first_row(query) => Demand::All,
-            RowLimit::Resumable(_) => Demand::Incremental,
         }
     }
 }

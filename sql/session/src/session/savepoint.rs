@@ -75,10 +75,16 @@ impl Session {
         let at = self.find_savepoint(name)?;
         let mark = self.open.savepoints[at].writes;
         self.handle().await?.transaction.release(mark)?;
-        // READ ONLY ends with the subtransaction that set it.
-        self.force_read_only(self.open.savepoints[at].session.read_only);
+        self.restore_read_only(at);
         self.open.savepoints.truncate(at);
         super::done("RELEASE")
+    }
+
+    /// READ ONLY ends with the subtransaction that set it: restores it as of the savepoint at this depth, if there is one.
+    pub(super) fn restore_read_only(&mut self, depth: usize) {
+        if let Some(savepoint) = self.open.savepoints.get(depth) {
+            self.force_read_only(savepoint.session.read_only);
+        }
     }
 
     /// ROLLBACK TO SAVEPOINT; mends a failed transaction. Locks that the ranges do not release in time stay until the end.

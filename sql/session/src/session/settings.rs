@@ -69,6 +69,8 @@ pub(super) struct SettingsMark {
 struct AfterLocal {
     values: BTreeMap<String, String>,
     users: Option<Users>,
+    /// How often the transaction has set each value without LOCAL.
+    plain_sets: BTreeMap<String, u64>,
 }
 
 impl Settings {
@@ -223,6 +225,7 @@ impl Settings {
             self.after_local.values.entry(name.clone()).or_insert(old);
         } else {
             self.after_local.values.remove(&name);
+            *self.after_local.plain_sets.entry(name.clone()).or_default() += 1;
         }
         self.report(&name, changes);
         Ok(())

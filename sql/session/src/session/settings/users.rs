@@ -108,6 +108,10 @@ impl Settings {
             return;
         }
         for name in values.iter().map(|(name, _)| shown_name(name)) {
+            // A plain SET in the body overrides the routine's SET clause, and outlasts the call.
+            if self.after_local.plain_sets.get(&name) != mark.after_local.plain_sets.get(&name) {
+                continue;
+            }
             // It was in force before, so it is valid.
             let _ = self.put(&name, mark.base.settings.show(&name).unwrap_or_default());
             self.after_local.values.remove(&name);
