@@ -64,6 +64,11 @@ pub struct LatchSpan {
     pub access: LatchAccess,
 }
 
+/// Everything of a range, whatever its bounds are by then: no writer beside, while readers go on.
+pub(crate) fn whole() -> Vec<LatchSpan> {
+    vec![LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(Timestamp::MAX))]
+}
+
 impl LatchSpan {
     /// The latch on one key.
     pub fn key(key: Bytes, access: LatchAccess) -> Self {

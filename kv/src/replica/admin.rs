@@ -9,7 +9,7 @@ use super::propose::ProposalOutcome;
 use super::touched::Watch;
 use crate::api::*;
 use crate::command::{Command, DescriptorChange, Split, Trigger};
-use crate::concurrency::latches::{LatchAccess, LatchSpan};
+use crate::concurrency::latches::{LatchAccess, LatchSpan, whole};
 use crate::descriptor::RangeDescriptor;
 use crate::directory::ROOT_END;
 use crate::engine::{EngineError, Reader};
@@ -247,9 +247,4 @@ impl Drop for Counted {
     fn drop(&mut self) {
         self.replica.touched.end(&self.watch);
     }
-}
-
-/// Everything of a range, whatever its bounds are by then: no writer beside, while readers go on.
-pub(super) fn whole() -> Vec<LatchSpan> {
-    vec![LatchSpan::span(Bytes::new(), Bytes::new(), LatchAccess::Write(clock::Timestamp::MAX))]
 }

@@ -26,11 +26,11 @@ use std::time::Duration;
 
 use clock::Timestamp;
 
-use super::admin::whole;
 use super::propose::ProposalOutcome;
 use super::{Proposer, Replica};
 use crate::api::{CarriedLocks, KvError, error_detail};
 use crate::command::{Command, Trigger};
+use crate::concurrency::latches::whole;
 use crate::keys;
 use crate::lease::{Lease, LeaseChange};
 use crate::mutation::{self, Mutant};

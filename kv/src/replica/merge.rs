@@ -21,9 +21,9 @@
 //! Sources: CockroachDB's technical note on range merges; TiKV's PrepareMerge and CommitMerge.
 
 use super::Replica;
-use super::admin::whole;
 use crate::api::{DecideMerge, FrozenRange, KvError};
 use crate::command::{Command, Trigger};
+use crate::concurrency::latches::whole;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::mutation::{self, Mutant};

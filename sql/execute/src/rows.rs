@@ -10,6 +10,7 @@ use sql_context::{Deadline, Row};
 use sql_error::SqlError;
 use sql_types::{Datum, row_bytes};
 
+use crate::KeptRows;
 use crate::columns::ColumnRows;
 
 /// Batches of rows, in order. What large ones hold is counted until the next one is asked for.
@@ -139,45 +140,6 @@ impl Batch {
         let bytes = columns.bytes();
         let hold = (bytes > PIECE_BYTES).then(|| memory.hold(3 * bytes)).transpose()?;
         Ok(Batch { rows: Rows::Columns(columns), hold })
-    }
-}
-
-/// Rows that a statement keeps, counted.
-#[derive(Debug)]
-pub struct KeptRows {
-    rows: Vec<Row>,
-    hold: Hold,
-    /// What is not held yet.
-    rest_bytes: usize,
-}
-
-impl KeptRows {
-    /// None yet.
-    pub fn new(memory: &ClientMemory) -> Self {
-        KeptRows { rows: Vec::new(), hold: memory.nothing(), rest_bytes: 0 }
-    }
-
-    /// Keeps a row.
-    ///
-    /// # Errors
-    /// 53200.
-    pub fn push(&mut self, row: Row) -> Result<(), SqlError> {
-        self.rest_bytes += row_bytes(&row);
-        if self.rest_bytes >= PIECE_BYTES {
-            self.hold.grow(std::mem::take(&mut self.rest_bytes))?;
-        }
-        self.rows.push(row);
-        Ok(())
-    }
-
-    /// The rows so far.
-    pub fn rows(&self) -> &[Row] {
-        &self.rows
-    }
-
-    /// The rows, and what they hold: to be dropped after them.
-    pub fn into_parts(self) -> (Vec<Row>, Hold) {
-        (self.rows, self.hold)
     }
 }
 

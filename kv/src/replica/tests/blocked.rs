@@ -9,10 +9,10 @@ use futures::FutureExt;
 use prost::Message;
 use raft_groups::{CommittedEntry, EntryKind, LogPosition, StateMachine};
 
-use super::super::admin::whole;
 use super::super::{GroupCommit, NoEvents, Replica, ReplicaContext, first_range_state};
 use crate::api::{BatchRequest, BatchResponse, Ingest, KvError, Sender};
 use crate::command::{Command, GcThreshold, Trigger};
+use crate::concurrency::latches::whole;
 use crate::engine::{Door, Engine, EngineWriter, WriteBatch};
 use crate::mvcc::{self, MvccStats};
 use crate::settings::Settings;
