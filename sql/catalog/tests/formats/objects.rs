@@ -62,7 +62,7 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         comment: comment(),
     };
     let locale = golden.json("Locale", sql_catalog::Locale::new(Some("C".into()), None));
-    golden.json("DatabaseDescriptor with a locale", DatabaseDescriptor { locale, ..database.clone() });
+    golden.json("DatabaseDescriptor, with a locale", DatabaseDescriptor { locale, ..database.clone() });
     golden.json("DatabaseDescriptor", database)
 }
 
@@ -90,11 +90,11 @@ fn sequence(golden: &mut Golden) -> SequenceDescriptor {
 fn user_type(golden: &mut Golden) -> TypeDescriptor {
     let domain = golden.json("Domain", Domain { oid: 3, base: PgType::Varchar });
     let ty = golden.json("Type", Type { domain: Some(domain), ..Type::new(PgType::Varchar, 44) });
-    golden.json("Type with a collation", Type { collation: Collation::C, ..PgType::Text.into() });
+    golden.json("Type, with a collation", Type { collation: Collation::C, ..PgType::Text.into() });
     golden.json_variants(variants!(Collation: Default, C, Posix, UcsBasic));
     let field = golden.json("Field", Field { name: "city".into(), ty: PgType::Text.into() });
     let label = golden.json("EnumLabel", EnumLabel { id: 4, label: "open".into(), key: vec![128], sort_order: None });
-    golden.json("numbered EnumLabel", EnumLabel { sort_order: Some(1.5), ..label.clone() });
+    golden.json("EnumLabel, numbered", EnumLabel { sort_order: Some(1.5), ..label.clone() });
     let domain =
         DomainDefinition { over: ty, not_null: true, default: Some("'x'".into()), checks: vec![tables::check()] };
     let domain = golden.json("DomainDefinition", domain);

@@ -49,7 +49,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         comments: vec![(TablePart::Column(1), "net".into())],
         lock: Some(TableLock { node: 5, incarnation: 6, number: 7 }),
     };
-    golden.json("unlogged TableDescriptor", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
+    golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
     golden.json("TableDescriptor", table)
 }
 
@@ -80,9 +80,9 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     };
     let options = vec![("n_distinct".into(), "-0.5".into())];
     let tuning = golden.json("ColumnTuning", ColumnTuning { options, statistics_target: Some(7), storage: Some('e') });
-    golden.json("tuned ColumnDescriptor", ColumnDescriptor { tuning, ..column.clone() });
+    golden.json("ColumnDescriptor, tuned", ColumnDescriptor { tuning, ..column.clone() });
     let collated = ColumnDescriptor { collation: Collation::C, applies_collations: true, ..column.clone() };
-    golden.json("ColumnDescriptor with a collation", collated);
+    golden.json("ColumnDescriptor, with a collation", collated);
     golden.json("ColumnDescriptor", column)
 }
 
@@ -112,7 +112,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         zone: zone(),
     };
     let options = vec![("fastupdate".into(), "off".into())];
-    golden.json("tuned IndexDescriptor", IndexDescriptor { options, ..index.clone() });
+    golden.json("IndexDescriptor, tuned", IndexDescriptor { options, ..index.clone() });
     golden.json("IndexDescriptor", index)
 }
 
