@@ -8,7 +8,6 @@ DO $$ BEGIN NULL; END $$;
 CREATE OR REPLACE FUNCTION fx(int) RETURNS int AS 'SELECT $1' LANGUAGE sql;
 CREATE PROCEDURE px() LANGUAGE sql AS 'SELECT 1';
 CALL px();
--- differs: no trigger function is built in
 CREATE TRIGGER tr BEFORE INSERT ON rt FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
 -- refused: users cannot define such objects
 CREATE RULE ru AS ON INSERT TO rt DO NOTHING;
@@ -65,7 +64,6 @@ CREATE INDEX ii ON rt (n) INCLUDE (id);
 CREATE INDEX iw ON rt (n) WITH (fillfactor = 70);
 DROP INDEX CONCURRENTLY ic;
 ALTER TABLE rt ALTER COLUMN n SET STATISTICS 100;
--- refused: rows are kept otherwise than PostgreSQL keeps them
 ALTER TABLE rt ALTER COLUMN n SET STORAGE plain;
 ALTER TABLE rt ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY;
 ALTER TABLE rt ADD CONSTRAINT c1 CHECK (n > 0) NOT VALID;

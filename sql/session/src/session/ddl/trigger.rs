@@ -135,8 +135,21 @@ impl Session {
         Ok((table, found))
     }
 
+    /// The same, but a missing part is reported before a missing privilege, so that anyone may skip it with IF EXISTS.
+    async fn part_to_drop(&mut self, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
+        let denied = match self.part_to_change(part).await {
+            Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => error,
+            found => return found,
+        };
+
+        let (name, parts) = (normalize(&part.name), name_parts(&part.table)?);
+        let table = self.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
+        let exists = part_named(&table, part.is_trigger, &name).is_some();
+        Err(if exists { denied } else { no_such_part(part.is_trigger, &name, &table) })
+    }
+
     pub(super) async fn drop_named_part(&mut self, part: &NamedPart, if_exists: bool) -> Result<Outcome, SqlError> {
-        match self.part_to_change(part).await {
+        match self.part_to_drop(part).await {
             Err(error)
                 if if_exists
                     && matches!(
