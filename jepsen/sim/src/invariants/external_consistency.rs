@@ -35,9 +35,13 @@ impl Invariant for ExternalConsistency {
         self.wrong.remove(&node.0);
     }
 
-    fn audited(&mut self, audited: &Audited, _true_ns: u64) -> Result<(), String> {
+    fn audited(&mut self, audited: &Audited, true_ns: u64) -> Result<(), String> {
         match audited {
             Audited::Acknowledged { node, .. } | Audited::Began { node, .. } if self.wrong.contains(node) => Ok(()),
+            // A gateway that has heard of nothing since could still take a snapshot below it.
+            Audited::Acknowledged { node, effect } if effect.wall_ns > true_ns => {
+                Err(format!("node {node} acknowledged an effect at {effect}, which is still in the future"))
+            }
             Audited::Acknowledged { node, effect } => {
                 self.acknowledged = self.acknowledged.max(Some((*effect, *node)));
                 Ok(())
