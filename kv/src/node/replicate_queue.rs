@@ -234,9 +234,7 @@ async fn act(
         }
         Action::SyncDescriptor => sync_descriptor(shared, held, descriptor, |_| false).await?,
         Action::TransferLease { node, .. } => {
-            let transfer = TransferLease { key: descriptor.start, target_node: node };
-            let sent = shared.send_one(RequestKind::TransferLease(transfer)).await;
-            sent.map_err(|error| error.to_string())?;
+            transfer_if_live(shared, descriptor.start, node).await?;
             return Ok(Next::Leave);
         }
         Action::Freeze(freeze) => {
@@ -284,6 +282,20 @@ async fn add(
         next.next_replica_id += 1;
     }
     change(held, next).await
+}
+
+/// Transfers a lease, unless the target has begun to drain since its status was last read. It may have just handed this
+/// very lease over, and would stop with it and its locks.
+async fn transfer_if_live(shared: &Shared, key: Bytes, target_node: u64) -> Result<(), String> {
+    if let Err(error) = shared.read_records(shared.settings.liveness_interval_ms).await {
+        tracing::debug!(%error, "failed to refresh node statuses before a lease transfer");
+    }
+    if shared.registry.health(target_node) != NodeHealth::Live {
+        return Err(format!("n{target_node} no longer takes leases"));
+    }
+
+    let transfer = RequestKind::TransferLease(TransferLease { key, target_node });
+    shared.send_one(transfer).await.map(drop).map_err(|error| error.to_string())
 }
 
 /// Hands the lease, and with it leadership, to one of the voters that may have it, on a node that lives.

@@ -84,6 +84,22 @@ fn the_lease_is_in_the_first_preferred_place_that_lives() {
 }
 
 #[test]
+fn a_preferred_node_that_drains_does_not_get_its_lease_back() {
+    simulate(302, async {
+        let cluster = three_regions(302).await;
+        placed(&cluster, &[("lease_preferences", "[[+region=asia]]")]).await;
+        assert_eq!(cluster.leaseholder("m"), Some(6));
+
+        cluster.node(6).drain().await;
+        for _ in 0..200 {
+            cluster.get(1, "m").await.expect("read");
+            assert_ne!(cluster.leaseholder("m"), Some(6));
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    });
+}
+
+#[test]
 fn old_versions_go_as_soon_as_their_own_zone_says() {
     simulate(303, async {
         let cluster = three_regions(303).await;
