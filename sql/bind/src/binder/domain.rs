@@ -63,7 +63,9 @@ impl Binder<'_> {
                 "a function that is more than an expression in SQL, in a constraint of a domain,",
             ));
         }
-        if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
+        let mut waits = false;
+        condition.walk(&mut |part| waits |= matches!(part.op, Op::Effect(_) | Op::Subquery(_)));
+        if waits || !binder.params.is_empty() {
             return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
         }
         Ok(condition)

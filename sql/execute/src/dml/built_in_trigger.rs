@@ -25,7 +25,12 @@ pub(super) fn before_row(
         _ if call.table.is_plain_view() => Err(wrong_event(function)),
         (BuiltInTrigger::SuppressRedundantUpdates, None) => Err(wrong_event(function)),
         (BuiltInTrigger::SuppressRedundantUpdates, Some(old)) => {
-            Ok(row_value(&call.table, old) != row_value(&call.table, new))
+            // Generated columns are not computed yet, and change only if others do.
+            let mut new = new.to_vec();
+            for (at, _) in call.table.columns.iter().enumerate().filter(|(_, column)| column.generated.is_some()) {
+                new[at] = old[at].clone();
+            }
+            Ok(row_value(&call.table, old) != row_value(&call.table, &new))
         }
         _ => update_tsvector(function, call, assigned, new).map(|()| true),
     }

@@ -144,7 +144,9 @@ impl Rules {
                 binder.in_clause(Clause::Plain("check constraint"), |binder| binder.condition(&expr, "CHECK"))?;
             let calls_session =
                 std::mem::take(&mut binder.calls_routines) | std::mem::take(&mut binder.changes_settings);
-            if calls_session && binder.params.is_empty() {
+            let mut measures = false;
+            condition.walk(&mut |part| measures |= matches!(part.op, Op::Effect(Effect::Size(_))));
+            if (calls_session || measures) && binder.params.is_empty() {
                 let columns = (0..table.columns.len()).collect();
                 rules
                     .waiting_checks

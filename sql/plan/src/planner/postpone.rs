@@ -35,7 +35,13 @@ impl Allowed<'_> {
     fn includes(self, expr: &Expr) -> bool {
         match self {
             Allowed::All => true,
-            Allowed::NullWith(ids) => expr.is_null_with(&|part| part.as_column().is_some_and(|id| ids.contains(&id))),
+            Allowed::NullWith(ids) => {
+                let is_nulled = |part: &Expr| part.as_column().is_some_and(|id| ids.contains(&id));
+                // Every part counts: `a + 10 / coalesce(a, 0)` is NULL with `a`, but fails on the way.
+                let mut is_strict = expr.is_null_with(&is_nulled);
+                expr.walk(&mut |part| is_strict &= !part.uses(|id| ids.contains(&id)) || part.is_null_with(&is_nulled));
+                is_strict
+            }
             Allowed::Nothing => false,
         }
     }

@@ -141,8 +141,9 @@ impl Session {
                 .zip(&table.visible_positions)
                 .map(|(output, position)| binder.as_view_column(output.expr, &table.columns[*position]))
                 .collect::<Result<_, _>>()?;
-            let is_eager = binder.has_effects();
-            let Binder { columns, tables, calls_routines, .. } = binder;
+            let is_eager = binder.has_effects() || binder.changes_settings;
+            let calls_routines = binder.calls_routines || binder.changes_settings;
+            let Binder { columns, tables, .. } = binder;
             (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, is_eager)
         };
         self.use_tables(&used, &[]).await?;

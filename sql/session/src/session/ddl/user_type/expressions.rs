@@ -46,8 +46,11 @@ pub(in crate::session::ddl) fn note_dependencies(object: &mut Descriptor, contex
                 .iter()
                 .filter_map(|column| column.default.as_ref())
                 .chain(table.checks.iter().map(|check| &check.expression));
-            table.names_routines =
-                own.chain(domains).any(|text| context.functions_in(text).any(|(id, ..)| catalog.routine(id).is_some()));
+            // The session executes `set_config` as it does a routine. A false match only disables batching.
+            table.names_routines = own.chain(domains).any(|text| {
+                text.to_ascii_lowercase().contains("set_config")
+                    || context.functions_in(text).any(|(id, ..)| catalog.routine(id).is_some())
+            });
         }
         _ => {}
     }
