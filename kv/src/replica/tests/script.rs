@@ -87,14 +87,9 @@ impl Runner {
             ),
             "add" => kinds.push(RequestKind::Increment(Increment { key: key(&words[0]), by: words[1].parse()? })),
             "refresh" => {
-                let meta = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?;
+                let from = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?.begin_timestamp;
                 let span = Span { start: key(&words[0]), end: key(&words[1]) };
-                kinds.push(RequestKind::Refresh(Refresh {
-                    span,
-                    from: meta.begin_timestamp,
-                    only_deletions,
-                    locked_at: None,
-                }));
+                kinds.push(RequestKind::Refresh(Refresh { span, from, only_deletions, locked_at: None }));
             }
             "gc" => {
                 let threshold = self.hlc.now()?;
