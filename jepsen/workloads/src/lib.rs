@@ -8,6 +8,7 @@
 //! simulator and PostgreSQL.
 #![allow(clippy::disallowed_methods, reason = "reports are written to real files")]
 
+pub mod availability;
 pub mod checker;
 pub mod client;
 pub mod history;
