@@ -25,6 +25,7 @@
 
 pub mod committed;
 pub mod latches;
+mod leftovers;
 pub mod lock_table;
 mod lock_waiter;
 mod manager;

@@ -48,7 +48,10 @@ fn tables() -> Span {
 }
 
 /// Runs a test with sessions on the node that holds all leases of a table of four ranges, and on another.
-fn in_three_regions(clock_error: Duration, test: impl AsyncFnOnce(&SimCluster, &mut dyn Client, &mut dyn Client)) {
+pub(super) fn in_three_regions(
+    clock_error: Duration,
+    test: impl AsyncFnOnce(&SimCluster, &mut dyn Client, &mut dyn Client),
+) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)

@@ -1,6 +1,7 @@
 //! The simulator itself: what a seed does, it does again.
 #![allow(clippy::disallowed_methods, reason = "tests of real processes use the real world")]
 
+mod abandoned;
 mod costs;
 
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   blocked ─▶ bell, or push delay ─▶ head of the queue, and readers: push the holder at its anchor
-//!                                       ├ committed, aborted ─▶ resolve its intents that were met, or all ahead if many were, go on
+//!                                       ├ committed, aborted ─▶ release its in-memory locks, resolve its leftovers, go on
 //!                                       ├ moved above the read ─▶ move its intent, or pass over it, go on
 //!                                       └ alive ─▶ wait on, twice as long up to a quarter of a second
 //!                                     transactions that hold something: note whom they wait for, walk the edges
@@ -22,11 +22,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::{Random, Tasks, Timestamp};
 
-use super::QueuedRequest;
 use super::lock_table::{Blocked, LockAccess, LockHolder, LockRequest};
 use super::wait_for_graph::{self, Cycle, Walk};
+use super::{QueuedRequest, leftovers};
 use crate::api::*;
-use crate::keys;
 use crate::mutation::{self, Mutant};
 use crate::mvcc::Resolution;
 
@@ -104,6 +103,12 @@ impl LockWaiter<'_> {
         if batch.header.no_wait {
             return self.push_once(&blocked, batch).await;
         }
+        if blocked.pushes
+            && self.may_be_abandoned(&blocked)
+            && self.push_holder(&blocked, batch).await == Pushed::Cleared
+        {
+            return Ok(());
+        }
         loop {
             let patience = if blocked.pushes { pause } else { pause.max(FOLLOWERS_PAUSE) };
             let _ = tokio::time::timeout(patience, blocked.changed.notified()).await;
@@ -162,10 +167,7 @@ impl LockWaiter<'_> {
             last_active: holder.last_active,
             non_blocking: batch.header.non_blocking,
         };
-        let anchor_request = RequestKind::PushTxn(push);
-        let Some(record) = ask_record(&**self.sender, self.range_id, anchor_request).await else {
-            return Pushed::StillThere;
-        };
+        let Some(record) = self.push(push).await else { return Pushed::StillThere };
         let mut status = TxnStatus::try_from(record.status).unwrap_or(TxnStatus::Pending);
         if !record.exists && mutation::is(Mutant::MissingRecordIsAbort) {
             status = TxnStatus::Aborted;
@@ -186,6 +188,11 @@ impl LockWaiter<'_> {
                 return Pushed::Cleared;
             }
         }
+        if ended {
+            let mut abandoned_at = self.queued.abandoned_at.lock();
+            *abandoned_at = holder.last_active.max(*abandoned_at);
+            self.queued.locks.release_unreplicated(&[], &[], holder.txn.id);
+        }
         if !holder.holding.is_replicated() {
             self.queued.locks.update(&blocked.key, holder.txn.id, ended, timestamp);
             return Pushed::Cleared;
@@ -195,26 +202,41 @@ impl LockWaiter<'_> {
             let others = self.queued.locks.replicated_keys_of(holder.txn.id).into_iter();
             met.extend(others.filter(|key| *key != blocked.key).take(RESOLVED_KEYS_MAX));
         }
-        let ahead = span_ahead(batch, &blocked.key).filter(|_| met.len() >= MANY_INTENTS && !reads_on);
-        let pushed = self.resolve(met.into_iter().map(|start| Span { start, end: Bytes::new() }), &resolution).await;
-        if pushed == Pushed::Cleared && ahead.is_some() {
-            // What is done of it stays done when the time is up.
-            self.resolve(ahead.into_iter(), &resolution).await;
+        let is_met_again = ended && !self.queued.resolved.lock().insert(holder.txn.id);
+        let expects_more = !reads_on && (is_met_again || met.len() >= MANY_INTENTS);
+        let met = met.into_iter().map(|start| Span { start, end: Bytes::new() }).collect();
+        let pushed = self.resolve(met, &resolution).await;
+        if pushed == Pushed::Cleared && expects_more {
+            self.resolve(leftovers::spans_ahead(batch, &blocked.key), &resolution).await;
         }
         pushed
     }
 
+    /// Sends a push. A holder's silence normally counts from when its lock was first met, which would make the waits for
+    /// a dead node's transactions add up. So one that fell silent before an abandoned holder was met shares that wait.
+    async fn push(&self, push: PushTxn) -> Option<TxnRecord> {
+        let ask = |push| ask_record(&**self.sender, self.range_id, RequestKind::PushTxn(push));
+        let record = ask(push.clone()).await?;
+
+        let abandoned_at = *self.queued.abandoned_at.lock();
+        let is_open = record.exists && matches!(record.status(), TxnStatus::Pending | TxnStatus::Staging);
+        if is_open && record.heartbeat < abandoned_at && abandoned_at < push.last_active {
+            return ask(PushTxn { last_active: abandoned_at, ..push }).await;
+        }
+        Some(record)
+    }
+
+    /// Whether the holder is as old as one that was found abandoned, and so not worth waiting for before the first push.
+    fn may_be_abandoned(&self, blocked: &Blocked) -> bool {
+        let abandoned_at = *self.queued.abandoned_at.lock();
+        let is_old = |holder: &LockHolder| holder.txn.begin_timestamp <= abandoned_at.plus(self.push_delay);
+        !abandoned_at.is_min() && blocked.holders.first().is_some_and(is_old)
+    }
+
     /// Resolves the intents and replicated locks of a holder in this range.
-    async fn resolve(&self, spans: impl Iterator<Item = Span>, resolution: &Resolution) -> Pushed {
-        let Resolution { txn, epoch, status, timestamp, ref ignored } = *resolution;
-        let resolve = |span| {
-            let (status, ignored) = (status as i32, ignored.clone());
-            RequestKind::ResolveIntents(ResolveIntents { span, txn, epoch, status, timestamp, ignored }).into()
-        };
-        let header = BatchHeader { timeout_ms: STEP_TIMEOUT_MS, ..BatchHeader::default() };
-        let batch = BatchRequest { header, requests: spans.map(resolve).collect() };
-        match self.own_range.send(batch).await {
-            Ok(_) => Pushed::Cleared,
+    async fn resolve(&self, spans: Vec<Span>, resolution: &Resolution) -> Pushed {
+        match leftovers::resolve(self.own_range, spans, resolution).await {
+            Ok(()) => Pushed::Cleared,
             Err(error) => {
                 tracing::debug!(range = self.range_id, %error, "intents in the way were not resolved");
                 Pushed::StillThere
@@ -284,21 +306,6 @@ async fn ask_record(sender: &dyn Sender, range_id: u64, kind: RequestKind) -> Op
             None
         }
     }
-}
-
-/// What a request of the batch on a span has yet to go through, from a key on.
-fn span_ahead(batch: &BatchRequest, key: &Bytes) -> Option<Span> {
-    batch.requests.iter().find_map(|request| {
-        let (start, end, reverse) = match request.kind.as_ref()? {
-            RequestKind::Scan(scan) => (&scan.start, &scan.end, scan.reverse),
-            RequestKind::Refresh(Refresh { span, .. }) | RequestKind::ClearSpan(ClearSpan { span, .. }) => {
-                (&span.start, &span.end, false)
-            }
-            _ => return None,
-        };
-        let (from, to) = if reverse { (start.clone(), keys::next(key)) } else { (key.clone(), end.clone()) };
-        (start..end).contains(&key).then_some(Span { start: from, end: to })
-    })
 }
 
 /// Whether the batch writes the key as one that its transaction has locked.

@@ -10,10 +10,12 @@
 //! Latches are taken anew in each round and are never held while a lock is waited for. Places in the queues of locks are kept over all
 //! rounds.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use clock::Timestamp;
+use parking_lot::Mutex;
 
 use super::committed::{Commit, CommittedIntents};
 use super::latches::{LatchGuard, LatchSpan, Latches};
@@ -33,6 +35,8 @@ pub struct ConcurrencyManager {
     wait_for_graph: WaitForGraph,
     statuses: TxnStatusCache,
     committed: CommittedIntents,
+    /// When the latest holder that a push found to have ended was last seen active.
+    abandoned_at: Mutex<Timestamp>,
 }
 
 /// A request with its places in the lock table's queues, which it leaves however it ends.
@@ -41,6 +45,9 @@ pub struct QueuedRequest<'a> {
     pub(super) locks: &'a LockTable,
     pub(super) request: LockRequest,
     pub(super) statuses: &'a TxnStatusCache,
+    pub(super) abandoned_at: &'a Mutex<Timestamp>,
+    /// The ended holders whose intents or replicated locks it has resolved.
+    pub(super) resolved: Mutex<BTreeSet<TxnId>>,
     /// Of a non-blocking read: the keys whose intents its last evaluation met.
     met: Vec<Bytes>,
     /// Of any read without locks: the writers that it does not wait for.
@@ -85,6 +92,7 @@ impl ConcurrencyManager {
             wait_for_graph: WaitForGraph::default(),
             statuses: TxnStatusCache::default(),
             committed: CommittedIntents::default(),
+            abandoned_at: Mutex::new(Timestamp::MIN),
         }
     }
 
@@ -103,6 +111,8 @@ impl ConcurrencyManager {
             locks: &self.locks,
             request: self.locks.arrive(txn, Vec::new()),
             statuses: &self.statuses,
+            abandoned_at: &self.abandoned_at,
+            resolved: Mutex::default(),
             met: Vec::new(),
             known: Vec::new(),
         }
