@@ -13,8 +13,7 @@
 //!
 //! Most is left to the operating system, whose cache of the store's files the block cache relies on.
 
-/// Where Linux tells the limit of a container: in the second version of control groups, and in the first.
-const LIMIT_FILES: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+mod cgroup;
 
 /// What a machine is taken to have that does not tell.
 const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
@@ -62,11 +61,11 @@ impl MemoryBudget {
     }
 }
 
-/// The memory of this machine, or the limit of this container if that is less.
+/// The memory of this machine, or the limit of this process's control group if that is less.
 #[allow(clippy::disallowed_methods, reason = "read once, before a node is assembled")]
 pub fn machine_bytes() -> usize {
     let read = |path: &str| std::fs::read_to_string(path).ok();
     let total = |text: String| text.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<usize>().ok();
     let machine = read("/proc/meminfo").and_then(total).map_or(UNKNOWN_MACHINE_BYTES, |kib| kib.saturating_mul(1024));
-    LIMIT_FILES.into_iter().filter_map(|path| read(path)?.trim().parse().ok()).fold(machine, usize::min)
+    cgroup::memory_limit("/".as_ref()).map_or(machine, |limit| limit.min(machine))
 }
