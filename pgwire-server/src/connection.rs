@@ -19,6 +19,7 @@
 
 mod authentication;
 mod copy;
+mod disconnect;
 mod extended;
 mod portals;
 mod rows;
@@ -125,10 +126,12 @@ struct Connection<S> {
 
 /// Serves the client at an address until it leaves.
 pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: SocketAddr, shared: Arc<Shared>) {
+    let (probing, is_disconnected) = disconnect::probe(&socket);
     let mut shutdown_listener = shared.shutdown.listen();
     let started = Box::pin(startup::start(Box::new(socket), client.ip(), &shared, &mut shutdown_listener)).await;
     let Some((mut framed, session)) = started else { return };
     session.set_addresses(client, server);
+    session.watch_client(is_disconnected);
     framed.give_up_at(session.termination().clone());
     let (mut shutdown, termination) = (shared.shutdown.listen(), session.termination().clone());
     let dismissals =
@@ -148,6 +151,7 @@ pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: Soc
     if let Err(error) = connection.run().await {
         connection.say_goodbye(error).await;
     }
+    drop(probing);
     connection.portals.clear();
     connection.session.close().await;
     connection.framed.close().await;

@@ -43,7 +43,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "sql-session",
         &["kv-types", "txn", "sql-parser", "sql-catalog", "sql-functions", "sql-bind", "sql-plan", "sql-execute"],
     ),
-    ("sql", &["sql-parser", "sql-catalog", "sql-execute", "sql-session"]),
+    ("sql", &["sql-parser", "sql-catalog", "sql-functions", "sql-execute", "sql-session"]),
     ("pgwire-server", &["raft-groups", "kv", "txn", "sql"]),
     ("jepsen-sim", &["raft-groups", "kv", "txn", "sql", "pgwire-server", "jepsen-workloads", "jepsen-harness"]),
     ("jepsen", &["pgwire-server", "jepsen-workloads", "jepsen-harness", "jepsen-sim", "jepsen-suite", "jepsen-bench"]),

@@ -97,24 +97,47 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Reads something that may be of a type which another node has made or changed a moment ago: once more, if it fails.
     async fn by_catalog<T>(&mut self, read: impl Fn(&TypeSettings) -> Result<T, SqlError>) -> Result<T, SqlError> {
-        if let Ok(read) = read(&self.session.view().types) {
-            return Ok(read);
+        match self.read_within_limits(&read) {
+            Err(error)
+                if !matches!(
+                    error.code,
+                    sql::code::QUERY_CANCELED | sql::code::TRANSACTION_TIMEOUT | sql::code::OUT_OF_MEMORY
+                ) => {}
+            result => return result,
         }
         Box::pin(self.session.catch_up(&self.options(false, &Default::default()))).await?;
-        let settings = &self.session.view().types;
-        read(settings).map_err(|error| error.reworded(|text| settings.name_types(text)))
+        self.read_within_limits(&read)
+            .map_err(|error| error.reworded(|text| self.session.view().types.name_types(text)))
+    }
+
+    fn read_within_limits<T>(
+        &mut self,
+        read: impl FnOnce(&TypeSettings) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        let cancel = self.begin_cancellable();
+        let view = self.session.view();
+        let result = self.session.compute(&self.options(false, &cancel), || read(&view.types));
+        self.end_cancellable();
+        result
     }
 
     pub(super) async fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
         let prepared = self.session.prepared(&bind.statement)?;
         let given: usize = bind.parameters.iter().flatten().map(Bytes::len).sum();
         let params_bytes = 2 * given + bind.parameters.len() * size_of::<Datum>();
-        let hold = self.session.memory().hold(PORTAL_BYTES + bind.portal.len() + params_bytes)?;
-        let decode = |settings: &TypeSettings| decode_parameters(&bind, &prepared.params, settings);
-        let is_timeless = prepared.params.iter().all(|ty| ty.is_timeless());
-        let params = match is_timeless.then(|| decode(&self.session.timeless_view().types)) {
+        let mut hold = self.session.memory().hold(PORTAL_BYTES + bind.portal.len() + params_bytes)?;
+        // A few bytes of numeric, such as `1e100000`, can be a large value.
+        let is_plain = prepared.params.iter().all(|ty| ty.is_timeless() && *ty != PgType::Numeric);
+        let params = match is_plain
+            .then(|| decode_parameters(&bind, &prepared.params, &self.session.timeless_view().types))
+        {
             Some(Ok(params)) => params,
-            _ => Box::pin(self.by_catalog(decode)).await?,
+            _ => {
+                let params =
+                    Box::pin(self.by_catalog(|settings| decode_parameters(&bind, &prepared.params, settings))).await?;
+                hold.grow(types::row_bytes(&params).saturating_sub(params_bytes))?;
+                params
+            }
         };
         let portal = Portal { prepared, params, formats: bind.result_formats, progress: Progress::Bound, _hold: hold };
         if let Some(columns) = &portal.prepared.columns {
@@ -254,8 +277,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             let end = running.held.len().min(running.sent.saturating_add(usize::try_from(left).unwrap_or(usize::MAX)));
             let some = (&running.held, std::mem::replace(&mut running.sent, end)..end);
+            let limits = (&self.session, &self.options(false, cancel));
             let room = (&mut self.scratch, &view.types);
-            let sent = append_rows(&mut self.framed, room, some, &running.columns, &running.formats).await?;
+            let sent = append_rows(&mut self.framed, room, some, &running.columns, &running.formats, limits).await?;
             if end == running.held.len() {
                 running.held = Rows::default();
             }

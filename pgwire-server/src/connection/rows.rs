@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::BytesMut;
 use clock::TimeSlice;
 use sql::types::{self, Datum, PgType, TypeSettings};
-use sql::{CancelToken, Cell, Column, RowStream, Rows, SqlError};
+use sql::{CancelToken, Cell, Column, ExecuteOptions, RowStream, Rows, Session, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Connection, Failure, PROTOCOL_VIOLATION};
@@ -20,6 +20,23 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
+    /// Replaces `binary` or `text` with a value.
+    fn format(
+        &mut self,
+        datum: &Datum,
+        column: &Column,
+        is_binary: bool,
+        settings: &TypeSettings,
+    ) -> Result<(), SqlError> {
+        if is_binary {
+            self.binary.clear();
+            return types::encode_binary(datum, column.ty, column.typmod, settings.style.encoding, &mut self.binary);
+        }
+        self.text.clear();
+        types::format_text(datum, column.ty, column.typmod, settings, &mut self.text);
+        Ok(())
+    }
+
     /// Room for a large value is not kept for the next one.
     fn shrink(&mut self) {
         const KEPT_BYTES: usize = 64 << 10;
@@ -66,6 +83,7 @@ fn append_row(
     (rows, row): (&Rows, usize),
     columns: &[Column],
     formats: &Formats,
+    (session, options): (&Session, &ExecuteOptions),
 ) -> Result<(), SqlError> {
     let encoding = settings.style.encoding;
     backend::in_place(out, b'D', |out| {
@@ -82,15 +100,17 @@ fn append_row(
                     out.extend_from_slice(&(-1_i32).to_be_bytes());
                     continue;
                 }
-                Cell::Value(datum) if formats.is_binary(index) => {
-                    scratch.binary.clear();
-                    types::encode_binary(&datum, column.ty, column.typmod, encoding, &mut scratch.binary)?;
-                    scratch.binary.as_slice().into()
-                }
                 Cell::Value(datum) => {
-                    scratch.text.clear();
-                    types::format_text(&datum, column.ty, column.typmod, settings, &mut scratch.text);
-                    encoding.encode(&scratch.text)?
+                    let is_binary = formats.is_binary(index);
+                    let mut format = || scratch.format(&datum, column, is_binary, settings);
+                    // The output of these can be far larger than the value.
+                    match *datum {
+                        Datum::Array(_) | Datum::Record(_) | Datum::Range(_) | Datum::Special(_) => {
+                            session.format_result(options, format)?
+                        }
+                        _ => format()?,
+                    }
+                    if is_binary { scratch.binary.as_slice().into() } else { encoding.encode(&scratch.text)? }
                 }
             };
             out.extend_from_slice(&(bytes.len() as i32).to_be_bytes());
@@ -107,13 +127,15 @@ pub(super) async fn append_rows<S>(
     (rows, some): (&Rows, Range<usize>),
     columns: &[Column],
     formats: &Formats,
+    (session, options): (&Session, &ExecuteOptions),
 ) -> Result<u64, Failure>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (mut count, mut slice) = (0, None);
     for row in some {
-        append_row(framed.outgoing(), (scratch, settings), (rows, row), columns, formats)?;
+        append_row(framed.outgoing(), (scratch, settings), (rows, row), columns, formats, (session, options))
+            .inspect_err(|_| scratch.shrink())?;
         if framed.is_full() {
             framed.flush().await?;
             slice.get_or_insert_with(TimeSlice::begin).give_way().await;
@@ -164,8 +186,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     ) -> Result<u64, Failure> {
         let (view, mut count) = (self.session.timeless_view(), 0);
         while let Some(batch) = next_batch(&mut self.framed, rows, cancel).await? {
+            let limits = (&self.session, &self.options(false, cancel));
             let room = (&mut self.scratch, &view.types);
-            count += append_rows(&mut self.framed, room, (&batch, 0..batch.len()), columns, formats).await?;
+            count += append_rows(&mut self.framed, room, (&batch, 0..batch.len()), columns, formats, limits).await?;
         }
         Ok(count)
     }

@@ -32,6 +32,7 @@ pub type Items<T> = Pin<Box<dyn Stream<Item = Result<T, SqlError>> + Send>>;
 #[derive(Clone, Debug)]
 pub struct Apart {
     tasks: clock::Tasks,
+    pool: Option<Arc<Pool>>,
 }
 
 /// Sets the token of work when whoever waited for it lets go.
@@ -46,7 +47,18 @@ impl Drop for Waiting {
 impl Apart {
     /// With threads from there.
     pub fn new(tasks: clock::Tasks) -> Self {
-        Apart { tasks }
+        Apart { tasks, pool: None }
+    }
+
+    /// Counts single calls in this pool when their work has no account, as in the workers of a parallel query.
+    #[must_use]
+    pub fn with_pool(self, pool: &Arc<Pool>) -> Self {
+        Apart { pool: (!self.tasks.is_deterministic()).then(|| pool.clone()), ..self }
+    }
+
+    /// Work without an account.
+    pub fn worker(&self, token: CancelToken) -> Work {
+        Work { token, account: None, pool: self.pool.clone() }
     }
 
     /// Where its threads come from.
@@ -56,7 +68,7 @@ impl Apart {
 
     /// What work on the calling thread answers to. It is counted what it holds, but in simulation, where all have one thread.
     pub fn work(&self, token: CancelToken, pool: &Arc<Pool>) -> Work {
-        Work { token, account: (!self.tasks.is_deterministic()).then(|| Account::open(pool)) }
+        Work { token, account: (!self.tasks.is_deterministic()).then(|| Account::open(pool)), pool: None }
     }
 
     /// The value of some work. Dropping the future has the work stop.
@@ -73,7 +85,7 @@ impl Apart {
             return interrupt::scope(Work::of(token), work).await;
         }
         let waiting = Waiting(token.clone());
-        let done = self.tasks.compute("work apart", until(token, work)).await;
+        let done = self.tasks.compute("work apart", until(self.worker(token), work)).await;
         drop(waiting);
         done.unwrap_or_else(|ended| Err(ended_early(ended)))
     }
@@ -90,7 +102,7 @@ impl Apart {
             return Box::pin(futures::stream::once(interrupt::scope(Work::of(token), work)).try_flatten());
         }
         let (sender, items) = mpsc::channel(1);
-        let stop = token.clone();
+        let stop = self.worker(token.clone());
         let task = self.tasks.compute("stream apart", async move {
             let sending = send_all(work, &sender);
             if let Err(error) = until(stop, sending).await {
@@ -107,11 +119,12 @@ impl Apart {
 }
 
 /// The work, ended at the next place where it waits or looks at its token.
-async fn until<T>(token: CancelToken, work: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
+async fn until<T>(limits: Work, work: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
+    let token = limits.token.clone();
     tokio::select! {
         biased;
         () = token.cancelled() => Err(SqlError::cancelled()),
-        result = interrupt::scope(Work::of(token.clone()), work) => result,
+        result = interrupt::scope(limits, work) => result,
     }
 }
 

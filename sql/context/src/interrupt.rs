@@ -12,16 +12,23 @@
 //! PostgreSQL's `CHECK_FOR_INTERRUPTS`. Token and account stand in the thread while the work is polled, since the loops are called
 //! through DataFusion, which hands nothing of ours down to them.
 //!
+//! A single call of a function is stopped by [`guarded`], which runs the same checks at each checkpoint.
+//!
 //! Invariant: they are those of the work that is polled, whatever thread it is polled on, and none outside of it.
+
+mod call_memory;
+mod session_thread;
 
 use std::cell::RefCell;
 use std::future::Future;
 use std::sync::Arc;
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use crate::CancelToken;
-use crate::memory::Account;
+use crate::memory::{Account, Pool};
+pub use session_thread::SessionLimits;
+pub(crate) use session_thread::StatementLimits;
 
 /// What work answers to.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +37,8 @@ pub struct Work {
     pub token: CancelToken,
     /// What it holds, where that is counted.
     pub account: Option<Arc<Account>>,
+    /// Without an account, each [`guarded`] computation is counted separately in this pool.
+    pub pool: Option<Arc<Pool>>,
 }
 
 thread_local! {
@@ -42,7 +51,7 @@ pub struct Entered(Option<Work>);
 impl Work {
     /// Work of a token, whose memory is not counted.
     pub fn of(token: CancelToken) -> Self {
-        Work { token, account: None }
+        Work { token, account: None, pool: None }
     }
 }
 
@@ -82,13 +91,7 @@ pub fn current() -> CancelToken {
 /// # Errors
 /// 57014 when nobody wants the result any more, 53200 when the work holds too much.
 pub fn check() -> Result<(), SqlError> {
-    CURRENT.with_borrow(|work| {
-        let Some(work) = work else { return Ok(()) };
-        if work.token.is_cancelled() {
-            return Err(SqlError::cancelled());
-        }
-        work.account.as_ref().map_or(Ok(()), |account| account.reconcile())
-    })
+    room_for(0)
 }
 
 /// What a loop within one value looks at after as many parts.
@@ -105,12 +108,33 @@ pub fn check_at(parts: usize) -> Result<(), SqlError> {
 /// Whether the work may allocate that much at once, for one value.
 ///
 /// # Errors
-/// 53200 when that is more than there is.
+/// As [`check`].
 pub fn room_for(bytes: usize) -> Result<(), SqlError> {
-    CURRENT.with_borrow(|work| {
-        let account = work.as_ref().and_then(|work| work.account.as_ref());
-        account.map_or(Ok(()), |account| account.room_for(bytes))
+    CURRENT.with_borrow(|work| match work {
+        Some(work) if work.token.is_cancelled() => Err(SqlError::cancelled()),
+        Some(Work { account: Some(account), .. }) => account.reconcile().and_then(|()| account.room_for(bytes)),
+        _ if !checkpoint::is_active() => Ok(()),
+        Some(Work { pool: Some(pool), .. }) => call_memory::check(pool, None, bytes),
+        Some(_) => Ok(()),
+        None => session_thread::check(bytes),
     })
+}
+
+/// Runs a computation on values under the statement's memory budget, deadline and cancel token.
+///
+/// Only the outermost call catches an interruption. Its caller must not take that error for a property of the values.
+///
+/// REQUIRES: as [`checkpoint::catch`].
+///
+/// # Errors
+/// Those of the computation; as [`check`].
+#[inline]
+pub fn guarded<T>(compute: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+    if checkpoint::is_active() {
+        return compute();
+    }
+    let _release = call_memory::Release;
+    checkpoint::catch(room_for, compute)
 }
 
 #[cfg(test)]

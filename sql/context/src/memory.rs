@@ -75,7 +75,7 @@ pub fn install_meter(meter: Meter) {
     let _ = METER.set(meter);
 }
 
-fn held_by_thread() -> Option<i64> {
+pub(crate) fn held_by_thread() -> Option<i64> {
     METER.get().map(|meter| meter())
 }
 
@@ -101,7 +101,11 @@ struct Rest {
 impl Account {
     /// Of a query that runs on the calling thread.
     pub fn open(pool: &Arc<Pool>) -> Arc<Account> {
-        let before = held_by_thread().unwrap_or(0);
+        Account::above(pool, held_by_thread().unwrap_or(0))
+    }
+
+    /// Counts the calling thread's allocations above an earlier reading of the [`Meter`].
+    pub(crate) fn above(pool: &Arc<Pool>, before: i64) -> Arc<Account> {
         let rest =
             Mutex::new(Rest { thread: std::thread::current().id(), before, reservation: Reservation::new(pool) });
         Arc::new(Account { operators: Mutex::new(Reservation::new(pool)), seen: AtomicI64::new(before), rest })
@@ -145,11 +149,13 @@ impl Account {
         if rest.thread != std::thread::current().id() {
             return Ok(());
         }
-        self.seen.store(held, Ordering::Relaxed);
+
         rest.before = rest.before.min(held);
         let reserved = self.operators.lock().bytes();
         let unreserved = usize::try_from(held - rest.before - SLACK_BYTES).unwrap_or(0).saturating_sub(reserved);
-        rest.reservation.try_resize(unreserved, reserved)
+        rest.reservation.try_resize(unreserved, reserved)?;
+        self.seen.store(held, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Whether so much more could be reserved.

@@ -5,6 +5,7 @@
 //! A rollback does not wait.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use sql_error::{SqlError, code};
 use tokio::time::{Instant, Sleep};
 
 use crate::CancelToken;
+use crate::interrupt::{self, SessionLimits, StatementLimits};
 
 /// The limits in force; `None` for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,12 +68,18 @@ pub struct Deadline {
     end: Option<Pin<Box<Sleep>>>,
     /// It is the time of its transaction that is up then.
     is_of_transaction: bool,
+    /// Without these, the deadline takes effect only where the statement waits.
+    session: Option<Arc<SessionLimits>>,
 }
 
 impl Deadline {
     /// That long from now, or never.
     pub fn after(limit: Option<Duration>) -> Self {
-        Deadline { end: limit.map(|limit| Box::pin(tokio::time::sleep(limit))), is_of_transaction: false }
+        Deadline {
+            end: limit.map(|limit| Box::pin(tokio::time::sleep(limit))),
+            is_of_transaction: false,
+            session: None,
+        }
     }
 
     /// That long from a moment, which is now if it is not given; or never.
@@ -84,20 +92,31 @@ impl Deadline {
     }
 
     fn at(end: Option<Instant>, is_of_transaction: bool) -> Self {
-        Deadline { end: end.map(|end| Box::pin(tokio::time::sleep_until(end))), is_of_transaction }
+        Deadline { end: end.map(|end| Box::pin(tokio::time::sleep_until(end))), is_of_transaction, session: None }
+    }
+
+    /// Also interrupts long computations on the session's thread, and applies the session's limits to them.
+    #[must_use]
+    pub fn with_limits(self, session: Option<Arc<SessionLimits>>) -> Self {
+        Deadline { session, ..self }
     }
 
     /// Another one at the same time.
     #[must_use]
     pub fn again(&self) -> Self {
         Deadline::at(self.end.as_ref().map(|end| end.deadline()), self.is_of_transaction)
+            .with_limits(self.session.clone())
     }
 
     /// The same, or when its transaction has to be over if that is no later.
     #[must_use]
     pub fn within(self, transaction_end: Option<Instant>) -> Self {
         let comes_first = |end: &Instant| self.end.as_ref().is_none_or(|own| *end <= own.deadline());
-        if transaction_end.as_ref().is_some_and(comes_first) { Deadline::at(transaction_end, true) } else { self }
+        if transaction_end.as_ref().is_some_and(comes_first) {
+            Deadline::at(transaction_end, true).with_limits(self.session)
+        } else {
+            self
+        }
     }
 
     /// Returns when the time is up, with the error for that: 57014, or 25P04, which ends the session.
@@ -106,10 +125,32 @@ impl Deadline {
             Some(sleep) => sleep.await,
             None => std::future::pending().await,
         }
+        self.error()()
+    }
+
+    fn error(&self) -> fn() -> SqlError {
         if self.is_of_transaction {
-            return SqlError::new(code::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout");
+            return || SqlError::new(code::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout");
         }
-        SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
+        || SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
+    }
+
+    fn limited<T>(&self, cancel: &CancelToken, work: impl FnOnce() -> T) -> T {
+        let Some(session) = self.session.clone() else { return work() };
+        let deadline = self.end.as_ref().map(|end| (end.deadline(), self.error()));
+        StatementLimits { session, cancel: cancel.clone(), deadline }.apply(work)
+    }
+
+    /// Runs an [`interrupt::guarded`] computation outside [`Deadline::hold`].
+    ///
+    /// # Errors
+    /// Those of the computation; 57014, 25P04, 53200.
+    pub fn compute<T>(
+        &self,
+        cancel: &CancelToken,
+        compute: impl FnOnce() -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        self.limited(cancel, || interrupt::guarded(compute))
     }
 
     /// What some work comes to, unless it is cancelled or the time is up first. Its caller pins it: else it would be kept twice.
@@ -122,13 +163,17 @@ impl Deadline {
         mut work: impl Future<Output = Result<T, SqlError>> + Unpin,
     ) -> Result<T, SqlError> {
         // Looked at before the work, and waited for after it: most is done at once, and then nobody was asked to wake it.
-        let unless_cancelled = std::future::poll_fn(|context| match cancel.is_cancelled() {
-            true => Poll::Ready(Err(SqlError::cancelled())),
-            false => Pin::new(&mut work).poll(context),
+        let unless_cancelled = std::future::poll_fn(|context| {
+            if self.end.as_mut().is_some_and(|end| end.as_mut().poll(context).is_ready()) {
+                return Poll::Ready(Err(self.error()()));
+            }
+            if cancel.is_cancelled() {
+                return Poll::Ready(Err(SqlError::cancelled()));
+            }
+            self.limited(cancel, || Pin::new(&mut work).poll(context))
         });
         tokio::select! {
             biased;
-            error = self.reached() => Err(error),
             result = unless_cancelled => result,
             () = cancel.cancelled() => Err(SqlError::cancelled()),
         }
@@ -146,11 +191,10 @@ impl Deadline {
     ) -> impl Stream<Item = Result<T, SqlError>> + Send {
         futures::stream::unfold(Some((self, stream)), |state| async move {
             let (mut deadline, mut stream) = state?;
-            tokio::select! {
-                biased;
-                error = deadline.reached() => Some((Err(error), None)),
-                item = stream.next() => item.map(|item| (item, Some((deadline, stream)))),
-            }
+            let next = async { stream.next().await.transpose() };
+            let item = deadline.hold(&CancelToken::new(), std::pin::pin!(next)).await.transpose()?;
+            let rest = item.is_ok().then_some((deadline, stream));
+            Some((item, rest))
         })
     }
 }

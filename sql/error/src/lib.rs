@@ -2,6 +2,7 @@
 //!
 //! Every other room of `sql` sees this one.
 
+pub mod checkpoint;
 mod conditions;
 mod error;
 pub mod stack;

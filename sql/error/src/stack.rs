@@ -91,6 +91,11 @@ pub fn contained_as<T>(
 
 /// The error for a panic, which is logged. The panic's hook has said where it was.
 fn panicked(code: &'static str, panic: &(dyn Any + Send)) -> SqlError {
+    // An interruption at a checkpoint is an ordinary error.
+    if let Some(error) = panic.downcast_ref::<SqlError>() {
+        return error.clone();
+    }
+
     let said = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     let said = said.unwrap_or("no message");
     tracing::error!(panic = said, "a statement panicked");

@@ -12,7 +12,8 @@
 
 use bytes::Bytes;
 use sql_catalog::{IndexColumn, IndexDescriptor, Table};
-use sql_error::{SqlError, code};
+use sql_context::interrupt::guarded;
+use sql_error::{SqlError, checkpoint, code};
 use sql_storage::{KeyColumn, encode_key, terms_of};
 use sql_types::{Datum, Numeric, PgType, format_type};
 
@@ -133,7 +134,7 @@ pub fn index_entries(
     row: &[Datum],
 ) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
     let (only, several) = match index.is_inverted() {
-        true => (None, inverted_entries(table, index, row)?),
+        true => (None, guarded(|| inverted_entries(table, index, row))?),
         false if index.index_id == table.primary.index_id => (Some(row_entry(table, row)?), Vec::new()),
         false => (index_entry(table, index, row)?, Vec::new()),
     };
@@ -163,6 +164,7 @@ fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Re
     for (column, position) in table.index_positions(index).into_iter().enumerate() {
         for term in terms_of(&row[position]) {
             let mut key = term_prefix(table, index, column, &term);
+            checkpoint::allocate(value.len());
             key.extend_from_slice(&value);
             check_size(&key, table, index)?;
             entries.push(Entry { key: key.into(), value: value.clone(), is_exclusive: false });
@@ -217,9 +219,19 @@ pub fn put_key(out: &mut Vec<u8>, datum: &Datum, ty: PgType, part: &IndexColumn)
         (Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_), PgType::Float4 | PgType::Float8) => {
             encode_key(out, &Datum::Float8(datum.as_i64().unwrap_or_default() as f64), &column);
         }
-        _ => encode_key(out, datum, &column),
+        _ => encode_guarded(out, datum, &column)?,
     }
     Ok(())
+}
+
+/// [`encode_key`] under the statement's limits: a jsonb value, alone or nested, is parsed for its key.
+#[inline]
+pub(crate) fn encode_guarded(out: &mut Vec<u8>, datum: &Datum, column: &KeyColumn) -> Result<(), SqlError> {
+    let mut encode = || {
+        encode_key(out, datum, column);
+        Ok(())
+    };
+    if matches!(datum, Datum::Jsonb(_) | Datum::Array(_) | Datum::Record(_)) { guarded(encode) } else { encode() }
 }
 
 /// The value of a row.

@@ -59,10 +59,11 @@ impl Resources {
         memory_bytes: usize,
         column_cache: &ColumnCacheSize,
     ) -> Result<Self, SqlError> {
+        let memory = Pool::new(memory_bytes);
         Ok(Resources {
             database,
-            apart: Apart::new(query_tasks),
-            memory: Pool::new(memory_bytes),
+            apart: Apart::new(query_tasks).with_pool(&memory),
+            memory,
             peers,
             engine: Engine::new()?,
             columns: ColumnCache::new(column_cache, tasks.clone()),

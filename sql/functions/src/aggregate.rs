@@ -159,3 +159,8 @@ impl AggregateFunction {
         matches!(self.kind, Kind::Sum | Kind::Average) && self.args[0].base.is_integer()
     }
 }
+
+/// The names of all built-in aggregates.
+pub fn aggregate_names() -> impl Iterator<Item = &'static str> {
+    NAMES.into_iter().flat_map(|(_, names)| names.split(' '))
+}

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use PgType::{Bool, Int4, Int4Array, Text, TextArray};
 use sql_context::interrupt;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, Dimension, PgType, compare, row_bytes, to_text};
 
 use super::registry::{Arg, Body, Call, Registry, Ret, Rows, elements, fields_of, text};
@@ -48,6 +48,7 @@ fn equal(left: &Datum, right: &Datum) -> bool {
 }
 
 fn within(needle: &Datum, values: &[Datum]) -> bool {
+    checkpoint::work(values.len().saturating_mul(size_of::<Datum>() + needle.heap_bytes()));
     values.iter().any(|value| equal(needle, value))
 }
 
@@ -292,7 +293,7 @@ fn strings(r: &mut Registry) {
         let element = call.types[0].element().unwrap_or(Text);
         let null = a.get(2).and_then(Datum::as_str);
         let written = a[0].elements().iter().filter_map(|value| match value.is_null() {
-            true => null.map(str::to_owned),
+            true => null.inspect(|null| checkpoint::allocate(null.len())).map(str::to_owned),
             false => Some(to_text(value, element, -1, call.settings())),
         });
         let written: Vec<String> = written.collect();

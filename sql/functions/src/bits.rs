@@ -3,7 +3,7 @@
 //! Source: PostgreSQL 15 manual, 9.6 (bit string functions and operators).
 
 use PgType::{Bit, Int4, Int8, Varbit};
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType};
 
 use super::registry::Registry;
@@ -57,6 +57,7 @@ fn joined(parts: &[&[bool]]) -> Result {
     if parts.iter().map(|part| part.len()).sum::<usize>() > LENGTH_MAX {
         return Err(SqlError::new("54000", format!("bit string length exceeds the maximum allowed ({LENGTH_MAX})")));
     }
+    checkpoint::allocate(parts.iter().map(|part| part.len()).sum());
     Ok(Datum::Bits(parts.concat()))
 }
 
@@ -71,7 +72,7 @@ fn bitwise(a: &[Datum], name: &str, combine: fn(bool, bool) -> bool) -> Result {
 /// The length stays, and zeros come in.
 fn shifted_left(all: &[bool], distance: i64) -> Datum {
     let at = |place: i64| usize::try_from(place + distance).is_ok_and(|from| all.get(from) == Some(&true));
-    Datum::Bits((0..all.len() as i64).map(at).collect())
+    Datum::Bits(checkpoint::each(0..all.len() as i64).map(at).collect())
 }
 
 /// From `start` to before `end`, which count from 1 and may lie outside. REQUIRES: `start <= end`.
@@ -94,7 +95,7 @@ fn overlay(a: &[Datum], count: i64) -> Result {
 
 fn position(all: &[bool], part: &[bool]) -> Result {
     for start in 0..all.len() {
-        sql_context::interrupt::check_at(start)?;
+        checkpoint::work(part.len());
         if all[start..].starts_with(part) {
             return Ok(Datum::Int4(start as i32 + 1));
         }

@@ -2,7 +2,9 @@
 
 use std::sync::LazyLock;
 
-use super::registry::Registry;
+use sql_types::PgType;
+
+use super::registry::{Arg, Registry};
 use super::{
     arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, json, json_build, json_parts,
     json_path, json_records, like, make, math, moments, networks, notations, ordered_set, ranges, regexp, series,
@@ -52,3 +54,25 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     registry.add_catalog_functions();
     registry
 });
+
+/// The name and argument types of every built-in function and operator, and whether its last argument repeats.
+///
+/// Polymorphic arguments are instantiated with the type `any`, or with the enum type `any_enum`.
+pub fn signatures(any: PgType, any_enum: PgType) -> Vec<(&'static str, Vec<PgType>, bool)> {
+    let element = any.element().unwrap_or(any);
+    let instantiate = |arg: &Arg| match *arg {
+        Arg::Is(ty) | Arg::Loose(Some(ty)) => ty,
+        Arg::Any | Arg::Loose(None) => any,
+        Arg::NotArray | Arg::Element => element,
+        Arg::AnyArray => element.array().unwrap_or(any),
+        Arg::Range => PgType::NumRange,
+        Arg::Multirange => PgType::NumMultirange,
+        Arg::Bound => PgType::Numeric,
+        Arg::Enum => any_enum,
+    };
+    let overloads =
+        TABLE.0.iter().flat_map(|(name, overloads)| overloads.iter().map(move |overload| (*name, overload)));
+    overloads
+        .map(|(name, overload)| (name, overload.args.iter().map(instantiate).collect(), overload.is_variadic))
+        .collect()
+}

@@ -1,6 +1,6 @@
 //! Functions between texts and bytes: encodings, Unicode's normal forms, and the binary forms of values.
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::PgType::{self, Bool, Bytea, Name, Text};
 use sql_types::{Datum, Encoding, encode_binary};
 use unicode_normalization::UnicodeNormalization;
@@ -48,6 +48,7 @@ fn encoded(value: &str, encoding: &Datum) -> Result<Datum, SqlError> {
 
 fn normalized(a: &[Datum]) -> Result<String, SqlError> {
     let (value, form) = (text(&a[0]), a.get(1).map_or("NFC", text));
+    let value = checkpoint::each(value.chars());
     Ok(match &*form.to_ascii_uppercase() {
         "NFC" => value.nfc().collect(),
         "NFD" => value.nfd().collect(),

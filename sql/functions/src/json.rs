@@ -2,7 +2,7 @@
 
 use PgType::{Bool, Int4, Jsonb, Text, TextArray};
 use serde_json::Value;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType, TypeSettings, json, to_text};
 
 use super::registry::{Registry, text};
@@ -47,10 +47,12 @@ fn same(left: &Value, right: &Value) -> bool {
 
 /// Whether `outer @> inner`.
 fn contains(outer: &Value, inner: &Value, top: bool) -> bool {
+    checkpoint::step();
     match (outer, inner) {
-        (Value::Object(outer), Value::Object(inner)) => {
-            inner.iter().all(|(key, value)| outer.get(key).is_some_and(|found| contains(found, value, false)))
-        }
+        (Value::Object(outer), Value::Object(inner)) => inner.iter().all(|(key, value)| {
+            checkpoint::work(key.len());
+            outer.get(key).is_some_and(|found| contains(found, value, false))
+        }),
         (Value::Array(outer), Value::Array(inner)) => {
             inner.iter().all(|value| outer.iter().any(|found| contains(found, value, false)))
         }
@@ -63,7 +65,7 @@ fn contains(outer: &Value, inner: &Value, top: bool) -> bool {
 fn has_key(value: &Value, key: &str) -> bool {
     match value {
         Value::Object(members) => members.contains_key(key),
-        Value::Array(items) => items.iter().any(|item| item.as_str() == Some(key)),
+        Value::Array(items) => checkpoint::each(items.iter()).any(|item| item.as_str() == Some(key)),
         Value::String(text) => text == key,
         _ => false,
     }
@@ -141,6 +143,8 @@ fn changes(r: &mut Registry) {
 }
 
 fn remove(value: &mut Value, key: &str) -> Result<(), SqlError> {
+    let count = value.as_array().map(Vec::len).or(value.as_object().map(serde_json::Map::len));
+    checkpoint::work(count.unwrap_or(0) * size_of::<Value>());
     match value {
         Value::Object(members) => drop(members.shift_remove(key)),
         Value::Array(items) => items.retain(|item| item.as_str() != Some(key)),
@@ -261,6 +265,7 @@ fn strip_nulls(value: &mut Value) {
 
 /// Any value as JSON.
 pub(super) fn to_json(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<Value, SqlError> {
+    checkpoint::step();
     Ok(match datum {
         Datum::Null => Value::Null,
         Datum::Bool(value) => Value::Bool(*value),
@@ -301,6 +306,7 @@ fn describing(r: &mut Registry) {
 }
 
 fn pretty(value: &Value, depth: usize, out: &mut String) -> Result<(), SqlError> {
+    checkpoint::work(8 * depth);
     let indent = |out: &mut String, depth: usize| out.push_str(&"    ".repeat(depth));
     match value {
         Value::Array(items) => {

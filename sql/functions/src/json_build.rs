@@ -2,7 +2,7 @@
 
 use PgType::{Json, Jsonb};
 use serde_json::Value;
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::{ArrayValue, Datum, PgType, TypeSettings, json};
 
 use super::json::{give, to_json};
@@ -121,6 +121,7 @@ pub(super) fn key(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<
 
 /// A value as json is written: json as it stands, all else without blanks.
 pub(super) fn written(datum: &Datum, ty: PgType, settings: &TypeSettings) -> Result<String, SqlError> {
+    checkpoint::allocate(datum.as_str().map_or(0, str::len));
     match datum {
         Datum::Json(text) => Ok(text.clone()),
         Datum::Jsonb(text) => json::canonical(text),

@@ -4,7 +4,8 @@
 //! parsed but what is asked for. The text is valid JSON, as that of every value is.
 
 use PgType::{Int4, Json, Jsonb, Text, TextArray};
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
+use sql_types::json::parts;
 use sql_types::{Datum, PgType, json};
 
 use super::registry::{Arg, Call, Registry, Ret, Rows, fields_of, text};
@@ -78,43 +79,41 @@ pub(super) fn kind_of(value: &str) -> &'static str {
     }
 }
 
-/// The elements of an array, or the keys and values of an object in turn.
-pub(super) fn parts(value: &str) -> impl Iterator<Item = &str> {
-    let mut rest = value.get(1..value.len().saturating_sub(1)).unwrap_or_default().trim_ascii();
-    std::iter::from_fn(move || {
-        let (mut depth, mut is_quoted, mut is_escaped) = (0_isize, false, false);
-        let is_end = |byte| {
-            match byte {
-                _ if is_escaped => is_escaped = false,
-                b'\\' => is_escaped = true,
-                b'"' => is_quoted = !is_quoted,
-                b'[' | b'{' if !is_quoted => depth += 1,
-                b']' | b'}' if !is_quoted => depth -= 1,
-                b',' | b':' => return depth == 0 && !is_quoted,
-                _ => {}
-            }
-            false
-        };
-        let (part, after) = rest.split_at(rest.bytes().position(is_end).unwrap_or(rest.len()));
-        rest = after.get(1..).unwrap_or_default();
-        (!part.is_empty()).then(|| part.trim_ascii())
-    })
-}
-
 /// The keys, still in quotes, and the values of an object; none of anything else.
 fn members(value: &str) -> impl Iterator<Item = (&str, &str)> {
     let mut parts = parts(if value.starts_with('{') { value } else { "" });
     std::iter::from_fn(move || parts.next().zip(parts.next()))
 }
 
-/// A value without blanks, and without the members of its objects that are null.
-fn without_nulls(value: &str) -> String {
-    let member = |(key, value)| (value != "null").then(|| format!("{key}:{}", without_nulls(value)));
-    match kind_of(value) {
-        "object" => format!("{{{}}}", members(value).filter_map(member).collect::<Vec<_>>().join(",")),
-        "array" => format!("[{}]", parts(value).map(without_nulls).collect::<Vec<_>>().join(",")),
-        _ => value.to_owned(),
+/// Removes whitespace and null members. It does not recurse, because `json` may nest to any depth.
+fn without_nulls(document: &str) -> String {
+    let mut out = String::new();
+    let mut rest = document.chars();
+    let mut last_string_start = 0;
+    while let Some(next) = rest.next() {
+        checkpoint::step();
+        match next {
+            '"' => {
+                last_string_start = out.len();
+                out.push('"');
+                while let Some(inner) = rest.next().filter(|inner| *inner != '"') {
+                    out.push(inner);
+                    if inner == '\\' {
+                        out.extend(rest.next());
+                    }
+                }
+                out.push('"');
+            }
+            ':' if let Some(after) = rest.as_str().trim_ascii_start().strip_prefix("null") => {
+                out.truncate(last_string_start - usize::from(out[..last_string_start].ends_with(',')));
+                rest = after.chars();
+            }
+            ',' if out.ends_with('{') => {}
+            _ if next.is_ascii_whitespace() => {}
+            _ => out.push(next),
+        }
     }
+    out
 }
 
 /// The members of the first argument, which must be an object.

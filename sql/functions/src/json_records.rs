@@ -7,10 +7,11 @@
 use std::sync::Arc;
 
 use PgType::{Json, Jsonb};
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
+use sql_types::json::parts;
 use sql_types::{Datum, Dimension, Field, PgType, Type, TypeSettings, parse_text};
 
-use super::json_parts::{kind_of, member, parts, rows, unquoted, wrong_kind};
+use super::json_parts::{kind_of, member, rows, unquoted, wrong_kind};
 use super::registry::{Arg, Call, Registry, Ret, elements};
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -73,6 +74,7 @@ fn fields(ty: PgType, base: &Datum, settings: &TypeSettings) -> Result<Arc<[Fiel
 }
 
 fn record(object: &str, fields: &Arc<[Field]>, base: &Datum, settings: &TypeSettings) -> Result<Datum> {
+    checkpoint::allocate(fields.len() * size_of::<Datum>());
     if kind_of(object) != "object" {
         return Err(wrong_kind(&format!("cannot make a row of a JSON {}", kind_of(object))));
     }

@@ -50,7 +50,8 @@ mod text_search;
 mod trigrams;
 mod uuids;
 
-pub use aggregate::{Accumulator, AggregateFunction, is_aggregate};
+pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregate};
+pub use builtin::signatures;
 pub use letters::Letters;
 pub use like::like_prefix;
 pub use registry::{FunctionContext, Resolved, Rows, Volatility};

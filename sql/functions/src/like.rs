@@ -1,7 +1,6 @@
 //! LIKE and ILIKE, whose escape is the backslash once `like_escape` has seen to any other; and SIMILAR TO, as a regular expression.
 
-use sql_context::interrupt;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::Datum;
 use sql_types::PgType::{Bool, Bpchar, Text};
 
@@ -41,7 +40,7 @@ pub(super) fn escape_of(escape: &Datum) -> Result<Option<char>, SqlError> {
 
 /// Greedy matching that goes back to the last `%` only: quadratic in time at worst.
 fn matches(text: &str, pattern: &str) -> Result<bool, SqlError> {
-    let (mut text, mut pattern, mut retry, mut retries) = (text.chars(), pattern.chars(), None, 0);
+    let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
     loop {
         let fits = match pattern.next() {
             Some('%') if pattern.as_str().is_empty() => return Ok(true),
@@ -63,8 +62,8 @@ fn matches(text: &str, pattern: &str) -> Result<bool, SqlError> {
         if !fits {
             let Some((from, rest)) = &mut retry else { return Ok(false) };
             from.next();
-            (text, pattern, retries) = (from.clone(), rest.clone(), retries + 1);
-            interrupt::check_at(retries)?;
+            checkpoint::work(1 + rest.as_str().len() - pattern.as_str().len());
+            (text, pattern) = (from.clone(), rest.clone());
         }
     }
 }

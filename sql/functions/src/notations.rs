@@ -4,7 +4,7 @@
 
 use PgType::{Bool, Int8, Text, TextArray};
 use sql_context::names::{Category, category, is_bare_label};
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, Numeric, PgType};
 
 use super::registry::{Registry, Ret, fields_of, text};
@@ -67,6 +67,7 @@ fn name_parts(mut rest: &str) -> Option<(Vec<Datum>, &str)> {
             return None;
         }
 
+        checkpoint::step();
         let part;
         (part, rest) = sql_types::identifiers::leading_name(rest, |c| is_letter(c) || c.is_ascii_digit() || c == '$')?;
         parts.push(Datum::Text(Some(part).filter(|part| !part.is_empty())?));

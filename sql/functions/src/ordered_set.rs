@@ -27,6 +27,7 @@ fn percentiles(
     pick: fn(f64, &[Datum]) -> Result<Datum, SqlError>,
 ) -> Result<Datum, SqlError> {
     match asked {
+        _ if sorted.is_empty() => Ok(Datum::Null),
         Datum::Float8(part) if (0.0..=1.0).contains(part) => pick(*part, sorted),
         Datum::Float8(part) => Err(SqlError::new(
             code::NUMERIC_VALUE_OUT_OF_RANGE,

@@ -14,6 +14,7 @@ mod class;
 mod matcher;
 mod parts;
 mod prefilter;
+mod stepwise;
 mod syntax;
 
 use std::cell::RefCell;
@@ -53,6 +54,14 @@ fn compiled(letters: Letters, pattern: &str, flags: &str) -> Result<Rc<Regex>, S
             return Ok(regex.clone());
         }
         let regex = Rc::new(Regex::new(pattern, options)?);
+        if regex.is_large() {
+            // The cache outlives the statement whose budget paid for it, so it keeps at most two large entries.
+            let mut large = 0;
+            kept.retain(|(.., other)| {
+                large += usize::from(other.is_large());
+                large < 2 || !other.is_large()
+            });
+        }
         kept.truncate(KEPT_MAX - 1);
         kept.insert(0, (pattern.to_owned(), options, regex.clone()));
         Ok(regex)

@@ -324,7 +324,7 @@ impl Resolved {
     /// Calls a function that returns a set.
     pub fn rows(&self, context: FunctionContext<'_>, arguments: &[Datum]) -> Result<Rows, SqlError> {
         match (self.begin(context, arguments)?, self.overload.implementation) {
-            (Some(call), Implementation::Rows(body)) => body(&call, arguments),
+            (Some(call), Implementation::Rows(body)) => interrupt::guarded(|| body(&call, arguments)),
             _ => Ok(elements(Datum::Null)),
         }
     }

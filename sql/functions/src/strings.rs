@@ -2,7 +2,7 @@
 
 use PgType::{Bytea, Int4, Int8, Name, Text};
 use sql_context::interrupt;
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::{Datum, PgType};
 
 use super::registry::{Arg, Call, Registry, Ret, text};
@@ -82,15 +82,20 @@ fn cases(r: &mut Registry) {
     r.strict("reverse", &[Text], Text, |_, a| string(text(&a[0]).chars().rev().collect::<String>()));
 }
 
-fn set(a: &[Datum]) -> Vec<char> {
-    a.get(1).map_or_else(|| vec![' '], |set| text(set).chars().collect())
+/// Tests whether a character is one to trim.
+fn is_trimmed(a: &[Datum]) -> impl Fn(char) -> bool {
+    let set = a.get(1).map_or(" ", text);
+    move |c| {
+        checkpoint::work(set.len());
+        set.contains(c)
+    }
 }
 
 fn pieces(r: &mut Registry) {
     for args in [&[Text][..], &[Text, Text]] {
-        r.strict("btrim", args, Text, |_, a| string(text(&a[0]).trim_matches(&set(a)[..])));
-        r.strict("ltrim", args, Text, |_, a| string(text(&a[0]).trim_start_matches(&set(a)[..])));
-        r.strict("rtrim", args, Text, |_, a| string(text(&a[0]).trim_end_matches(&set(a)[..])));
+        r.strict("btrim", args, Text, |_, a| string(text(&a[0]).trim_matches(is_trimmed(a))));
+        r.strict("ltrim", args, Text, |_, a| string(text(&a[0]).trim_start_matches(is_trimmed(a))));
+        r.strict("rtrim", args, Text, |_, a| string(text(&a[0]).trim_end_matches(is_trimmed(a))));
     }
     for name in ["substr", "substring"] {
         r.strict(name, &[Text, Int4], Text, |_, a| substring(text(&a[0]), int(&a[1]), None));
@@ -191,12 +196,13 @@ fn pad(value: &str, length: i64, fill: &str, left: bool) -> Result<Datum, SqlErr
     if present >= length || fill.is_empty() {
         return string(value.chars().take(length).collect::<String>());
     }
-    let padding: String = fill.chars().cycle().take(length - present).collect();
+    let padding: String = checkpoint::each(fill.chars().cycle()).take(length - present).collect();
     string(if left { padding + value } else { value.to_owned() + &padding })
 }
 
 fn split_part(value: &str, delimiter: &str, field: i64) -> Result<Datum, SqlError> {
-    let parts: Vec<&str> = if delimiter.is_empty() { vec![value] } else { value.split(delimiter).collect() };
+    let parts: Vec<&str> =
+        if delimiter.is_empty() { vec![value] } else { checkpoint::each(value.split(delimiter)).collect() };
     let index = match field {
         0 => return Err(SqlError::new("22023", "field position must not be zero")),
         1.. => field - 1,
@@ -227,12 +233,13 @@ fn searches(r: &mut Registry) {
         }
     });
     r.strict("translate", &[Text, Text, Text], Text, |_, a| {
+        checkpoint::allocate(size_of::<char>() * (text(&a[1]).len() + text(&a[2]).len()));
         let (from, to): (Vec<char>, Vec<char>) = (text(&a[1]).chars().collect(), text(&a[2]).chars().collect());
         let map = |c: char| match from.iter().position(|candidate| *candidate == c) {
             Some(place) => to.get(place).copied(),
             None => Some(c),
         };
-        string(text(&a[0]).chars().filter_map(map).collect::<String>())
+        string(text(&a[0]).chars().inspect(|_| checkpoint::work(1 + from.len())).filter_map(map).collect::<String>())
     });
 }
 
@@ -332,7 +339,7 @@ fn codes(r: &mut Registry) {
     r.strict("to_hex", &[Int4], Text, |_, a| string(format!("{:x}", int(&a[0]) as i32)));
     r.strict("to_hex", &[Int8], Text, |_, a| string(format!("{:x}", int(&a[0]))));
     r.strict("encode", &[Bytea, Text], Text, |_, a| match text(&a[1]).to_ascii_lowercase().as_str() {
-        "hex" => string(bytes(&a[0]).iter().map(|byte| format!("{byte:02x}")).collect::<String>()),
+        "hex" => string(checkpoint::each(bytes(&a[0]).iter()).map(|byte| format!("{byte:02x}")).collect::<String>()),
         "base64" => string(base64(bytes(&a[0]))),
         "escape" => string(escaped(bytes(&a[0]))),
         other => Err(SqlError::new("22023", format!("unrecognized encoding: \"{other}\""))),
@@ -347,7 +354,7 @@ fn codes(r: &mut Registry) {
 
 /// Zero and bytes beyond ASCII in octal, a backslash twice.
 fn escaped(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut out, byte| {
+    checkpoint::each(bytes.iter()).fold(String::new(), |mut out, byte| {
         match byte {
             b'\\' => out.push_str("\\\\"),
             0 | 0x80.. => out.push_str(&format!("\\{byte:03o}")),
@@ -385,7 +392,7 @@ const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 /// In lines of 76 characters, as PostgreSQL writes it.
 fn base64(bytes: &[u8]) -> String {
     let mut out = String::new();
-    for (index, chunk) in bytes.chunks(3).enumerate() {
+    for (index, chunk) in checkpoint::each(bytes.chunks(3)).enumerate() {
         let word = chunk.iter().fold(0u32, |word, byte| word << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
         for place in 0..4 {
             let digit = BASE64[(word >> (18 - 6 * place) & 63) as usize];
@@ -403,6 +410,7 @@ fn unbase64(value: &str) -> Result<Vec<u8>, SqlError> {
     // Once padding was seen, each group of four gives only so many bytes.
     let (mut out, mut word, mut count, mut length) = (Vec::new(), 0u32, 0, 3);
     for c in value.chars().filter(|c| !matches!(c, ' ' | '\t' | '\n' | '\r')) {
+        checkpoint::step();
         let digit = match BASE64.iter().position(|digit| char::from(*digit) == c) {
             Some(digit) => digit as u32,
             None if c != '=' => {
@@ -425,7 +433,11 @@ fn unbase64(value: &str) -> Result<Vec<u8>, SqlError> {
 /// What bytea has besides the functions that it shares a body with text.
 fn binary(r: &mut Registry) {
     fn trimmed(a: &[Datum], at_start: bool, at_end: bool) -> Result<Datum, SqlError> {
-        let (value, is_cut) = (bytes(&a[0]), |byte: &&u8| bytes(&a[1]).contains(byte));
+        let (value, set) = (bytes(&a[0]), bytes(&a[1]));
+        let is_cut = |byte: &&u8| {
+            checkpoint::work(set.len());
+            set.contains(byte)
+        };
         let value = &value[if at_start { value.iter().take_while(is_cut).count() } else { 0 }..];
         Ok(Datum::Bytea(
             value[..value.len() - if at_end { value.iter().rev().take_while(is_cut).count() } else { 0 }].to_vec(),
@@ -436,7 +448,10 @@ fn binary(r: &mut Registry) {
     r.strict("rtrim", &[Bytea, Bytea], Bytea, |_, a| trimmed(a, false, true));
     r.strict("position", &[Bytea, Bytea], Int4, |_, a| match bytes(&a[1]) {
         [] => count(1),
-        part => count(bytes(&a[0]).windows(part.len()).position(|window| window == part).map_or(0, |at| at + 1)),
+        part => {
+            let mut windows = bytes(&a[0]).windows(part.len()).inspect(|_| checkpoint::work(part.len()));
+            count(windows.position(|window| window == part).map_or(0, |at| at + 1))
+        }
     });
     r.strict("bit_count", &[Bytea], Int8, |_, a| {
         Ok(Datum::Int8(bytes(&a[0]).iter().map(|byte| i64::from(byte.count_ones())).sum()))

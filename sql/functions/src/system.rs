@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use PgType::{Bool, Int4, Name, Regclass, Regtype, Text};
 use sql_catalog::pg_catalog::{self, SystemTable, acl_item_in};
 use sql_context::settings::names_user;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType};
 
 use super::registry::{Arg, Call, Registry, Ret, fields_of, text};
@@ -39,6 +39,7 @@ pub(super) fn register(r: &mut Registry) {
     r.set("aclexplode", &[Arg::Is(PgType::TextArray)], Ret::Columns(GRANT), |call, a| {
         let (fields, mut rows) = (fields_of(GRANT), Vec::new());
         for item in a[0].elements().iter().map(text) {
+            checkpoint::step();
             let invalid = || {
                 SqlError::new(
                     code::INVALID_TEXT_REPRESENTATION,

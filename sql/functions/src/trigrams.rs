@@ -1,7 +1,7 @@
 //! The functions and operators of the extension `pg_trgm`.
 
 use sql_context::SessionView;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::PgType::{Bool, Float4, Text, TextArray};
 use sql_types::{Datum, trigram};
 
@@ -39,7 +39,10 @@ pub(super) fn register(r: &mut Registry) {
     })
     .stable();
     r.strict("show_trgm", &[Text], TextArray, |_, a| {
-        Ok(Datum::array(Text, trigram::of_text(text(&a[0])).iter().map(String::from_iter).map(Datum::Text).collect()))
+        Ok(Datum::array(
+            Text,
+            checkpoint::each(trigram::of_text(text(&a[0])).iter()).map(String::from_iter).map(Datum::Text).collect(),
+        ))
     });
     r.strict("show_limit", &[], Float4, |call, _| {
         Ok(Datum::Float4(similarity_threshold(call.context.session)? as f32))

@@ -10,6 +10,7 @@ mod cursor;
 mod ddl;
 mod execute;
 mod fragments;
+mod limits;
 mod log_in;
 mod modes;
 mod notify;
@@ -34,6 +35,7 @@ mod weight;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_context::interrupt::SessionLimits;
 use sql_context::names::truncated;
 use sql_context::{CancelToken, Deadline, SessionView, Timeouts, User};
 use sql_parser::Statement;
@@ -125,6 +127,8 @@ pub struct Session {
     /// The cursors that have outlived their transactions.
     held_cursors: cursor::Cursors,
     memory: ClientMemory,
+    /// `None` in simulation, where all sessions share a thread and computing takes no time.
+    limits: Option<Arc<SessionLimits>>,
     /// The settings'.
     settings_hold: Hold,
     sequences: Arc<SessionSequences>,
@@ -155,6 +159,7 @@ impl Session {
         let activity = shared.new_activity(user, database.id)?;
         let settings = Settings::new(&database.name, &activity, &shared);
         let memory = ClientMemory::new(&shared.resources.memory);
+        let limits = (!shared.tasks.is_deterministic()).then(|| SessionLimits::new(&shared.resources.memory));
         let sequences = SessionSequences::new(&shared.sequences);
         Ok(Session {
             shared,
@@ -165,6 +170,7 @@ impl Session {
             held_cursors: BTreeMap::new(),
             settings_hold: memory.nothing(),
             notices_hold: memory.nothing(),
+            limits,
             calls: routine::Calls::default(),
             memory,
             sequences,
@@ -206,7 +212,9 @@ impl Session {
 
     /// When a statement that is executed so has to be over.
     fn deadline(&self, options: &ExecuteOptions) -> Deadline {
-        Deadline::since(options.begun, self.settings.timeouts().statement).within(self.open.ends_by)
+        Deadline::since(options.begun, self.settings.timeouts().statement)
+            .within(self.open.ends_by)
+            .with_limits(self.limits.clone())
     }
 
     /// When the open transaction has to be over, if ever.

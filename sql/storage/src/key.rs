@@ -16,7 +16,7 @@
 //! ```
 
 use kv_types::encoding::{self, Decimal};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::numeric::BigInt;
 use sql_types::{Datum, Dimension, Interval, Network, Numeric, PgType, Special, TsVector, UserKind, bits};
 
@@ -215,6 +215,7 @@ fn to_decimal(value: &Numeric) -> Decimal {
         Numeric::Infinity => Decimal::Infinity { negative: false },
         Numeric::NegativeInfinity => Decimal::Infinity { negative: true },
         Numeric::Finite { unscaled, scale } => {
+            checkpoint::work(unscaled.bits() as usize);
             let digits: Vec<u8> = unscaled.magnitude().to_string().bytes().map(|byte| byte - b'0').collect();
             let exponent = digits.len() as i64 - i64::from(*scale);
             Decimal::finite(value.is_negative(), exponent, &digits)

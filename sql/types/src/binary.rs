@@ -3,7 +3,7 @@
 mod range;
 mod user;
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::datetime::{
     MAX_DATE, MIN_DATE, POSTGRES_EPOCH_DAYS, POSTGRES_EPOCH_MICROS, round_micros, round_timestamp, timestamp,
@@ -18,6 +18,7 @@ use super::{
 
 /// Reads a value in binary format, applying the modifier (-1 for none).
 pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
+    checkpoint::work(size_of::<Datum>() + bytes.len());
     let encoding = settings.style.encoding;
     Ok(match ty {
         PgType::Bool => Datum::Bool(fixed::<1>(bytes)?[0] != 0),
@@ -45,14 +46,7 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
         },
         PgType::Timestamp => Datum::Timestamp(from_postgres_epoch(i64::from_be_bytes(fixed(bytes)?), typmod)?),
         PgType::TimestampTz => Datum::TimestampTz(from_postgres_epoch(i64::from_be_bytes(fixed(bytes)?), typmod)?),
-        PgType::Interval => {
-            let bytes: [u8; 16] = fixed(bytes)?;
-            Datum::Interval(Qualifier::of_typmod(typmod).apply(Interval {
-                micros: i64::from_be_bytes(fixed(&bytes[..8])?),
-                days: i32::from_be_bytes(fixed(&bytes[8..12])?),
-                months: i32::from_be_bytes(fixed(&bytes[12..])?),
-            })?)
-        }
+        PgType::Interval => Datum::Interval(Qualifier::of_typmod(typmod).apply(decode_interval(fixed(bytes)?)?)?),
         PgType::Uuid => Datum::Uuid(fixed(bytes)?),
         PgType::Inet | PgType::Cidr => Datum::Network(Network::from_bytes(bytes, ty)?),
         PgType::Bit | PgType::Varbit => bits::fit(bits::from_bytes(bytes)?, ty, typmod, false)?,
@@ -90,6 +84,14 @@ pub fn decode_binary(bytes: &[u8], ty: PgType, typmod: i32, settings: &TypeSetti
     })
 }
 
+fn decode_interval(bytes: [u8; 16]) -> Result<Interval, SqlError> {
+    Ok(Interval {
+        micros: i64::from_be_bytes(fixed(&bytes[..8])?),
+        days: i32::from_be_bytes(fixed(&bytes[8..12])?),
+        months: i32::from_be_bytes(fixed(&bytes[12..])?),
+    })
+}
+
 fn only_verbatim(ty: PgType, encoding: Encoding) -> SqlError {
     SqlError::unsupported(format!("a {ty} in binary format and the encoding {}", encoding.name()))
 }
@@ -118,6 +120,7 @@ pub fn encode_binary(
     encoding: Encoding,
     out: &mut Vec<u8>,
 ) -> Result<(), SqlError> {
+    checkpoint::step();
     match datum {
         Datum::Null => return Err(SqlError::internal("NULL has no binary format")),
         Datum::Bool(value) => out.push(u8::from(*value)),
@@ -223,7 +226,9 @@ fn decode_array(
     let dimensions = (0..count).map(|_| Ok(Dimension { length: take_word(input)?, lower: take_word(input)? }));
     let dimensions = dimensions.collect::<Result<Vec<_>, SqlError>>()?;
     let length = Dimension::count_elements(&dimensions)?;
-    let mut values = Vec::with_capacity(length.min(input.len() / 4));
+    let capacity = length.min(input.len() / 4);
+    checkpoint::allocate(capacity * size_of::<Datum>());
+    let mut values = Vec::with_capacity(capacity);
     for _ in 0..length {
         values.push(match take_word(input)? {
             -1 => Datum::Null,

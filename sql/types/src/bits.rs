@@ -2,7 +2,7 @@
 //!
 //! Source: PostgreSQL 15 manual, 8.10 (bit string types).
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::input::{invalid, take_word};
 use super::{Datum, PgType, format_type};
@@ -16,6 +16,7 @@ pub fn parse(text: &str) -> Result<Vec<bool>, SqlError> {
         Some(digits) => (digits, 4, "hexadecimal"),
         None => (text.strip_prefix(['b', 'B']).unwrap_or(text), 1, "binary"),
     };
+    checkpoint::allocate(digits.len() * width);
     let mut bits = Vec::with_capacity(digits.len() * width);
     for digit in digits.chars() {
         let wrong = || SqlError::new("22P02", format!("\"{digit}\" is not a valid {kind} digit"));
@@ -26,7 +27,7 @@ pub fn parse(text: &str) -> Result<Vec<bool>, SqlError> {
 
 /// The bits in octets, the last of which is filled with zeros. With the length behind them, they sort as the bits do.
 pub fn to_octets(bits: &[bool]) -> Vec<u8> {
-    bits.chunks(8).map(|octet| (to_integer(octet) << (8 - octet.len())) as u8).collect()
+    checkpoint::each(bits.chunks(8)).map(|octet| (to_integer(octet) << (8 - octet.len())) as u8).collect()
 }
 
 /// The bits of [`to_octets`]; none if they are not as many as these octets hold.
@@ -56,7 +57,11 @@ pub(super) fn fit(mut bits: Vec<bool>, ty: PgType, typmod: i32, is_explicit: boo
         return Ok(Datum::Bits(bits));
     }
     if is_explicit {
-        bits.resize(length, false);
+        checkpoint::allocate(length);
+        let mut fitted = vec![false; length];
+        let kept = length.min(bits.len());
+        fitted[..kept].copy_from_slice(&bits[..kept]);
+        bits = fitted;
         return Ok(Datum::Bits(bits));
     }
     let name = format_type(ty, typmod);
@@ -68,7 +73,7 @@ pub(super) fn fit(mut bits: Vec<bool>, ty: PgType, typmod: i32, is_explicit: boo
 
 /// The lowest bits of an integer, whose sign goes on to the left for ever.
 pub(super) fn of_integer(value: i64, length: usize) -> impl Iterator<Item = bool> {
-    (0..length).rev().map(move |place| value >> place.min(63) & 1 == 1)
+    checkpoint::each((0..length).rev()).map(move |place| value >> place.min(63) & 1 == 1)
 }
 
 /// REQUIRES: at most 64 bits.

@@ -1,6 +1,6 @@
 //! bytea's two text formats: `\x` and hexadecimal, or ASCII with octal escapes.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 /// Reads either format.
 pub fn parse(text: &str) -> Result<Vec<u8>, SqlError> {
@@ -12,6 +12,7 @@ pub fn parse(text: &str) -> Result<Vec<u8>, SqlError> {
 
 /// Appends the hexadecimal format.
 pub fn format(bytes: &[u8], out: &mut String) {
+    checkpoint::allocate(2 * bytes.len());
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.reserve(2 + bytes.len() * 2);
     out.push_str("\\x");
@@ -24,7 +25,7 @@ pub fn format(bytes: &[u8], out: &mut String) {
 /// In the escape format.
 pub fn escaped(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());
-    for byte in bytes {
+    for byte in checkpoint::each(bytes.iter()) {
         match byte {
             b'\\' => out.push_str("\\\\"),
             b' '..=b'~' => out.push(char::from(*byte)),

@@ -21,7 +21,7 @@
 mod record;
 mod special;
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::arithmetic::narrow;
 use super::datetime::{
@@ -175,6 +175,7 @@ fn convert(
         (Datum::Network(network), to) => Ok(Datum::Network(network.cast(to))),
         (Datum::Bits(value), to) => bits::fit(value.clone(), to, typmod, cut),
         (number, PgType::Bit) => {
+            checkpoint::allocate(typmod.max(1) as usize);
             Ok(Datum::Bits(bits::of_integer(number.as_i64().unwrap_or(0), typmod.max(1) as usize).collect()))
         }
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),

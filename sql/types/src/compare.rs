@@ -5,6 +5,8 @@
 
 use std::cmp::Ordering;
 
+use sql_error::checkpoint;
+
 use super::{ArrayValue, Cut, Datum, Interval, Numeric};
 
 mod jsonb;
@@ -22,9 +24,9 @@ pub fn compare(left: &Datum, right: &Datum) -> Ordering {
         (Datum::Int4(a), Datum::Int4(b)) => a.cmp(b),
         (Datum::Int8(a), Datum::Int8(b)) => a.cmp(b),
         (Datum::Text(a), Datum::Text(b)) | (Datum::Json(a), Datum::Json(b)) => a.as_bytes().cmp(b.as_bytes()),
-        (Datum::Padded(a), Datum::Padded(b)) => a.trim_end_matches(' ').cmp(b.trim_end_matches(' ')),
-        (Datum::Padded(a), Datum::Text(b)) => a.trim_end_matches(' ').cmp(b.as_str()),
-        (Datum::Text(a), Datum::Padded(b)) => a.as_str().cmp(b.trim_end_matches(' ')),
+        (Datum::Padded(a), Datum::Padded(b)) => unpadded(a).cmp(unpadded(b)),
+        (Datum::Padded(a), Datum::Text(b)) => unpadded(a).cmp(b.as_str()),
+        (Datum::Text(a), Datum::Padded(b)) => a.as_str().cmp(unpadded(b)),
         (Datum::Bytea(a), Datum::Bytea(b)) => a.cmp(b),
         (Datum::Date(a), Datum::Date(b)) => a.cmp(b),
         (Datum::Time(a), Datum::Time(b)) => a.cmp(b),
@@ -57,6 +59,7 @@ pub fn compare_sql(left: &Datum, right: &Datum) -> Option<Ordering> {
 
 /// The order of the bounds of ranges.
 pub fn compare_cuts(left: &Cut, right: &Cut) -> Ordering {
+    checkpoint::step();
     let rank = |cut: &Cut| match cut {
         Cut::Start => 0,
         Cut::Below(_) => 1,
@@ -73,6 +76,7 @@ pub fn compare_f64(left: f64, right: f64) -> Ordering {
 }
 
 fn compare_lists(left: &[Datum], right: &[Datum]) -> Ordering {
+    checkpoint::work(size_of::<Datum>() * left.len().min(right.len()));
     let pairs = left.iter().zip(right);
     let differing = pairs.map(|(a, b)| compare(a, b)).find(|order| order.is_ne());
     differing.unwrap_or_else(|| left.len().cmp(&right.len()))
@@ -146,4 +150,9 @@ impl PartialOrd for Interval {
     fn partial_cmp(&self, other: &Interval) -> Option<Ordering> {
         Some(self.cmp(other))
     }
+}
+
+fn unpadded(text: &str) -> &str {
+    checkpoint::work(text.len());
+    text.trim_end_matches(' ')
 }

@@ -1,6 +1,7 @@
 //! One value.
 
 mod array;
+mod clone;
 mod padded;
 mod range;
 mod record;
@@ -12,13 +13,15 @@ pub use range::{Cut, RangeValue, Span};
 pub use record::RecordValue;
 pub use special::{Special, TimeTz};
 
+use sql_error::checkpoint;
+
 use super::{Field, Network, Numeric, PgType, TsVector, UserKind};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
 /// `PartialEq` compares representations (`1.0` and `1.00` differ, NULL equals NULL): for tests and caches. SQL's equality is
 /// [`super::compare()`].
-#[derive(Clone, Debug, PartialEq, Default)]
+#[derive(Debug, PartialEq, Default)]
 pub enum Datum {
     /// SQL NULL, of every type.
     #[default]
@@ -216,6 +219,7 @@ impl Datum {
 
 impl From<&str> for Datum {
     fn from(value: &str) -> Datum {
+        checkpoint::allocate(value.len());
         Datum::Text(value.to_owned())
     }
 }

@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use crate::input::utf8;
 
@@ -150,7 +150,7 @@ impl Encoding {
             None => Ok(char::from(*byte)),
             Some(at) => upper[usize::from(at)].ok_or_else(|| untranslatable(&[*byte], self, Encoding::UTF8)),
         };
-        bytes.iter().map(character).collect()
+        checkpoint::each(bytes.iter()).map(character).collect()
     }
 
     /// A text in this encoding.
@@ -163,7 +163,7 @@ impl Encoding {
         let byte = |one: char| {
             byte_of(upper, one).ok_or_else(|| untranslatable(one.to_string().as_bytes(), Encoding::UTF8, self))
         };
-        text.chars().map(byte).collect()
+        checkpoint::each(text.chars()).map(byte).collect()
     }
 
     /// The same with `?` for such a character, as in a message that has to be sent.

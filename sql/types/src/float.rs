@@ -1,6 +1,6 @@
 //! Floating-point numbers in text: the shortest digits that read back the same, as PostgreSQL prints them since version 12.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::input::invalid_syntax;
 
@@ -43,6 +43,7 @@ fn special(value: f64) -> Option<String> {
 
 /// Lays out Rust's shortest scientific form as C's `%g` would: plain between 1e-4 and 10^`plain_digits`.
 fn layout(scientific: &str, plain_digits: i32) -> String {
+    checkpoint::step();
     let (mantissa, exponent) = scientific.split_once('e').expect("scientific notation has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is an integer");
     let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |rest| ("-", rest));
@@ -94,6 +95,7 @@ fn has_nonzero_digit(text: &str) -> bool {
 
 /// The trimmed text, and the value if it is one of the named ones.
 fn prepare<'a>(text: &'a str, name: &str) -> Result<(&'a str, Option<f64>), SqlError> {
+    checkpoint::step();
     let trimmed = text.trim();
     let named = match trimmed.to_ascii_lowercase().as_str() {
         "nan" | "+nan" | "-nan" => Some(f64::NAN),

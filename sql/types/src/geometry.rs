@@ -9,7 +9,7 @@
 
 mod text;
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use crate::PgType;
 use crate::input::{fixed, insufficient, invalid, take_word};
@@ -147,6 +147,7 @@ impl Figure {
             ..2 => (code::INVALID_PARAMETER_VALUE, "must request at least 2 points"),
             CORNERS_MAX.. => (code::PROGRAM_LIMIT_EXCEEDED, "too many points requested"),
             _ => {
+                checkpoint::allocate(corners as usize * size_of::<Point>());
                 let angles = (0..corners).map(|at| std::f64::consts::TAU / f64::from(corners) * f64::from(at));
                 let corner =
                     |angle: f64| Point { x: center.x - radius * angle.cos(), y: center.y + radius * angle.sin() };
@@ -185,6 +186,7 @@ impl Figure {
     /// The binary form, on the wire and on disk: its numbers; before them, of a path whether it is closed, and of a path or a polygon how
     /// many points it has.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        checkpoint::allocate(size_of_val(self.points()));
         let count = (self.points().len() as i32).to_be_bytes();
         let (head, last) = match self {
             Figure::Path(_, is_closed) => ([&[u8::from(*is_closed)][..], &count].concat(), &[][..]),

@@ -3,7 +3,7 @@
 //! Unquoted names fold to lower case, in ASCII only. Names are not truncated here, because old stores have longer ones.
 //! `sql_context::names::quote_identifier` is the inverse.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 const INVALID_NAME: &str = "42602";
 
@@ -56,7 +56,7 @@ pub fn signature(text: &str) -> Option<(&str, Vec<&str>)> {
         }
         next == ',' && !is_quoted && depth == 0
     });
-    Some((name, types.map(str::trim_ascii).collect()))
+    Some((name, checkpoint::each(types).map(str::trim_ascii).collect()))
 }
 
 /// The name at the start of a text, and the rest. An unquoted name ends where `is_part` fails, and may be empty.
@@ -71,6 +71,7 @@ pub fn leading_name(text: &str, is_part: impl Fn(char) -> bool) -> Option<(Strin
     let (mut pieces, mut rest) = (Vec::new(), text);
     while let Some(quoted) = rest.strip_prefix('"') {
         let (piece, after) = quoted.split_once('"')?;
+        checkpoint::step();
         pieces.push(piece);
         rest = after;
     }
@@ -84,7 +85,7 @@ pub(crate) fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item 
         is_quoted ^= next == '"';
         next == separator && !is_quoted
     });
-    pieces.map(str::trim_ascii)
+    checkpoint::each(pieces).map(str::trim_ascii)
 }
 
 fn invalid_name() -> SqlError {

@@ -3,13 +3,28 @@
 //! jsonb is held as canonical text: keys unique (the last wins) and ordered by length, then bytes; numbers as numeric prints them; one space after `:`
 //! and `,`. Two jsonb values are equal if their texts are, numbers of unlike scale aside.
 
+use std::collections::BTreeMap;
+use std::io::{BufReader, Read};
+
 use serde_json::Value;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::Numeric;
 
 /// How deep serde_json reads.
 const NESTING_MAX: usize = 127;
+/// A longer document is parsed with checkpoints. Its tree can be a hundred times as large as its text.
+const SMALL_BYTES: usize = 64 << 10;
+
+/// Gives the JSON parser a checkpoint each time it refills its buffer.
+struct CheckedReader<'a>(&'a [u8]);
+
+impl Read for CheckedReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        checkpoint::work(8 * buffer.len());
+        self.0.read(buffer)
+    }
+}
 
 /// 54001 if a value cannot nest so deep.
 pub fn check_depth(levels: usize) -> Result<(), SqlError> {
@@ -22,6 +37,7 @@ pub fn check_depth(levels: usize) -> Result<(), SqlError> {
 
 /// How deep the arrays and objects of a valid text nest.
 fn depth(text: &str) -> usize {
+    checkpoint::work(text.len());
     let (mut depth, mut deepest, mut is_quoted, mut bytes) = (0, 0, false, text.bytes());
     while let Some(byte) = bytes.next() {
         match byte {
@@ -43,7 +59,12 @@ fn invalid(error: &serde_json::Error) -> SqlError {
 /// Parses, or says why not.
 pub fn parse(text: &str) -> Result<Value, SqlError> {
     // serde_json tells a text that is too deep from one that is wrong only in words; it validates one of any depth.
-    serde_json::from_str(text).map_err(|error| {
+    checkpoint::work(size_of::<Value>() + 8 * text.len());
+    let parsed = match text.len() {
+        ..=SMALL_BYTES => serde_json::from_str(text),
+        _ => serde_json::from_reader(BufReader::new(CheckedReader(text.as_bytes()))),
+    };
+    parsed.map_err(|error| {
         validate(text).and_then(|()| check_depth(depth(text))).err().unwrap_or_else(|| invalid(&error))
     })
 }
@@ -55,7 +76,72 @@ pub fn validate(text: &str) -> Result<(), SqlError> {
 
 /// The canonical text of jsonb.
 pub fn canonical(text: &str) -> Result<String, SqlError> {
-    to_canonical(&parse(text)?)
+    if text.len() <= SMALL_BYTES {
+        return to_canonical(&parse(text)?);
+    }
+
+    validate(text)?;
+    check_depth(depth(text))?;
+    let mut out = String::new();
+    write_in_parts(text.trim_ascii(), &mut out)?;
+    Ok(out)
+}
+
+/// Writes valid JSON in canonical form. Only small parts become trees, so the memory is proportional to the text.
+fn write_in_parts(text: &str, out: &mut String) -> Result<(), SqlError> {
+    if text.len() <= SMALL_BYTES || !text.starts_with(['[', '{']) {
+        return write_value(&parse(text)?, out);
+    }
+    if text.starts_with('[') {
+        out.push('[');
+        for (index, element) in parts(text).enumerate() {
+            out.push_str(if index > 0 { ", " } else { "" });
+            write_in_parts(element, out)?;
+        }
+        out.push(']');
+        return Ok(());
+    }
+
+    // Sorted as by `key_order`. The last of equal keys wins.
+    let mut members = BTreeMap::new();
+    let mut rest = parts(text);
+    while let Some((key, value)) = rest.next().zip(rest.next()) {
+        let key: String = serde_json::from_str(key).map_err(|error| invalid(&error))?;
+        members.insert((key.len(), key), value);
+    }
+    out.push('{');
+    for (index, ((_, key), value)) in members.into_iter().enumerate() {
+        out.push_str(if index > 0 { ", " } else { "" });
+        write_string(&key, out);
+        out.push_str(": ");
+        write_in_parts(value, out)?;
+    }
+    out.push('}');
+    Ok(())
+}
+
+/// The elements of an array, or the keys and values of an object in turn.
+pub fn parts(value: &str) -> impl Iterator<Item = &str> {
+    let mut rest = value.get(1..value.len().saturating_sub(1)).unwrap_or_default().trim_ascii();
+    std::iter::from_fn(move || {
+        let (mut depth, mut is_quoted, mut is_escaped) = (0_isize, false, false);
+        let is_end = |byte| {
+            match byte {
+                _ if is_escaped => is_escaped = false,
+                b'\\' => is_escaped = true,
+                b'"' => is_quoted = !is_quoted,
+                b'[' | b'{' if !is_quoted => depth += 1,
+                b']' | b'}' if !is_quoted => depth -= 1,
+                b',' | b':' => return depth == 0 && !is_quoted,
+                _ => {}
+            }
+            false
+        };
+        let (part, after) = rest.split_at(rest.bytes().position(is_end).unwrap_or(rest.len()));
+        checkpoint::work(size_of::<Value>() + part.len());
+        rest = after.get(1..).unwrap_or_default();
+        (!part.is_empty()).then(|| part.trim_ascii())
+    })
 }
 
 /// The canonical text of a parsed value.
@@ -66,6 +152,7 @@ pub fn to_canonical(value: &Value) -> Result<String, SqlError> {
 }
 
 fn write_value(value: &Value, out: &mut String) -> Result<(), SqlError> {
+    checkpoint::step();
     match value {
         Value::Null => out.push_str("null"),
         Value::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
@@ -112,6 +199,7 @@ pub fn key_order(left: &str, right: &str) -> std::cmp::Ordering {
 
 /// Appends a JSON string literal, escaped as PostgreSQL does.
 pub fn write_string(text: &str, out: &mut String) {
+    checkpoint::allocate(text.len());
     out.push('"');
     for character in text.chars() {
         match character {
@@ -122,7 +210,10 @@ pub fn write_string(text: &str, out: &mut String) {
             '\t' => out.push_str("\\t"),
             '\u{8}' => out.push_str("\\b"),
             '\u{c}' => out.push_str("\\f"),
-            control if (control as u32) < 0x20 => out.push_str(&format!("\\u{:04x}", control as u32)),
+            control if (control as u32) < 0x20 => {
+                checkpoint::step();
+                out.push_str(&format!("\\u{:04x}", control as u32));
+            }
             other => out.push(other),
         }
     }

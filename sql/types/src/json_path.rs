@@ -8,7 +8,7 @@ mod format;
 use std::cmp::Ordering;
 
 use serde_json::Value;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use crate::{BinaryOperator, Numeric, json};
 
@@ -101,6 +101,7 @@ impl<'a> Parser<'a> {
 
     /// Takes a symbol, or a whole word in any case.
     fn eat(&mut self, token: &str) -> bool {
+        checkpoint::step();
         let found = self.rest.trim_ascii_start().split_at_checked(token.len()).filter(|(head, rest)| {
             head.eq_ignore_ascii_case(token) && !(token.ends_with(is_of_name) && rest.starts_with(is_of_name))
         });

@@ -14,7 +14,7 @@ use std::str::FromStr;
 pub use bigdecimal::num_bigint::BigInt;
 use bigdecimal::num_bigint::Sign;
 use bigdecimal::num_traits::{Signed, ToPrimitive, Zero};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 mod arithmetic;
 mod power;
@@ -142,6 +142,7 @@ impl Numeric {
             Numeric::Infinity => f64::INFINITY,
             Numeric::NegativeInfinity => f64::NEG_INFINITY,
             Numeric::Finite { unscaled, scale } => {
+                checkpoint::work(unscaled.bits() as usize);
                 format!("{unscaled}e-{scale}").parse().expect("a decimal literal is a float")
             }
         }
@@ -188,6 +189,7 @@ impl Numeric {
         }
         let ten = BigInt::from(10);
         while scale > 0 && (&digits % &ten).is_zero() {
+            checkpoint::work(digits.bits() as usize / 8);
             digits /= &ten;
             scale -= 1;
         }
@@ -222,12 +224,16 @@ pub fn numeric_typmod(precision: i32, scale: i32) -> i32 {
 pub fn pow10(exponent: u32) -> BigInt {
     match 10i64.checked_pow(exponent) {
         Some(small) => BigInt::from(small),
-        None => BigInt::from(10).pow(exponent),
+        None => {
+            checkpoint::work(8 * exponent as usize);
+            BigInt::from(10).pow(exponent)
+        }
     }
 }
 
 /// Quotient rounded half away from zero.
 pub fn divide_rounding(dividend: &BigInt, divisor: &BigInt) -> BigInt {
+    checkpoint::work(dividend.bits() as usize);
     let quotient = dividend / divisor;
     let rest = dividend - &quotient * divisor;
     if rest.abs() * 2 >= divisor.abs() {
@@ -248,6 +254,7 @@ pub fn rescale(unscaled: &BigInt, from: u32, to: u32) -> BigInt {
 
 /// Decimal digits of the absolute value; zero has none.
 pub fn digit_count(value: &BigInt) -> usize {
+    checkpoint::work(value.bits() as usize);
     if value.is_zero() { 0 } else { value.magnitude().to_string().len() }
 }
 
@@ -294,7 +301,10 @@ impl fmt::Display for Numeric {
         }
         let digits = match unscaled.to_i64() {
             Some(small) => small.unsigned_abs().to_string(),
-            None => unscaled.magnitude().to_string(),
+            None => {
+                checkpoint::work(unscaled.bits() as usize);
+                unscaled.magnitude().to_string()
+            }
         };
         if scale == 0 {
             return f.write_str(&digits);
@@ -303,6 +313,7 @@ impl fmt::Display for Numeric {
             let (whole, fraction) = digits.split_at(digits.len() - scale);
             write!(f, "{whole}.{fraction}")
         } else {
+            checkpoint::work(scale);
             write!(f, "0.{digits:0>scale$}")
         }
     }
@@ -315,6 +326,7 @@ impl FromStr for Numeric {
     fn from_str(text: &str) -> Result<Numeric, SqlError> {
         let invalid = || SqlError::new("22P02", format!("invalid input syntax for type numeric: \"{text}\""));
         let overflow = || SqlError::new("22003", "value overflows numeric format");
+        checkpoint::work(8 * text.len());
         let trimmed = text.trim_ascii();
         let (negative, body) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),

@@ -1,6 +1,6 @@
 //! Types by their SQL names: `double precision`, `character varying(20)`, `int[]`; and back.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, TimezoneInfo};
 
 use super::identifiers::{leading_name, simple_name, split_unquoted};
@@ -16,7 +16,12 @@ const PLACEHOLDER: &str = "type#";
 
 /// A type and its modifier by any of its SQL names without modifiers: `integer`, `_text`, `timestamp with time zone`, `int4[]`.
 pub fn from_sql_name(name: &str) -> Option<PgType> {
-    if let Some(element) = name.trim().strip_suffix("[]") {
+    if let Some(mut element) = name.trim().strip_suffix("[]") {
+        // The number of dimensions is not part of an array's type.
+        while let Some(inner) = element.trim_end().strip_suffix("[]") {
+            checkpoint::step();
+            element = inner;
+        }
         return from_sql_name(element)?.array();
     }
 

@@ -6,7 +6,7 @@ mod user;
 
 use std::fmt::Write as _;
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::input::invalid_syntax;
 use super::tsquery::Configuration;
@@ -20,6 +20,7 @@ use super::{
 /// A string too long for its modifier is 22001 unless only blanks are too many; text that does not parse is 22P02, or 22007 and
 /// 22008 for dates and times.
 pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) -> Result<Datum, SqlError> {
+    checkpoint::work(size_of::<Datum>() + text.len());
     match ty {
         PgType::Bool => parse_bool(text).map(Datum::Bool),
         PgType::Int2 => parse_integer(text, ty).map(|value: i16| Datum::Int2(value)),
@@ -64,6 +65,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
 ///
 /// A value of another variant than `ty` stores prints as its own type would.
 pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettings, out: &mut String) {
+    checkpoint::allocate(datum.as_str().map_or(0, str::len));
     let style = settings.style;
     // Writing to a String cannot fail.
     let _ = match datum {
@@ -97,7 +99,9 @@ pub fn format_text(datum: &Datum, ty: PgType, typmod: i32, settings: &TypeSettin
         Datum::Interval(value) => out.write_str(&value.in_style(style.intervals)),
         Datum::Uuid(bytes) => write!(out, "{}", uuid::Uuid::from_bytes(*bytes).hyphenated()),
         Datum::Network(value) => write!(out, "{value}"),
-        Datum::Bits(bits) => bits.iter().try_for_each(|bit| out.write_char(if *bit { '1' } else { '0' })),
+        Datum::Bits(bits) => {
+            checkpoint::each(bits.iter()).try_for_each(|bit| out.write_char(if *bit { '1' } else { '0' }))
+        }
         Datum::TsVector(value) => write!(out, "{value}"),
         Datum::Special(value) => out.write_str(&value.to_text(style)),
         Datum::Json(value) | Datum::Jsonb(value) => out.write_str(value),
@@ -216,6 +220,7 @@ fn parse_uuid(text: &str) -> Result<[u8; 16], SqlError> {
 }
 
 fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, SqlError> {
+    const CATALOG_LOOKUP_COST: usize = 4 << 10;
     let trimmed = text.trim();
     if let Ok(number) = trimmed.parse::<i128>() {
         // oid takes negative numbers as their unsigned twins.
@@ -228,7 +233,10 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
     }
     match ty {
         PgType::Regconfig => Configuration::named(trimmed).map(|found| found as u32),
-        _ => settings.object_oid(text, ty),
+        _ => {
+            checkpoint::work(CATALOG_LOOKUP_COST);
+            settings.object_oid(text, ty)
+        }
     }
 }
 

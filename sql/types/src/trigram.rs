@@ -9,6 +9,8 @@
 
 use std::collections::BTreeSet;
 
+use sql_error::checkpoint;
+
 /// Each once, in order.
 pub type Trigrams = BTreeSet<[char; 3]>;
 
@@ -41,7 +43,7 @@ fn of_characters(characters: impl Iterator<Item = Option<char>>) -> Trigrams {
     const BLANK: Option<char> = Some(' ');
     let folded = |one: char| one.to_lowercase().next().filter(|lower| lower.is_alphanumeric()).unwrap_or(' ');
     let (mut trigrams, mut last) = (Trigrams::new(), [BLANK; 2]);
-    for next in characters.map(|one| one.map(folded)).chain([BLANK]) {
+    for next in checkpoint::each(characters).map(|one| one.map(folded)).chain([BLANK]) {
         if let ([Some(first), Some(second)], Some(third)) = (last, next)
             && [second, third] != [' '; 2]
         {

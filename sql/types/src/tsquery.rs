@@ -8,8 +8,8 @@
 
 mod text;
 
-use sql_error::SqlError;
 use sql_error::stack::too_deep;
+use sql_error::{SqlError, checkpoint};
 
 use crate::input::{invalid, take_word, utf8};
 
@@ -101,6 +101,7 @@ impl Node {
 }
 
 fn deeper(levels: u16) -> Result<u16, SqlError> {
+    checkpoint::step();
     if levels < LEVELS_MAX { Ok(levels + 1) } else { Err(too_deep()) }
 }
 
@@ -117,6 +118,7 @@ impl TsQuery {
     pub fn parts(&self) -> impl Iterator<Item = &Kind> {
         let mut open = Vec::from_iter(&self.0);
         std::iter::from_fn(move || {
+            checkpoint::step();
             let kind = &open.pop()?.kind;
             match kind {
                 Kind::Term(_) => {}
@@ -138,6 +140,7 @@ impl TsQuery {
         for part in self.parts() {
             match part {
                 Kind::Term(term) => {
+                    checkpoint::work(term.word.len());
                     out.extend([&[1, term.weights, term.is_prefix.into()], term.word.as_bytes(), &[0]].concat())
                 }
                 Kind::Not(_) => out.extend([2, 1]),

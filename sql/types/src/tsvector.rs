@@ -14,7 +14,7 @@ pub(crate) mod text;
 
 use std::collections::BTreeMap;
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::input::{invalid, take_word, utf8};
 
@@ -134,6 +134,7 @@ impl TsVector {
     pub fn normalized(lexemes: impl IntoIterator<Item = Lexeme>) -> Result<TsVector, SqlError> {
         let mut merged = BTreeMap::<String, Vec<Position>>::new();
         for (word, positions) in lexemes {
+            checkpoint::step();
             if word.len() > LEXEME_BYTES_MAX {
                 let message = format!("word is too long ({} bytes, max {LEXEME_BYTES_MAX} bytes)", word.len());
                 return Err(SqlError::new("54000", message));
@@ -168,11 +169,13 @@ impl TsVector {
 type Coding = fn(u16) -> u16;
 
 fn put_lexeme(out: &mut Vec<u8>, (word, positions): &Lexeme, of_count: Coding, of_position: Coding) {
+    checkpoint::step();
     out.extend(word.bytes().chain([0]).chain(of_count(positions.len() as u16).to_be_bytes()));
     out.extend(positions.iter().flat_map(|position| of_position(position.to_bits()).to_be_bytes()));
 }
 
 fn take_lexeme(input: &mut &[u8], of_count: Coding, of_position: Coding) -> Option<Lexeme> {
+    checkpoint::step();
     let length = input.iter().position(|byte| *byte == 0)?;
     let word = utf8(&input.split_off(..=length)?[..length]).ok()?.to_owned();
     let mut number = || input.split_off(..2).map(|pair| u16::from_be_bytes([pair[0], pair[1]]));

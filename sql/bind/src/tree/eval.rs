@@ -4,8 +4,9 @@ use std::borrow::{Borrow, Cow};
 use std::cmp::Ordering;
 
 use sql_context::ChangedView;
+use sql_context::interrupt::guarded;
 use sql_error::stack::level;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_functions::FunctionContext;
 use sql_types::{Datum, PgType, arithmetic_in_zone, cast, compare, compare_sql, negate};
 
@@ -56,7 +57,7 @@ impl Expr {
             Op::Param(number) => context.params.get(*number).ok_or_else(|| {
                 SqlError::new(code::UNDEFINED_PARAMETER, format!("there is no parameter ${}", number + 1))
             })?,
-            _ => return level(|| self.compute(context)).map(Cow::Owned),
+            _ => return guarded(|| level(|| self.compute(context))).map(Cow::Owned),
         }))
     }
 
@@ -141,7 +142,11 @@ impl Expr {
                 cast(take(value), self.args[0].ty.base, self.ty.base, self.ty.typmod, *how, settings)?
             }
             (Op::Constrain(constraints), [value]) => constraints.verify(value, context).map(|()| take(value))?,
-            (Op::Call(function), values) => function.call(context.functions, &take_all(values))?,
+            (Op::Call(function), values) => {
+                let result = function.call(context.functions, &take_all(values))?;
+                checkpoint::work(result.heap_bytes());
+                result
+            }
             (Op::In { is_sorted }, [value, array]) => match &**array {
                 Datum::Array(array) => truth(is_among(value, &array.values, *is_sorted)),
                 _ => Datum::Null,
@@ -183,6 +188,7 @@ impl Expr {
     ) -> Result<Datum, SqlError> {
         let (given, mut otherwise) = (operands.len(), Datum::Bool(false));
         for row in rows {
+            checkpoint::step();
             operands.truncate(given);
             operands.append(&mut row?);
             match self.args[self.args.len() - 1].eval(&EvalContext { operands: &operands, ..*context })? {

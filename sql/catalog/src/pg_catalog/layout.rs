@@ -54,6 +54,7 @@ impl SystemTable {
 }
 
 static TABLES: LazyLock<BTreeMap<&'static str, BTreeMap<&'static str, SystemTable>>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
     let mut schemas: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for table in include_str!("layout.tsv").lines().map(parse) {
         schemas.entry(table.schema).or_default().insert(table.name, table);

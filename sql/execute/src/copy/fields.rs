@@ -4,7 +4,7 @@
 //! or escaped.
 
 use memchr::{memchr2, memchr3};
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::options::{CopyFormat, CopyOptions};
 
@@ -204,6 +204,7 @@ impl Cutter {
                 }
                 end => {
                     let raw = &line[start..at.min(line.len())];
+                    checkpoint::step();
                     fields.push(if raw == self.options.null.as_bytes() { None } else { Some(unescape(raw)?) });
                     if end.is_none() {
                         return Ok(fields);
@@ -248,6 +249,7 @@ impl Cutter {
                     let is_null = may_be_null && value == self.options.null.as_bytes();
                     let bytes = std::mem::take(&mut value);
                     was_quoted = false;
+                    checkpoint::step();
                     fields.push(if is_null { None } else { Some(utf8(bytes)?) });
                     if end.is_none() {
                         return Ok(fields);

@@ -8,6 +8,7 @@ use clock::TimeSlice;
 use sql_bind::tree::Constraints;
 use sql_bind::{Binder, Clause};
 use sql_catalog::Table;
+use sql_context::interrupt::guarded;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row};
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
@@ -30,6 +31,8 @@ use crate::routines::Routines;
 
 /// Rows that are loaded at a time; and written, where there is no room for more.
 const BATCH_ROWS: usize = 1024;
+/// The values of a smaller row are covered by the estimate from its text.
+const UNCOUNTED_ROW_BYTES: usize = 4 << 10;
 /// Characters of the data that an error shows.
 const MAX_SHOWN: usize = 100;
 
@@ -103,7 +106,7 @@ impl AnyCutter {
 
     fn next_row(&mut self) -> Result<Option<Fields>, SqlError> {
         Ok(match self {
-            AnyCutter::Text(cutter) => cutter.next_row()?.map(Fields::Text),
+            AnyCutter::Text(cutter) => guarded(|| cutter.next_row())?.map(Fields::Text),
             AnyCutter::Binary(cutter) => cutter.next_row()?.map(Fields::Binary),
         })
     }
@@ -111,7 +114,7 @@ impl AnyCutter {
     /// The last row, if it had no end of its own.
     fn finish(&mut self) -> Result<Option<Fields>, SqlError> {
         match self {
-            AnyCutter::Text(cutter) => Ok(cutter.finish()?.map(Fields::Text)),
+            AnyCutter::Text(cutter) => Ok(guarded(|| cutter.finish())?.map(Fields::Text)),
             AnyCutter::Binary(cutter) => cutter.finish().map(|()| None),
         }
     }
@@ -364,7 +367,13 @@ impl CopyIn {
         let (mut given, mut slice) = (Vec::with_capacity(lines.len()), TimeSlice::begin());
         for fields in lines {
             self.lines += 1;
-            given.push(self.row(fields).map_err(|error| self.in_line(error, fields))?);
+            let row = guarded(|| self.row(fields)).map_err(|error| self.in_line(error, fields))?;
+            // Batches are sized by their text, but a short field such as `1e100000` can be a large value.
+            let value_bytes: usize = row.iter().map(Datum::heap_bytes).sum();
+            if value_bytes > UNCOUNTED_ROW_BYTES {
+                self.gathered.grow(value_bytes.saturating_sub(fields.bytes()))?;
+            }
+            given.push(row);
             slice.give_way().await;
         }
         let completed = self.new_rows.complete(&self.running, given).await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clock::TimeSlice;
 use futures::{Stream, StreamExt, stream};
+use sql_context::interrupt::guarded;
 use sql_context::{Column, Deadline, Row, SessionView};
 use sql_error::SqlError;
 use sql_types::{Datum, format_text};
@@ -125,10 +126,13 @@ impl Output {
         while data.len() < CHUNK_BYTES {
             let Some(row) = self.batch.next() else { break };
             if self.options.format == CopyFormat::Binary {
-                binary::put_row(&row, &self.columns, of_client, &mut data)?;
+                guarded(|| binary::put_row(&row, &self.columns, of_client, &mut data))?;
             } else {
                 line.clear();
-                self.put_row(&row, &mut line);
+                guarded(|| {
+                    self.put_row(&row, &mut line);
+                    Ok(())
+                })?;
                 data.extend_from_slice(&encoding.encode(&line)?);
             }
             ends.push(data.len());

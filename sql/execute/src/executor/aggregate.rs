@@ -63,11 +63,12 @@ pub(super) async fn open<'p>(rel: &'p Rel, aggregate: &'p Aggregate, run: &mut E
         Cursor::below(rel),
     );
     // A total has its row even if there is no input.
-    let totals: Vec<Option<usize>> =
-        (0..sets.len()).map(|set| sets[set].is_empty().then(|| groups.place(set, run))).collect();
+    let totals: Vec<Option<usize>> = (0..sets.len())
+        .map(|set| sets[set].is_empty().then(|| groups.place(set, run)).transpose())
+        .collect::<Result<_>>()?;
     while input.next(run).await? {
         for (set, total) in totals.iter().enumerate() {
-            let place = total.unwrap_or_else(|| groups.place(set, run));
+            let place = total.map_or_else(|| groups.place(set, run), Ok)?;
             groups.groups[place].add(aggregate, &mut groups.args, run).await?;
         }
         if groups.groups.len() * (1 + aggregate.calls.len()) >= STATES_MAX && sets.len() == 1 && run.vectorizes {
@@ -90,22 +91,22 @@ impl<'p> Groups<'p> {
     }
 
     /// The place of the group that the row at hand has in a set.
-    fn place(&mut self, set: usize, run: &Execution<'p>) -> usize {
+    fn place(&mut self, set: usize, run: &Execution<'p>) -> Result<usize> {
         self.key.clear();
-        put_key(&mut self.key, run.values(&self.sets[set]));
+        put_key(&mut self.key, run.values(&self.sets[set]))?;
         if let Some(place) = self.places[set].get(&self.key) {
-            return *place;
+            return Ok(*place);
         }
         self.places[set].insert(self.key.clone(), self.groups.len());
         self.groups.push_back(self.new_group(set, run));
-        self.groups.len() - 1
+        Ok(self.groups.len() - 1)
     }
 
     async fn next_group(&mut self, run: &mut Execution<'p>) -> Result<Option<Group>> {
         while let Some(rest) = &mut self.rest
             && rest.next(run).await?
         {
-            let key = key_of(run.values(&self.aggregate.keys));
+            let key = key_of(run.values(&self.aggregate.keys))?;
             if let Some(place) = self.places[0].get(&key) {
                 self.groups[*place].add(self.aggregate, &mut self.args, run).await?;
                 continue;
@@ -140,8 +141,8 @@ impl Group {
                 state.accumulator.add(&call.function, args, &run.running.view.types)?;
                 continue;
             }
-            let mut key = sort_key(&call.order, args);
-            key.extend(if call.is_distinct { key_of(&*args) } else { state.sorted.len().to_be_bytes().into() });
+            let mut key = sort_key(&call.order, args)?;
+            key.extend(if call.is_distinct { key_of(&*args)? } else { state.sorted.len().to_be_bytes().into() });
             state.sorted.entry(key.into()).or_insert_with(|| packed(&args[..call.function.arity()]).into());
         }
         Ok(())

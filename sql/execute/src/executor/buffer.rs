@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, SortKey};
-use sql_storage::{KeyColumn, encode_key, pack, unpack, unpack_into};
+use sql_storage::{KeyColumn, pack, unpack, unpack_into};
 use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
 use super::{Execution, Result};
+use crate::codec::encode_guarded;
 
 /// A hash table by keys. It is never walked, so that its order decides nothing.
 #[allow(clippy::disallowed_types, reason = "its order is never seen")]
@@ -64,26 +65,25 @@ pub(super) fn load(mut bytes: &[u8], ids: &[ColumnId], row: &mut [Datum]) -> Res
 }
 
 /// Equal for values that are not distinct: `1.0` and `1.00`, NULL and NULL.
-pub(super) fn key_of<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Vec<u8> {
+pub(super) fn key_of<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Result<Vec<u8>> {
     let mut key = Vec::new();
-    put_key(&mut key, values);
-    key
+    put_key(&mut key, values).map(|()| key)
 }
 
-pub(super) fn put_key<'v>(key: &mut Vec<u8>, values: impl IntoIterator<Item = &'v Datum>) {
-    values.into_iter().for_each(|value| encode_key(key, value, &KeyColumn::ascending(PgType::Unknown)));
+pub(super) fn put_key<'v>(key: &mut Vec<u8>, values: impl IntoIterator<Item = &'v Datum>) -> Result<()> {
+    values.into_iter().try_for_each(|value| encode_guarded(key, value, &KeyColumn::ascending(PgType::Unknown)))
 }
 
-pub(super) fn sort_key(keys: &[SortKey], row: &[Datum]) -> Vec<u8> {
+pub(super) fn sort_key(keys: &[SortKey], row: &[Datum]) -> Result<Vec<u8>> {
     let mut key = Vec::new();
-    put_sort_key(&mut key, keys, row);
-    key
+    put_sort_key(&mut key, keys, row).map(|()| key)
 }
 
-pub(super) fn put_sort_key(key: &mut Vec<u8>, keys: &[SortKey], row: &[Datum]) {
+pub(super) fn put_sort_key(key: &mut Vec<u8>, keys: &[SortKey], row: &[Datum]) -> Result<()> {
     for &SortKey { column, descending, nulls_first } in keys {
-        encode_key(key, &row[column], &KeyColumn { ty: PgType::Unknown, descending, nulls_first });
+        encode_guarded(key, &row[column], &KeyColumn { ty: PgType::Unknown, descending, nulls_first })?;
     }
+    Ok(())
 }
 
 /// Gives the rows of a buffer under these columns.

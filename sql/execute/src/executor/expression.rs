@@ -9,6 +9,7 @@ use sql_bind::tree::{Effect, EvalContext, Expr, Op, RoutineCall, Step, Traits};
 use sql_catalog::Privileges;
 use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
+use sql_context::interrupt::guarded;
 use sql_error::stack::level_async;
 use sql_functions::Volatility;
 use sql_types::{Datum, PgType};
@@ -29,11 +30,13 @@ pub(crate) fn all_hold(conditions: &[Expr], context: &EvalContext<'_>) -> Result
 
 /// The values of expressions. REQUIRES: none of them waits.
 pub(super) fn values_of(exprs: &[Expr], context: &EvalContext<'_>) -> Result<Vec<Datum>> {
-    let mut values = Vec::with_capacity(exprs.len());
-    for expr in exprs {
-        values.push(expr.eval(context)?);
-    }
-    Ok(values)
+    guarded(|| {
+        let mut values = Vec::with_capacity(exprs.len());
+        for expr in exprs {
+            values.push(expr.eval(context)?);
+        }
+        Ok(values)
+    })
 }
 
 impl<'p> Execution<'p> {
@@ -135,11 +138,13 @@ impl<'p> Execution<'p> {
                 Op::Call(function)
                     if function.volatility() == Volatility::Effects && self.running.routines.is_some() =>
                 {
-                    let value = function.call(self.running.with_current_settings().functions(), &values)?;
+                    let value = guarded(|| function.call(self.running.with_current_settings().functions(), &values))?;
                     aside_async(self.account.as_deref(), self.running.invoke(Invocation::Settings)).await?;
                     Ok(value)
                 }
-                _ => expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands)),
+                _ => guarded(|| {
+                    expr.apply(&mut values.into_iter().map(Cow::Owned).collect::<Vec<_>>(), &self.context(operands))
+                }),
             }
         })
     }

@@ -8,14 +8,14 @@ use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility};
 use sql_bind::tree::{ColumnId, EvalContext, Expr};
 use sql_context::interrupt;
-use sql_storage::pack;
+use sql_storage::{KeyColumn, encode_key, pack};
 use sql_types::{Datum, PgType};
 
 use super::Result;
 use crate::Running;
 use crate::columns::{ColumnBuilder, data_type, load_datum};
 use crate::engine::{from_datafusion, to_datafusion};
-use crate::executor::buffer::key_of;
+
 use crate::executor::kernels::Operands;
 
 pub(super) struct Function {
@@ -61,15 +61,22 @@ impl Function {
         {
             return Ok(ColumnarValue::Array(values));
         }
-        let encode: fn(&mut Vec<u8>, &Datum) =
-            if self.gives_keys { |bytes, value| *bytes = key_of([value]) } else { pack };
+        let encode: fn(&mut Vec<u8>, &Datum) = if self.gives_keys {
+            |bytes, value| {
+                bytes.clear();
+                encode_key(bytes, value, &KeyColumn::ascending(PgType::Unknown));
+            }
+        } else {
+            pack
+        };
         let mut builder = ColumnBuilder::new(args.return_type(), encode);
         let mut row = vec![Datum::Null; self.columns.last().map_or(0, |(last, _)| last + 1)];
         for at in 0..args.number_rows {
             for ((id, ty), array) in self.columns.iter().zip(&arrays) {
                 load_datum(*ty, array, at, &mut row[*id])?;
             }
-            builder.push(&*self.expr.eval_ref(&EvalContext { row: &row, ..self.running.eval_context() })?);
+            let context = EvalContext { row: &row, ..self.running.eval_context() };
+            interrupt::guarded(|| self.expr.eval_ref(&context).map(|value| builder.push(&value)))?;
             interrupt::check()?;
         }
         Ok(ColumnarValue::Array(builder.finish()))

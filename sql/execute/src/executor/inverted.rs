@@ -6,6 +6,7 @@
 use futures::future::try_join_all;
 use sql_bind::tree::SearchOperator;
 use sql_catalog::{IndexDescriptor, Table};
+use sql_context::interrupt::guarded;
 use sql_functions::similarity_threshold;
 use sql_storage::{Term, terms_of, terms_of_key, terms_of_pattern, terms_of_query};
 use sql_types::Datum;
@@ -36,12 +37,16 @@ pub(super) async fn search_terms(
     let of_key = |key: &Datum| key.as_str().into_iter().flat_map(terms_of_key).map(prefix).collect::<Vec<_>>();
     // A row has an entry under one of each.
     let mut required: Vec<Prefixes> = match operator {
-        SearchOperator::Contains => terms_of(value).into_iter().map(|term| vec![prefix(term)]).collect(),
+        SearchOperator::Contains => {
+            guarded(|| Ok(terms_of(value)))?.into_iter().map(|term| vec![prefix(term)]).collect()
+        }
         SearchOperator::Like | SearchOperator::ILike => {
             terms_of_pattern(value.as_str().unwrap_or_default()).into_iter().map(|term| vec![prefix(term)]).collect()
         }
         SearchOperator::Similar if similarity_threshold(&running.view)? == 0.0 => Vec::new(),
-        SearchOperator::Overlaps | SearchOperator::Similar => vec![terms_of(value).into_iter().map(prefix).collect()],
+        SearchOperator::Overlaps | SearchOperator::Similar => {
+            vec![guarded(|| Ok(terms_of(value)))?.into_iter().map(prefix).collect()]
+        }
         SearchOperator::Matches => {
             terms_of_query(value).into_iter().map(|any| any.into_iter().map(prefix).collect()).collect()
         }

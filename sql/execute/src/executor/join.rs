@@ -129,7 +129,7 @@ impl HashTable {
 
 async fn join_key<'p>(exprs: &'p [Expr], run: &mut Execution<'p>) -> Result<Option<Vec<u8>>> {
     let values = run.eval_all(exprs).await?;
-    Ok((!values.iter().any(Datum::is_null)).then(|| key_of(&values)))
+    (!values.iter().any(Datum::is_null)).then(|| key_of(&values)).transpose()
 }
 
 /// What a probe keeps from one time to the next.

@@ -89,7 +89,7 @@ impl<'p> Operator<'p> for Unique<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             while self.input.next(run).await? {
-                if self.last.replace(key_of(run.values(self.keys))) != self.last {
+                if self.last.replace(key_of(run.values(self.keys))?) != self.last {
                     return Ok(true);
                 }
             }
@@ -136,10 +136,10 @@ impl<'p> Operator<'p> for Limit<'p> {
                 return Ok(false);
             }
             if let Some(last) = &self.last {
-                return Ok(*last == key_of(run.values(self.ties)));
+                return Ok(*last == key_of(run.values(self.ties))?);
             }
             self.left -= 1;
-            self.last = (self.left == 0 && !self.ties.is_empty()).then(|| key_of(run.values(self.ties)));
+            self.last = (self.left == 0 && !self.ties.is_empty()).then(|| key_of(run.values(self.ties))).transpose()?;
             Ok(true)
         })
     }

@@ -15,7 +15,7 @@ pub(super) async fn open<'p>(rel: &'p Rel, set: &'p SetOperation, run: &mut Exec
     if matches!(set.kind, SetKind::Intersect | SetKind::Except) {
         let mut right = Cursor::new(&rel.inputs[1]);
         while right.next(run).await? {
-            *counts.entry(key_of(run.values(&set.sources[1]))).or_default() += 1;
+            *counts.entry(key_of(run.values(&set.sources[1]))?).or_default() += 1;
         }
     }
     Ok(Box::new(Combine { rel, set, input: Cursor::below(rel), place: 0, counts, round: RowBuffer::default() }))
@@ -35,17 +35,17 @@ struct Combine<'p> {
 
 impl Combine<'_> {
     /// Whether the row at hand is one of the result.
-    fn passes(&mut self, run: &Execution<'_>) -> bool {
+    fn passes(&mut self, run: &Execution<'_>) -> Result<bool> {
         let key = || key_of(run.values(&self.set.columns));
-        match (self.set.kind, self.set.all) {
+        Ok(match (self.set.kind, self.set.all) {
             (SetKind::Union | SetKind::Recursive(_), true) => true,
-            (SetKind::Intersect, false) => self.counts.remove(&key()).is_some(),
-            (_, false) => self.counts.insert(key(), 1).is_none(),
+            (SetKind::Intersect, false) => self.counts.remove(&key()?).is_some(),
+            (_, false) => self.counts.insert(key()?, 1).is_none(),
             (kind, true) => {
-                let twin = self.counts.get_mut(&key()).filter(|count| **count > 0).map(|count| *count -= 1);
+                let twin = self.counts.get_mut(&key()?).filter(|count| **count > 0).map(|count| *count -= 1);
                 twin.is_some() == (kind == SetKind::Intersect)
             }
-        }
+        })
     }
 }
 
@@ -57,7 +57,7 @@ impl<'p> Operator<'p> for Combine<'p> {
                     for (id, source) in self.set.columns.iter().zip(&self.set.sources[self.place]) {
                         run.row[*id] = run.row[*source].clone();
                     }
-                    if self.passes(run) {
+                    if self.passes(run)? {
                         if matches!(self.set.kind, SetKind::Recursive(_)) {
                             run.keep(&self.set.columns, &mut self.round)?;
                         }

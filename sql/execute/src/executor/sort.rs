@@ -37,7 +37,7 @@ pub(super) async fn open<'p>(
     };
     while input.next(run).await? {
         bytes.clear();
-        put_sort_key(&mut bytes, keys, &run.row);
+        put_sort_key(&mut bytes, keys, &run.row)?;
         let key_len = bytes.len();
         if was_cut && rows[..needed].last().is_none_or(|last| last.key() <= &bytes[..]) {
             // Enough rows come before it already.

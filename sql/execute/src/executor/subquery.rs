@@ -86,7 +86,7 @@ impl<'p> Execution<'p> {
                     let message = "more than one row returned by a subquery used as an expression";
                     return Err(SqlError::new(code::CARDINALITY_VIOLATION, message));
                 }
-                SubqueryKind::In if answer.keys.insert(key_of(self.values(columns)), ()).is_some() => continue,
+                SubqueryKind::In if answer.keys.insert(key_of(self.values(columns))?, ()).is_some() => continue,
                 SubqueryKind::In if self.values(columns).any(Datum::is_null) => {
                     answer.with_nulls.push(answer.rows.len())
                 }
@@ -105,7 +105,7 @@ impl Answer {
     /// True if a row equals the values; else NULL if one does not differ from them in any field that both have.
     fn contains(&self, values: &[Datum]) -> Result<Datum> {
         let has_null = values.iter().any(Datum::is_null);
-        if !has_null && self.keys.contains_key(&key_of(values)) {
+        if !has_null && self.keys.contains_key(&key_of(values)?) {
             return Ok(Datum::Bool(true));
         }
         for at in self.with_nulls.iter().copied().chain(0..if has_null { self.rows.len() } else { 0 }) {

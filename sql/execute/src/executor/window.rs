@@ -84,11 +84,11 @@ impl<'p> Windows<'p> {
     async fn read_partition(&mut self, first: &[u8], run: &mut Execution<'p>) -> Result<()> {
         let (Window { partition: by, order, .. }, ids) = (self.window, &self.input.rel.columns);
         load(first, ids, &mut run.row)?;
-        let (key, mut peers, partition) = (key_of(run.values(by)), None, &mut self.partition);
+        let (key, mut peers, partition) = (key_of(run.values(by))?, None, &mut self.partition);
         *partition = Partition::default();
         self.calls.iter_mut().for_each(|state| (state.args, state.accumulator, state.added) = Default::default());
-        while key_of(run.values(by)) == key {
-            if peers.replace(sort_key(order, &run.row)) != peers {
+        while key_of(run.values(by))? == key {
+            if peers.replace(sort_key(order, &run.row)?) != peers {
                 partition.groups.push(partition.rows.len());
                 partition.keys.push(order.first().map(|key| &run.row[key.column]));
             }

@@ -1,5 +1,6 @@
 //! What each aggregate remembers, and how it ends.
 
+use sql_context::interrupt::guarded;
 use sql_error::{SqlError, code};
 use sql_storage::integer_datum;
 use sql_types::{BinaryOperator, Datum, Numeric, PgType, TypeSettings, arithmetic, compare, json, range};
@@ -26,6 +27,15 @@ pub struct Accumulator {
 impl Accumulator {
     /// Takes in the arguments of one row, and leaves those that it does not keep. Fails where a sum overflows.
     pub fn add(
+        &mut self,
+        function: &AggregateFunction,
+        args: &mut Vec<Datum>,
+        settings: &TypeSettings,
+    ) -> Result<(), SqlError> {
+        guarded(|| self.add_row(function, args, settings))
+    }
+
+    fn add_row(
         &mut self,
         function: &AggregateFunction,
         args: &mut Vec<Datum>,
@@ -96,6 +106,10 @@ impl Accumulator {
 
     /// The aggregate's value over the rows that were added.
     pub fn finish(self, function: &AggregateFunction) -> Result<Datum, SqlError> {
+        guarded(|| self.result(function))
+    }
+
+    fn result(self, function: &AggregateFunction) -> Result<Datum, SqlError> {
         let Accumulator { count, integers, value, statistics } = self;
         let sum = |value| if function.sums_integers() { Datum::Numeric(Numeric::new(integers, 0)) } else { value };
         let as_json = |text: String| {

@@ -3,7 +3,7 @@
 //! All but lines and circles are handled by their edges. What compares each edge with each of another figure can be cancelled.
 
 use sql_context::interrupt;
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::geometry::{EPSILON, Figure, Point, is_near};
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -27,6 +27,7 @@ pub fn bounds(of: &Figure) -> [Point; 2] {
 
 /// Of a closed figure, the one from its last corner to its first comes first.
 fn edges(of: &Figure) -> Vec<Edge> {
+    checkpoint::allocate(3 * size_of_val(of.points()));
     let corners = of.corners();
     let is_closed = matches!(of, Figure::Box(_) | Figure::Polygon(_) | Figure::Path(_, true));
     let closing = corners.last().filter(|_| is_closed).map(|last| [*last, corners[0]]);
@@ -64,7 +65,9 @@ pub fn across(slope: f64) -> f64 {
 pub fn is_same(one: &Figure, other: &Figure) -> bool {
     let (ours, theirs) = (one.points(), other.points());
     let begins_at = |start: usize, step: usize| {
-        ours.iter().enumerate().all(|(at, point)| point.is_near(theirs[(start + at * step) % theirs.len()]))
+        checkpoint::each(ours.iter())
+            .enumerate()
+            .all(|(at, point)| point.is_near(theirs[(start + at * step) % theirs.len()]))
     };
     match (one, other) {
         (Figure::Line(ours), Figure::Line(theirs)) => {
@@ -85,6 +88,7 @@ fn line_along([from, to]: Edge) -> [f64; 3] {
 
 /// None where they are parallel.
 fn crossing_of_lines(one: [f64; 3], other: [f64; 3]) -> Option<Point> {
+    checkpoint::step();
     let ([a, b, c], [d, e, f]) = if is_near(one[1], 0.0) { (other, one) } else { (one, other) };
     if is_near(b, 0.0) || is_near(d, a * (e / b)) {
         return None;

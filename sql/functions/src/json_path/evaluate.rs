@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 
 use serde_json::{Map, Value};
 use sql_context::interrupt;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::json_path::{Expression, Predicate, Step, regexp_flags};
 use sql_types::{Datum, Numeric, PgType, TypeSettings, arithmetic, json, parse_text};
 
@@ -49,6 +49,8 @@ fn of_number(number: &Numeric) -> Result<Item<'static>, SqlError> {
 
 /// The elements or the members' values.
 fn children<'a>(item: &Item<'a>) -> Vec<Item<'a>> {
+    let count = item.as_array().map(Vec::len).or(item.as_object().map(Map::len));
+    checkpoint::allocate(count.unwrap_or(0) * size_of::<Item<'_>>());
     match item {
         Cow::Borrowed(Value::Array(elements)) => elements.iter().map(Cow::Borrowed).collect(),
         Cow::Borrowed(Value::Object(members)) => members.values().map(Cow::Borrowed).collect(),
@@ -286,7 +288,10 @@ fn compare(orders: &[Ordering], left: &Value, right: &Value) -> Truth {
         (Value::Null, Value::Null) => Ordering::Equal,
         (Value::Null, _) | (_, Value::Null) => return Some(orders == [Ordering::Less, Ordering::Greater]),
         (Value::Bool(left), Value::Bool(right)) => left.cmp(right),
-        (Value::String(left), Value::String(right)) => left.cmp(right),
+        (Value::String(left), Value::String(right)) => {
+            checkpoint::work(left.len());
+            left.cmp(right)
+        }
         _ => number_of(left)?.cmp(&number_of(right)?),
     };
     Some(orders.contains(&order))

@@ -8,8 +8,7 @@
 use std::rc::Rc;
 
 use regex_syntax::hir::ClassUnicode;
-use sql_context::interrupt;
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::class;
 use super::syntax::{Constraint, Node, Tree, too_complex};
@@ -53,6 +52,11 @@ pub struct Automaton {
 }
 
 impl Automaton {
+    /// The number of states.
+    pub fn size(&self) -> usize {
+        self.states.len()
+    }
+
     /// A state at which a fragment may end.
     pub fn end(&mut self) -> usize {
         self.push(State::Accept)
@@ -70,6 +74,7 @@ impl Automaton {
 
     /// Adds the states of a node, which lead to `next`, and gives the first.
     pub fn add(&mut self, tree: &Tree, node: &Node, next: usize, mode: Mode) -> Result<usize, SqlError> {
+        checkpoint::step();
         self.nodes += 1;
         if self.nodes > NODES_MAX || mode.depth > DEPTH_MAX {
             return Err(too_complex());
@@ -162,7 +167,7 @@ impl<'a> Runner<'a> {
         let (automaton, mut onward) = (self.automaton, Vec::new());
         while !run.states.is_empty() {
             self.steps += 1;
-            interrupt::check_at(self.steps)?;
+
             let (step, at, mut ends_here) = (self.steps, run.at, false);
             let c = if run.limit < at {
                 self.text[..at].chars().next_back()
@@ -170,6 +175,7 @@ impl<'a> Runner<'a> {
                 self.text[at..run.limit].chars().next()
             };
             while let Some(state) = run.states.pop() {
+                checkpoint::step();
                 ends_here |= state == run.exit;
                 if state == run.exit || std::mem::replace(&mut self.reached[state], step) == step {
                     continue;

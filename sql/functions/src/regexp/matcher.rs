@@ -12,8 +12,7 @@
 use std::collections::HashSet;
 use std::ops::Range;
 
-use regex_automata::Input;
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::automaton::{Automaton, Fragment, Run, Runner};
 use super::parts::{self, Kind, Part};
@@ -38,12 +37,18 @@ impl Regex {
         let (mut automaton, whole) = parts::build(&tree)?;
         automaton.letters = options.letters;
         let (group_count, ignores_case) = (tree.groups.len(), tree.options.ignores_case);
-        Ok(Regex { automaton, whole, prefilter: Prefilter::of(&tree), group_count, ignores_case })
+        let prefilter = Prefilter::of(&tree, automaton.size());
+        Ok(Regex { automaton, whole, prefilter, group_count, ignores_case })
+    }
+
+    /// Whether it takes more than about a mebibyte.
+    pub fn is_large(&self) -> bool {
+        self.automaton.size() > 5_000 || self.prefilter.as_ref().is_some_and(|prefilter| prefilter.bytes() > 1 << 20)
     }
 
     pub fn is_match(&self, text: &str) -> Result<bool, SqlError> {
         match &self.prefilter {
-            Some(prefilter) if prefilter.is_exact => Ok(prefilter.regex.is_match(text)),
+            Some(prefilter) if prefilter.is_exact => prefilter.is_match(text),
             _ => Ok(self.search(text, 0, false).next().transpose()?.is_some()),
         }
     }
@@ -83,8 +88,8 @@ impl Search<'_> {
         let (regex, text) = (self.regex, self.text);
         while self.from <= text.len() {
             let start = match &regex.prefilter {
-                Some(prefilter) => match prefilter.regex.search(&Input::new(text).range(self.from..)) {
-                    Some(found) => found.start(),
+                Some(prefilter) => match prefilter.start(text, self.from)? {
+                    Some(start) => start,
                     None => break,
                 },
                 None => self.from,
@@ -93,6 +98,7 @@ impl Search<'_> {
             self.from = start + text[start..].chars().next().map_or(1, char::len_utf8);
             let mut ends = self.ends(&regex.whole, start, text.len())?;
             while let Some(end) = self.next_end(&mut ends)? {
+                checkpoint::allocate(regex.group_count * size_of::<Range<usize>>());
                 self.groups = vec![None; regex.group_count + 1];
                 if !(self.wants_groups || regex.whole.has_references) || self.share(&regex.whole, start, end)? {
                     (self.from, self.groups[0]) = (self.from.max(end), Some(start..end));
@@ -120,6 +126,7 @@ impl Search<'_> {
 
     /// Shares bytes out within a part whose fragment matches them, and fills its groups. False if back references do not allow it.
     fn share(&mut self, part: &Part, start: usize, end: usize) -> Result<bool, SqlError> {
+        checkpoint::work(part.groups.len());
         self.groups[part.groups.clone()].fill(None);
         let is_shared = match &part.kind {
             Kind::Plain => true,
@@ -147,6 +154,7 @@ impl Search<'_> {
 
     /// Whether a text is that of a group, between so many times.
     fn repeats(&self, group: usize, (min, max): (u32, Option<u32>), text: &str) -> bool {
+        checkpoint::work(self.text.len());
         let Some(once) = self.groups[group].clone().map(|bytes| &self.text[bytes]) else { return false };
         if once.is_empty() {
             return text.is_empty();

@@ -5,7 +5,7 @@
 //!
 //! Source: PostgreSQL 15 manual, 9.7.3.5.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::automaton::{Automaton, Fragment, Mode};
 use super::syntax::{Node, Tree};
@@ -44,6 +44,7 @@ struct Traits {
 
 impl Traits {
     fn of(node: &Node) -> Traits {
+        checkpoint::step();
         let preferring = |is_greedy| Traits { is_greedy, ..Traits::default() };
         match node {
             Node::Class(_) | Node::Constraint(_) | Node::Look { .. } => Traits::default(),

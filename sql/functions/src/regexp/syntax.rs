@@ -5,7 +5,7 @@
 use std::rc::Rc;
 
 use regex_syntax::hir::ClassUnicode;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::class;
 use crate::letters::Letters;
@@ -272,6 +272,7 @@ impl Parser<'_> {
     }
 
     fn atom(&mut self) -> Result<Node, SqlError> {
+        checkpoint::step();
         let by_lines = self.options.anchors_at_newline;
         Ok(match self.next() {
             Some('^') => Node::Constraint(if by_lines { Constraint::LineStart } else { Constraint::TextStart }),

@@ -1,5 +1,7 @@
 //! The patterns of dates and times, and a template as a list of them.
 
+use sql_error::checkpoint;
+
 use super::{take_literal, take_word};
 
 pub const MONTHS: [&str; 12] = [
@@ -57,6 +59,7 @@ pub fn is_separator(c: char) -> bool {
 pub fn parse(mut template: &str) -> Vec<Item<'_>> {
     let (mut items, rest) = (Vec::new(), &mut template);
     while !rest.is_empty() {
+        checkpoint::step();
         let is_compact = take_word(rest, "FM").is_some();
         let is_translated = !is_compact && take_word(rest, "TM").is_some();
         if let Some((pattern, written)) = take_pattern(rest) {

@@ -1,6 +1,6 @@
 //! The patterns of numbers, and the shape that a template gives a number.
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::{take_literal, take_word};
 
@@ -48,6 +48,7 @@ impl<'a> Shape<'a> {
     pub fn parse(mut template: &'a str) -> Result<Shape<'a>, SqlError> {
         let mut shape = Shape::default();
         while !template.is_empty() {
+            checkpoint::step();
             match PATTERNS.into_iter().find_map(|pattern| Some((pattern, take_word(&mut template, pattern)?))) {
                 Some((pattern, written)) => {
                     if let Some(message) = shape.conflict(pattern) {

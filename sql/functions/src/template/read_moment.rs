@@ -3,7 +3,7 @@
 //! The text is read into fields, which then make a date and a time. As in PostgreSQL, a field that is zero counts as not given, and blanks
 //! around fields are passed over unless the template says `FX`.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::TimeZone;
 use sql_types::datetime::{
     MAX_DATE, MIN_DATE, civil, days_from_civil, days_in_month, local_to_utc, round_timestamp, timestamp,
@@ -87,6 +87,7 @@ impl<'a> Reader<'a> {
     fn read(text: &'a str, template: &str) -> Result<Fields, SqlError> {
         let (items, mut reader) = (parse(template), Reader { rest: text, ..Reader::default() });
         for (place, item) in items.iter().enumerate() {
+            checkpoint::step();
             if reader.rest.is_empty() {
                 break;
             }

@@ -1,6 +1,6 @@
 //! `to_char` of timestamps and intervals.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::datetime::{civil, day_of_week, days_from_civil, is_infinite, iso_week, split, utc_to_local};
 use sql_types::{Datum, Interval, TimeZone};
 
@@ -34,6 +34,7 @@ pub fn write(value: &Datum, template: &str, zone: &TimeZone) -> Result<Datum, Sq
     };
     let mut out = String::new();
     for item in parse(template) {
+        checkpoint::step();
         match item {
             Item::Separator(c) | Item::Literal(c) => out.push(c),
             Item::Field(field) => match parts.number(&field) {

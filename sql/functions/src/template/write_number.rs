@@ -3,7 +3,7 @@
 //! The number is rounded to the template's places and set flush with its point; then each place writes a blank, a zero or a digit. The
 //! sign goes before the first digit unless the template gives it a place.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::numeric::digit_count;
 use sql_types::{Datum, Numeric};
 
@@ -24,6 +24,7 @@ pub fn write(value: &Datum, template: &str) -> Result<String, SqlError> {
     let mut places = Places::new(&shape, &digits, shape.whole.saturating_sub(whole_digits), is_negative);
     let (mut out, blank) = (String::new(), if shape.is_compact { "" } else { " " });
     for item in &shape.items {
+        checkpoint::work(digits.len());
         match *item {
             Item::Literal(c) => out.push(c),
             Item::Pattern("9" | "0" | "." | "D", _) if shape.is_roman => {}

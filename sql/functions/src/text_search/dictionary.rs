@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use rust_stemmers::{Algorithm, Stemmer};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use sql_types::TsVector;
 use sql_types::tsquery::Configuration;
 use sql_types::tsvector::{LEXEME_BYTES_MAX, POSITION_MAX, Position};
@@ -65,6 +65,7 @@ fn unweighted(lexemes: Vec<(String, u16)>) -> Result<TsVector, SqlError> {
 }
 
 fn lexeme(configuration: Configuration, token: &str) -> Option<String> {
+    checkpoint::allocate(token.len());
     static STOPPED: LazyLock<BTreeSet<&str>> = LazyLock::new(|| STOP_WORDS.split(' ').collect());
     let word = Letters::Unicode.lowercase(token);
     let is_of_letters = word.chars().all(|c| c.is_ascii_alphabetic() || c == '-' || !c.is_ascii());

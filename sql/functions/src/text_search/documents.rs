@@ -1,7 +1,7 @@
 //! The text within JSON.
 
 use serde_json::Value;
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::tsquery::Configuration;
 use sql_types::{TsVector, json};
 
@@ -18,6 +18,7 @@ pub(super) fn to_vector((configuration, document): (Configuration, &str), kinds:
     let is_wanted = |kind| kinds.contains(&kind) || kinds.contains(&"all");
     let (mut texts, mut open) = (Vec::new(), vec![(None, json::parse(document)?)]);
     while let Some((key, value)) = open.pop() {
+        checkpoint::work(size_of::<Value>() + kinds.len());
         texts.extend(key.filter(|_| is_wanted("key")));
         match value {
             Value::Array(elements) => open.extend(elements.into_iter().rev().map(|element| (None, element))),

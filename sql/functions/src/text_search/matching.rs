@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use sql_error::checkpoint;
 use sql_types::TsVector;
 use sql_types::tsquery::{Kind, Node, Operator, Term, TsQuery};
 use sql_types::tsvector::{Lexeme, Position};
@@ -15,11 +16,13 @@ pub(super) fn matches(vector: &TsVector, query: &TsQuery) -> bool {
 /// The lexemes that a term stands for.
 pub(super) fn lexemes_of<'v>(vector: &'v TsVector, term: &Term) -> impl Iterator<Item = &'v Lexeme> {
     let from = &vector.lexemes()[vector.lexemes().partition_point(|(word, _)| *word < term.word)..];
-    from.iter().take_while(|(word, _)| if term.is_prefix { word.starts_with(&term.word) } else { *word == term.word })
+    checkpoint::each(from.iter())
+        .take_while(|(word, _)| if term.is_prefix { word.starts_with(&term.word) } else { *word == term.word })
 }
 
 /// The positions that have a weight which it asks for.
 pub(super) fn weighted(positions: &[Position], term: &Term) -> impl Iterator<Item = Position> {
+    checkpoint::work(size_of_val(positions));
     positions.iter().copied().filter(|position| term.weights == 0 || term.weights & 1 << position.weight != 0)
 }
 
@@ -81,6 +84,7 @@ fn ends(vector: &TsVector, node: &Node) -> Option<Ends> {
         _ => (one.widened(of_one.max(of_other)), other.widened(of_one.max(of_other))),
     };
     let combined = |one: bool, other: bool| if operator == Operator::Or { one || other } else { one && other };
+    checkpoint::work(8 * (one.places.len() + other.places.len()));
     let is_inverse = combined(one.is_inverse, other.is_inverse);
     let places =
         one.places.union(&other.places).filter(|place| combined(one.has(place), other.has(place)) != is_inverse);

@@ -1,6 +1,6 @@
 //! The functions of tsvector that need neither a dictionary nor a query.
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::PgType::{self, Int2, Int2Array, Int4, QChar, QCharArray, Text, TextArray};
 use sql_types::tsvector::Lexeme;
 use sql_types::{Datum, TsVector};
@@ -44,6 +44,7 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("ts_filter", &[VECTOR, QCharArray], VECTOR, |_, a| {
         let weights = a[1].elements().iter().map(weight).collect::<Result<Vec<_>, _>>()?;
         retained(&a[0], |(_, positions)| {
+            checkpoint::work(positions.len() * weights.len());
             positions.retain(|position| weights.contains(&position.weight));
             !positions.is_empty()
         })
@@ -60,6 +61,7 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn is_among(word: &str, words: &[Datum]) -> bool {
+    checkpoint::work(size_of_val(words));
     words.iter().any(|one| one.as_str() == Some(word))
 }
 

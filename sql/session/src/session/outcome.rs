@@ -40,8 +40,7 @@ impl Outcome {
     /// The same, with what is still to be computed held to a deadline.
     pub(crate) fn until(self, deadline: Deadline) -> Outcome {
         match self {
-            done if !deadline.is_set() => done,
-            Outcome::Rows { columns, mut rows, tag } => {
+            Outcome::Rows { columns, mut rows, tag } if deadline.is_set() => {
                 rows.deadline = Some(deadline);
                 Outcome::Rows { columns, rows, tag }
             }

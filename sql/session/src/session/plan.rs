@@ -8,6 +8,7 @@ use std::sync::Arc;
 use sql_bind::{Binder, ProcedureCall, Query, Variables, find_relation, find_table, name_parts};
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
+use sql_context::interrupt::guarded;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::dml::foreign_key::{changed_along, related_tables};
@@ -93,7 +94,7 @@ impl Planned {
     ) -> Result<Self, SqlError> {
         let (levels, catalog_version) = (statement.levels(), context.catalog.version);
         let statistics_version = context.catalog.statistics.version();
-        contained(levels, || {
+        let plan_statement = || {
             let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
             let (mut with, mut call_targets) = (WithSteps::default(), None);
             let planned = match &**statement.kind {
@@ -161,7 +162,8 @@ impl Planned {
                 settings_version,
                 levels: levels + binder.view_levels,
             })
-        })
+        };
+        contained(levels, || guarded(plan_statement))
     }
 }
 

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 
 use kv_types::encoding;
 use serde_json::Value;
+use sql_error::checkpoint;
 use sql_types::trigram::{self, Trigrams};
 use sql_types::tsquery::{Kind, Node, Operator};
 use sql_types::{Datum, Special};
@@ -39,7 +40,7 @@ pub fn terms_of(value: &Datum) -> BTreeSet<Term> {
         Datum::TsVector(vector) => return vector.words().map(|word| term(word.as_bytes())).collect(),
         array => return array.elements().iter().filter_map(of_element).collect(),
     };
-    let value = serde_json::from_str(text).unwrap_or(Value::Array(Vec::new()));
+    let value = sql_types::json::parse(text).unwrap_or(Value::Array(Vec::new()));
     let keys = value.as_object().into_iter().flat_map(|object| object.keys());
     keys.map(|key| of_top_key(key)).chain(of_scalars(&value)).collect()
 }
@@ -103,8 +104,10 @@ fn of_scalars(value: &Value) -> Vec<Term> {
     let (mut terms, mut open) = (Vec::new(), vec![(Vec::new(), value)]);
     while let Some((path, value)) = open.pop() {
         match value {
-            Value::Array(elements) => open.extend(elements.iter().map(|element| (path.clone(), element))),
-            Value::Object(members) => open.extend(members.iter().map(|(key, member)| {
+            Value::Array(elements) => {
+                open.extend(checkpoint::each(elements.iter()).map(|element| (path.clone(), element)))
+            }
+            Value::Object(members) => open.extend(checkpoint::each(members.iter()).map(|(key, member)| {
                 let mut path = [&path[..], &[PATH_KEY]].concat();
                 encoding::put_str(&mut path, key);
                 path.truncate(TERM_BYTES);
@@ -122,6 +125,7 @@ fn of_scalar(mut path: Vec<u8>, scalar: &Value) -> Term {
 }
 
 fn term(bytes: &[u8]) -> Term {
+    checkpoint::step();
     let mut term = Vec::new();
     encoding::put_bytes(&mut term, &bytes[..bytes.len().min(TERM_BYTES)]);
     term

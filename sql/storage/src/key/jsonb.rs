@@ -23,7 +23,7 @@ const OTHER: u8 = 8;
 
 /// Appends a canonical text.
 pub(super) fn put(out: &mut Vec<u8>, text: &str) {
-    match serde_json::from_str(text) {
+    match sql_types::json::parse(text) {
         Ok(Value::Array(elements)) if elements.is_empty() => out.push(EMPTY),
         Ok(value) => put_part(out, &value),
         Err(_) => {

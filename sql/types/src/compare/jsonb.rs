@@ -13,7 +13,7 @@ pub fn compare(left: &str, right: &str) -> Ordering {
     if left == right {
         return Ordering::Equal;
     }
-    match (serde_json::from_str(left), serde_json::from_str(right)) {
+    match (crate::json::parse(left), crate::json::parse(right)) {
         (Ok(a), Ok(b)) => compare_top(&a, &b),
         _ => left.cmp(right),
     }

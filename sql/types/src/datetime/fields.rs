@@ -5,6 +5,8 @@
 //!
 //! Source: PostgreSQL 15 manual, appendix B.1.
 
+use sql_error::checkpoint;
+
 use super::{civil, days_from_civil, days_in_month};
 use crate::interval::{DAY, seconds_micros};
 use crate::{DateOrder, TimeZone, parse_offset};
@@ -115,6 +117,7 @@ impl Fields {
             |c: char| c.is_ascii_whitespace() || (c.is_ascii_punctuation() && !matches!(c, '+' | '-' | '.'));
         let (mut rest, mut previous) = (lower.trim_start_matches(is_between), "");
         while !rest.is_empty() {
+            checkpoint::step();
             let (token, after) = rest.split_at(token_length(rest));
             fields.take(token, previous)?;
             (rest, previous) = (after.trim_start_matches(is_between), token);
@@ -289,7 +292,9 @@ impl Fields {
             "t" | "j" | "at" | "on" | "weds" => Ok(()),
             "dst" => {
                 let standard = self.zone.ok_or(Refusal::Syntax)?.offset_at_utc(0);
-                self.zone = Some(TimeZone::fixed(standard + 3600));
+                self.zone = Some(TimeZone::fixed(
+                    Some(standard + 3600).filter(|east| *east < 170 * 3600).ok_or(Refusal::Offset)?,
+                ));
                 Ok(())
             }
             _ if let Some(month) = month_number(word) => {

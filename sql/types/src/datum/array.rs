@@ -11,7 +11,7 @@
 
 use std::borrow::Cow;
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::Datum;
 use crate::PgType;
@@ -123,7 +123,7 @@ impl ArrayValue {
         element: PgType,
         convert: impl FnMut(&Datum) -> Result<Datum, SqlError>,
     ) -> Result<Datum, SqlError> {
-        let values = self.values.iter().map(convert).collect::<Result<_, _>>()?;
+        let values = checkpoint::each(self.values.iter()).map(convert).collect::<Result<_, _>>()?;
         Ok(Datum::Array(Box::new(ArrayValue { element, values, shape: self.shape.clone() })))
     }
 
@@ -131,7 +131,9 @@ impl ArrayValue {
     pub fn nest<T>(&self, mut items: Vec<T>, group: impl Fn(Vec<T>) -> T) -> Vec<T> {
         for dimension in self.shape.iter().skip(1).rev() {
             let (length, mut inner) = (dimension.length as usize, items.into_iter());
-            items = (0..inner.len() / length).map(|_| group(inner.by_ref().take(length).collect())).collect();
+            items = checkpoint::each(0..inner.len() / length)
+                .map(|_| group(inner.by_ref().take(length).collect()))
+                .collect();
         }
         items
     }

@@ -3,13 +3,19 @@
 //! Trailing blanks are part of such a value, but comparisons, keys and casts to other string types ignore them. A value
 //! that ends in a blank is a [`Datum::Padded`]. Any other behaves exactly like text, and is a [`Datum::Text`].
 
+use sql_error::checkpoint;
+
 use super::Datum;
 
 impl Datum {
     /// A `bpchar` value, padded to the length in `typmod` if there is one.
     pub fn bpchar(mut text: String, typmod: i32) -> Datum {
         let blanks = padding(&text, typmod);
-        text.extend(std::iter::repeat_n(' ', blanks));
+        checkpoint::allocate(blanks);
+        match blanks {
+            0..256 => text.extend(std::iter::repeat_n(' ', blanks)),
+            _ => text.push_str(&" ".repeat(blanks)),
+        }
         if text.ends_with(' ') { Datum::Padded(text) } else { Datum::Text(text) }
     }
 

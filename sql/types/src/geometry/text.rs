@@ -4,7 +4,7 @@
 //!   point (x,y)    lseg [(x,y),(x,y)]    box (x,y),(x,y)    line {A,B,C}    circle <(x,y),r>    path [(x,y),…] or ((x,y),…)
 //! ```
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::{Figure, Point};
 use crate::float::{format_f64, parse_f64};
@@ -59,7 +59,7 @@ impl Figure {
 /// What stands between the commas, without the parentheses around pairs; none if one of these lacks its other half.
 fn unpaired(list: &str) -> Option<Vec<&str>> {
     let mut parts = Vec::new();
-    for part in list.split(',') {
+    for part in checkpoint::each(list.split(',')) {
         let is_between = |at: &usize| part[..*at].contains(')');
         let (one, next) = part.split_at(part.find('(').filter(is_between).unwrap_or(part.len()));
         parts.extend([one.trim_ascii()].into_iter().chain((!next.is_empty()).then_some(next.trim_ascii())));

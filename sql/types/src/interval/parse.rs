@@ -6,7 +6,7 @@
 //!
 //! Source: PostgreSQL 15 manual, 8.5.4.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::{DAY, HOUR, Interval, MINUTE, Qualifier, SECOND, Unit, out_of_range};
 use crate::IntervalStyle;
@@ -71,6 +71,7 @@ fn with_signs(mut words: Vec<String>, style: IntervalStyle) -> Vec<String> {
 
 /// A decimal number as its whole part and its fraction, both with its sign.
 fn number(text: &str) -> Result<(i64, f64), Refusal> {
+    checkpoint::step();
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     if unsigned.is_empty() || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
@@ -87,7 +88,7 @@ fn whole_number(text: &str) -> Result<i64, Refusal> {
 
 /// `[-]hh:mm[:ss[.f]]` or `[-]mm:ss.f` in microseconds.
 fn clock(word: &str, qualifier: Qualifier) -> Result<i64, Refusal> {
-    let parts: Vec<&str> = word.trim_start_matches(['+', '-']).split(':').collect();
+    let parts: Vec<&str> = word.trim_start_matches(['+', '-']).splitn(4, ':').collect();
     let [hours, minutes, seconds] = match parts[..] {
         [minutes, seconds] if seconds.contains('.') || qualifier.is_minute_to_second() => ["0", minutes, seconds],
         [hours, minutes] => [hours, minutes, "0"],

@@ -4,6 +4,7 @@ use std::cmp::Ordering::{Equal, Greater, Less};
 use std::fmt;
 
 use serde_json::Value;
+use sql_error::checkpoint;
 
 use super::{Expression, Path, Predicate, Step};
 use crate::{BinaryOperator, Numeric, json};
@@ -44,6 +45,7 @@ fn quoted(text: &str) -> String {
 }
 
 fn binary(left: Written, symbol: &str, right: Written, binding: Binding) -> Written {
+    checkpoint::allocate(left.0.len() + right.0.len());
     Written(format!("{} {symbol} {}", left.within(binding), right.within(binding)), binding)
 }
 
@@ -57,6 +59,7 @@ fn number(of: &Expression) -> Option<Numeric> {
 }
 
 fn expression(of: &Expression) -> Written {
+    checkpoint::step();
     let operand = match of {
         _ if let Some(number) = number(of) => number.to_string(),
         Expression::Literal(Value::String(text)) => quoted(text),

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::Network;
 use crate::PgType;
@@ -62,6 +62,7 @@ impl fmt::Display for Network {
 }
 
 fn decimal(digits: &str) -> Option<u8> {
+    checkpoint::step();
     digits.parse().ok().filter(|_| !digits.starts_with('+'))
 }
 

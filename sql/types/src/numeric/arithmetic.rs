@@ -10,7 +10,7 @@
 //! Sources: `numeric.c` of PostgreSQL 15 for the rules (`select_div_scale`), whose digits come in groups of four.
 
 use bigdecimal::num_traits::{Signed, ToPrimitive, Zero};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::{BigInt, MAX_INTEGER_DIGITS, MAX_SCALE, Numeric, digit_count, divide_rounding, pow10, rescale};
 
@@ -44,6 +44,7 @@ fn infinity_of(sign: i32) -> Numeric {
 pub(super) fn checked(unscaled: BigInt, scale: u32) -> Result<Numeric, SqlError> {
     // bits * log10(2) bounds the digits without printing them.
     let digits_at_most = unscaled.bits() as usize * 31 / 100 + 1;
+    checkpoint::work(digits_at_most);
     if digits_at_most > MAX_INTEGER_DIGITS + scale as usize
         && digit_count(&unscaled) > MAX_INTEGER_DIGITS + scale as usize
     {

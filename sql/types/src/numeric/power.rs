@@ -8,7 +8,7 @@
 use std::cmp::Ordering;
 use std::f64::consts::{LOG2_10, LOG10_E};
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::arithmetic::{checked, overflow, result_scale};
 use super::transcendental::roughly_ln;
@@ -85,6 +85,7 @@ impl Numeric {
 fn rounded_power(above: &BigInt, below: &BigInt, count: u32, bits: u64) -> (BigInt, BigInt) {
     // Numbers are held as mantissa times two to an exponent.
     let product = |(a, a_exponent): &(BigInt, i64), (b, b_exponent): &(BigInt, i64)| {
+        checkpoint::work(a.bits() as usize);
         let whole = a * b;
         let excess = whole.bits().saturating_sub(bits);
         (whole >> excess, a_exponent + b_exponent + excess as i64)

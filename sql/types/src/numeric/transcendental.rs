@@ -9,7 +9,7 @@
 use std::f64::consts::{LN_10, LOG10_E};
 
 use bigdecimal::num_traits::{Signed, ToPrimitive, Zero};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::arithmetic::{overflow, result_scale};
 use super::{BigInt, Numeric, digit_count, divide_rounding, pow10, rescale};
@@ -128,11 +128,13 @@ fn exp_of_positive(argument: &BigInt, scale: u32, magnitude: f64, places: u32) -
     let argument = rescale(argument, scale, work) >> halvings;
     let (mut sum, mut term, mut number) = (one.clone(), one.clone(), 0u32);
     while !term.is_zero() {
+        checkpoint::work(work as usize);
         number += 1;
         term = term * &argument / &one / number;
         sum += &term;
     }
     for _ in 0..halvings {
+        checkpoint::work(work as usize);
         sum = &sum * &sum / &one;
     }
     rescale(&sum, work, places)

@@ -5,7 +5,7 @@
 //! ```
 
 use bigdecimal::num_traits::{Signed, Zero};
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::{BigInt, Numeric, pow10, rescale};
 
@@ -34,6 +34,7 @@ impl Numeric {
             }
         };
         // Pad the fraction to whole groups, then cut the digits into groups of four.
+        checkpoint::work(unscaled.bits() as usize);
         let padded = scale.div_ceil(4) * 4;
         let fraction_groups = (padded / 4) as usize;
         let digits =
@@ -81,6 +82,7 @@ impl Numeric {
             if group > 9999 {
                 return Err(invalid("digit"));
             }
+            checkpoint::work(slot);
             digits = digits * 10_000 + group;
         }
         // The digits are an integer times 10000^(weight - count + 1).

@@ -1,10 +1,12 @@
 //! The text of macaddr and macaddr8.
 
+use sql_error::checkpoint;
+
 /// Six octets, each by itself, or in groups of two, three or six.
 pub(super) fn parse_six(text: &str) -> Option<[u8; 6]> {
     let text = text.trim_ascii();
     let separator = text.chars().find(|c| !c.is_ascii_hexdigit()).unwrap_or(':');
-    let groups: Vec<&str> = text.split(separator).collect();
+    let groups: Vec<&str> = text.splitn(7, separator).collect();
     let digits: String = match (groups.len(), separator) {
         (6, ':' | '-') if groups.iter().all(|group| (1..=2).contains(&group.len())) => {
             groups.iter().map(|group| format!("{group:0>2}")).collect()
@@ -31,6 +33,7 @@ pub(super) fn parse_eight(text: &str) -> Option<[u8; 8]> {
 }
 
 fn octets(digits: &str) -> Option<Vec<u8>> {
+    checkpoint::step();
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     digits.as_bytes().chunks(2).map(|pair| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8)).collect()
 }

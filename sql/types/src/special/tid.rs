@@ -3,6 +3,7 @@
 //! PostgreSQL's has 48 bits. Here it is a row's primary key, and as long as that needs: a hash would give two rows one `ctid` now and then.
 
 use bigdecimal::num_bigint::BigUint;
+use sql_error::checkpoint;
 
 use crate::Special;
 
@@ -25,6 +26,7 @@ pub(super) fn parse(text: &str) -> Option<Special> {
 }
 
 pub(super) fn format(number: &[u8]) -> String {
+    checkpoint::work(8 * number.len());
     let (block, offset) = number.split_last_chunk().expect("a tid has six bytes at least");
     format!("({},{})", BigUint::from_bytes_be(block), u16::from_be_bytes(*offset))
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 use xmlparser::{ElementEnd, Token, Tokenizer};
 
 const ENTITIES: [&str; 5] = ["amp", "lt", "gt", "apos", "quot"];
@@ -48,7 +48,7 @@ fn declaration(text: &str) -> Option<(usize, &str, Option<bool>)> {
 
 fn check_tokens(tokens: Tokenizer<'_>, is_document: bool) -> Result<(), String> {
     let (mut open, mut attributes, mut has_element, mut has_dtd) = (Vec::new(), BTreeSet::new(), false, false);
-    for token in tokens {
+    for token in checkpoint::each(tokens) {
         match token.map_err(|error| error.to_string())? {
             Token::DtdStart { .. } | Token::EmptyDtd { .. } => has_dtd = true,
             Token::ElementStart { prefix, local, .. } => {

@@ -1,6 +1,6 @@
 //! Arrays in text: `{1,2,NULL,"a b"}`, `[0:1][1:1]={{1},{2}}`; and the vectors of the catalogs: `1 2 3`.
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::{format_text, parse_text};
 use crate::{ArrayValue, Datum, Dimension, PgType, TypeSettings};
@@ -125,6 +125,7 @@ impl Reader<'_> {
 
     /// Reads an element, up to what ends it.
     fn item(&mut self) -> Result<(), SqlError> {
+        checkpoint::step();
         let is_quoted = self.take('"');
         // Blanks at the end count only within quotes, or behind a backslash.
         let (mut item, mut kept, mut has_escape) = (String::new(), 0, false);
@@ -198,13 +199,14 @@ fn format_level(
 }
 
 fn push_item(item: &str, delimiter: char, out: &mut String) {
+    checkpoint::allocate(item.len());
     let special = |c: char| matches!(c, '{' | '}' | '"' | '\\') || c == delimiter || is_blank(c);
     if !item.is_empty() && !item.eq_ignore_ascii_case("null") && !item.contains(special) {
         out.push_str(item);
         return;
     }
     out.push('"');
-    for character in item.chars() {
+    for character in checkpoint::each(item.chars()) {
         if matches!(character, '"' | '\\') {
             out.push('\\');
         }

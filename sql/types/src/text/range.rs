@@ -1,6 +1,6 @@
 //! Ranges and multiranges in text: `[1,5)`, `("2024-01-01 00:00:00",)`, `empty`; `{[1,2),[4,5)}`.
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::{parse_text, to_text};
 use crate::range::{span, union};
@@ -59,6 +59,7 @@ impl Reader<'_> {
     }
 
     fn range(&mut self) -> Result<Option<Span>, SqlError> {
+        checkpoint::step();
         if self.take("empty") {
             return Ok(None);
         }

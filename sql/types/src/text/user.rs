@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_error::{SqlError, code};
+use sql_error::{SqlError, checkpoint, code};
 
 use super::{parse_text, to_text};
 use crate::{Datum, Field, PgType, RecordValue, TypeSettings, UserKind, UserType};
@@ -39,6 +39,7 @@ pub(super) fn format_record(record: &RecordValue, settings: &TypeSettings, out: 
         {
             out.push_str(&text);
         } else {
+            checkpoint::allocate(2 * text.len());
             out.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\"\""), "\""]);
         }
     }
@@ -51,6 +52,7 @@ fn parse_record(text: &str, fields: &Arc<[Field]>, settings: &TypeSettings) -> R
         SqlError::new(code::INVALID_TEXT_REPRESENTATION, format!("malformed record literal: \"{text}\"")).detail(detail)
     };
     let mut rest = text.trim_ascii_start().strip_prefix('(').ok_or_else(|| malformed("Missing left parenthesis."))?;
+    checkpoint::allocate(fields.len() * size_of::<Datum>());
     let mut values = Vec::with_capacity(fields.len());
     for Field { ty, .. } in fields.iter() {
         if !values.is_empty() {

@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 use std::iter::Peekable;
 use std::str::{Chars, FromStr};
 
-use sql_error::SqlError;
+use sql_error::{SqlError, checkpoint};
 
 use super::{POSITION_MAX, Position, TsVector};
 
@@ -45,6 +45,7 @@ impl fmt::Display for TsVector {
 }
 
 pub(crate) fn quoted(word: &str) -> String {
+    checkpoint::allocate(word.len());
     format!("'{}'", word.replace('\\', "\\\\").replace('\'', "''"))
 }
 
@@ -54,6 +55,7 @@ pub(crate) fn is_blank(character: char) -> bool {
 
 /// One without quotes ends also before any of `operators`.
 pub(crate) fn word(input: &mut Input<'_>, operators: &str) -> Option<String> {
+    checkpoint::step();
     let (is_quoted, mut word) = (input.next_if_eq(&'\'').is_some(), String::new());
     loop {
         if !is_quoted
@@ -76,6 +78,7 @@ fn positions(input: &mut Input<'_>) -> Option<Vec<Position>> {
     while input.next_if_eq(if positions.is_empty() { &':' } else { &',' }).is_some() {
         let digits = std::iter::from_fn(|| input.next_if(char::is_ascii_digit)?.to_digit(10));
         let place = digits.reduce(|place, digit| (place * 10 + digit).min(POSITION_MAX.into()))? as u16;
+        checkpoint::step();
         let mut weight = 0;
         while let Some(mark) = input.next_if(|next| !is_blank(*next) && *next != ',') {
             weight = match mark.to_ascii_uppercase() {

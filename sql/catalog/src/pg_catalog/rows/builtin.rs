@@ -30,6 +30,7 @@ const FILES: [(&str, &str); 15] = [
 ];
 
 static ROWS: LazyLock<BTreeMap<&'static str, Vec<Row>>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
     let read = |(name, file): (&'static str, &'static str)| {
         let table = layout::table("pg_catalog", name).expect("the files are of tables of pg_catalog");
         (name, file.lines().map(|line| parse(table, line)).collect())
@@ -46,6 +47,7 @@ pub(in super::super) struct Signature {
 }
 
 static SIGNATURES: LazyLock<BTreeMap<u32, Signature>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
     let read = |line: &'static str| {
         let mut fields = line.split('\t');
         let mut next = || fields.next().expect("function_signatures.tsv has three fields a line");
@@ -122,6 +124,7 @@ pub fn operators() -> &'static [Operator] {
     /// The places of `oprleft`, `oprright` and `oprcode`.
     const PLACES: [usize; 3] = [7, 8, 12];
     static ALL: LazyLock<Vec<Operator>> = LazyLock::new(|| {
+        let _suspended = sql_error::checkpoint::suspend();
         let read = |row: &'static Row| {
             let oid = |place: usize| u32::try_from(row[place].as_i64()?).ok();
             let [left, right, function] = PLACES.map(oid);

@@ -46,6 +46,7 @@ pub struct OperatorClass {
 }
 
 static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
     let table = super::super::table("pg_catalog", "pg_opclass").expect("a table of pg_catalog");
     let at = |name| table.columns.iter().position(|column| column.name == name).expect("a column of pg_opclass");
     let number = |datum: &Datum| datum.as_i64().and_then(|value| u32::try_from(value).ok()).unwrap_or(0);

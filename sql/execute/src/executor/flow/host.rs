@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use sql_catalog::peer_message;
 use sql_context::CancelToken;
-use sql_context::interrupt::{self, Work};
+use sql_context::interrupt;
 use sql_context::memory::Account;
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
@@ -90,7 +90,7 @@ impl Host {
         let plan = |scan: &ScanSpec| Ok((scan.fragment.plan_in(&running.catalog)?, Mutex::default()));
         let (scans, functions) = (spec.scans.iter().map(plan).collect::<Result<_>>()?, spec.functions(&running)?);
         let ended = CancelToken::new();
-        let work = Work::of(ended.clone());
+        let work = resources.apart.worker(ended.clone());
         let pool = resources.apart.tasks().pool(spec.partitions, STACK_BYTES, move || interrupt::adopt(&work)).await;
         let pool = pool.map_err(SqlError::internal)?;
         let flow = Arc::new(Flow {

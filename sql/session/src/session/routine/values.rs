@@ -7,6 +7,7 @@ use sql_bind::{Binder, find_relation, find_stored_type, find_type, name_parts};
 use sql_catalog::RoutineType;
 use sql_catalog::pg_catalog::Context;
 use sql_context::Column;
+use sql_context::interrupt::guarded;
 use sql_error::{SqlError, code};
 use sql_execute::dml::clauses::find_column;
 use sql_functions::FunctionContext;
@@ -171,7 +172,7 @@ pub(super) fn evaluate(
     bind: impl FnOnce(&mut Binder<'_>) -> Result<Expr, SqlError>,
 ) -> Result<Datum, SqlError> {
     let context = FunctionContext { catalog: &names.catalog, session: &names.session };
-    bind(&mut Binder::new(context, "", &[]))?.eval(&EvalContext::new(context))
+    guarded(|| bind(&mut Binder::new(context, "", &[]))?.eval(&EvalContext::new(context)))
 }
 
 /// A value that is not NULL as the session writes it.
