@@ -60,6 +60,7 @@ pub mod placement;
 pub mod recovery;
 pub mod replica;
 pub mod router;
+pub mod stall;
 pub mod store;
 
 pub use kv_types::{api, descriptor, encoding, keys, limits, locality, settings, version, zone};

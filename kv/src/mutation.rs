@@ -7,6 +7,8 @@ clock::mutants! {
     LeaseOverlaps = "lease-overlaps",
     /// A new leader takes over a leader lease as soon as the expiration in the log has passed.
     LeaderLeaseCutShort = "leader-lease-cut-short",
+    /// A node whose storage has stalled goes on talking to its peers, and so keeps its ranges.
+    StalledNodeKeepsLeases = "stalled-node-keeps-leases",
     /// A restarted leaseholder goes on under the lease of its former life.
     LeaseSurvivesRestart = "lease-survives-restart",
     /// A holder whose transfer is on its way goes on serving.

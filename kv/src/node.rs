@@ -34,6 +34,7 @@ mod range_view;
 mod replicate_queue;
 mod shared_clock;
 mod side_transport;
+mod stalls;
 pub mod upgrade;
 mod zones;
 
@@ -66,6 +67,7 @@ use crate::liveness::{NodeDescriptor, Registry};
 use crate::locality::Locality;
 use crate::mvcc::CachedEngine;
 use crate::router::{LocalRanges, Router};
+use crate::stall::{Gated, StallMonitor};
 use crate::store::{DiskGuard, Hints, Store, StoreError, StoreIdentity, StoreParts};
 
 /// How long a stopping node tries to say so.
@@ -79,6 +81,8 @@ pub struct NodeConfig {
     pub data_dir: Arc<dyn Dir>,
     /// Where data is kept.
     pub engine: Arc<dyn Engine>,
+    /// Watches the directories and the engine for calls that hang.
+    pub stalls: Arc<StallMonitor>,
     /// The way to the other nodes.
     pub transport: Arc<dyn Transport>,
     /// The node's clock.
@@ -193,6 +197,7 @@ pub(crate) struct Shared {
     registry: Arc<Registry>,
     transport: Arc<dyn Transport>,
     wal: Wal,
+    stalls: Arc<StallMonitor>,
     hlc: Arc<Hlc>,
     /// Everything the node runs, so that it can end all of it.
     tasks: Tasks,
@@ -231,6 +236,7 @@ impl Node {
     async fn open(mut config: NodeConfig) -> Result<Node, NodeError> {
         config.tasks = config.tasks.scope();
         config.raft_tasks = config.raft_tasks.scope();
+        stalls::install(&mut config);
         let (bytes, seed) = (config.settings.row_cache_bytes, config.random.fork("row cache").next_u64());
         config.engine = Arc::new(CachedEngine::new(config.engine, bytes, seed));
         // Every frame bears a timestamp, Raft's too: before true time has reached the former life's ceiling, peers would refuse
@@ -277,6 +283,7 @@ impl Node {
             registry,
             transport: config.transport,
             wal,
+            stalls: config.stalls,
             hlc: config.hlc,
             tasks: config.tasks,
             raft_tasks: config.raft_tasks,
@@ -309,6 +316,7 @@ impl Node {
         drop(tasks.spawn("newborn", hibernation::confirm_newborn(shared.clone())));
         drop(tasks.spawn("side transport", side_transport::run(shared.clone())));
         drop(tasks.spawn("checker", checker::run(shared.clone())));
+        drop(tasks.spawn("stalls", stalls::run(shared.clone())));
         drop(tasks.spawn("disk", heartbeat::watch_disk(shared.clone())));
         drop(tasks.spawn("fence", fence::run(shared.clone())));
         if shared.registry.gates().active() < shared.settings.newest_version {
@@ -328,7 +336,7 @@ impl Node {
 
     /// The way to all ranges.
     pub fn sender(&self) -> Arc<dyn Sender> {
-        self.shared.router.clone()
+        Gated::new(self.shared.router.clone(), &self.shared.stalls)
     }
 
     /// What is asked beside data.

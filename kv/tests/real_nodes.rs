@@ -45,6 +45,7 @@ impl Machine {
         let config = NodeConfig {
             log_dir: dir("log"),
             data_dir: dir("ballast"),
+            stalls: Arc::default(),
             engine: Arc::new(engine.expect("nobody uses the directory")),
             transport: Arc::new(transport.clone()),
             hlc,

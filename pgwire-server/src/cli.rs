@@ -58,6 +58,7 @@ pub fn main() -> ExitCode {
         Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
         Command::Debug(DebugCommand::Reference { page }) => reference::run(page),
     };
+    crate::logging::flush();
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -4,6 +4,7 @@
 //!   POST /faults/link?node=2&delay_us=1000&cut=true ─▶ links ─▶ wraps the transport
 //!   POST /faults/clock?offset_us=-3000              ─▶ clock ─▶ wraps the time source
 //!   POST /faults/disk?sync_delay_us=20000           ─▶ disk  ─▶ wraps the log's directory
+//!   POST /faults/engine?stalled=true                ─▶ engine ─▶ wraps the storage engine
 //! ```
 //!
 //! Each wraps one seam, and is in place only where fault hooks were switched on, or, for the links, where latency was asked for.
@@ -12,7 +13,9 @@
 //! Knows nothing of who sets faults, and why.
 
 mod clock;
+mod delay;
 mod disk;
+mod engine;
 mod links;
 
 #[cfg(test)]
@@ -22,6 +25,7 @@ use std::sync::Arc;
 
 pub use clock::FaultyTime;
 pub use disk::FaultyDir;
+pub use engine::FaultyEngine;
 pub use links::{FaultyTransport, LinkFault};
 
 /// All faults of a node that can be set from outside.
@@ -33,4 +37,6 @@ pub struct Hooks {
     pub clock: Arc<FaultyTime>,
     /// Its log's disk.
     pub disk: Arc<FaultyDir>,
+    /// Its storage engine.
+    pub engine: Arc<FaultyEngine>,
 }

@@ -59,6 +59,7 @@ pub fn serve(listener: TcpListener, state: HttpState, tasks: &Tasks) -> JoinHand
         .route("/faults/link", post(faults::set_link))
         .route("/faults/clock", post(faults::set_clock))
         .route("/faults/disk", post(faults::set_disk))
+        .route("/faults/engine", post(faults::set_engine))
         .with_state(state);
     tasks.spawn("http", async move {
         if let Err(error) = axum::serve(listener, router).await {

@@ -3,12 +3,23 @@
 //! Every event is exactly one line. Events quote user names, statements and values, so the writer escapes every character that could
 //! start another line or control a terminal.
 
+mod output;
+
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal, Write};
 use std::panic::PanicHookInfo;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use clap::ValueEnum;
 use tracing_subscriber::EnvFilter;
+
+use output::Output;
+
+/// How long an exiting process waits for buffered log lines.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+static STDERR: LazyLock<Arc<Output>> = LazyLock::new(|| Output::start(io::stderr()));
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -41,6 +52,11 @@ pub fn start(format: LogFormat, directives: &str) {
     }
 }
 
+/// Waits briefly for buffered log lines before the process exits.
+pub(crate) fn flush() {
+    STDERR.flush(FLUSH_TIMEOUT);
+}
+
 /// Like the default hook, with the message escaped. It does not depend on the log filter.
 fn log_panic(panic: &PanicHookInfo<'_>) {
     let thread = std::thread::current();
@@ -59,12 +75,12 @@ struct EventWriter {
 
 impl Write for EventWriter {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(one_line(&String::from_utf8_lossy(event), self.colours).as_bytes())?;
+        STDERR.write(&one_line(&String::from_utf8_lossy(event), self.colours));
         Ok(event.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

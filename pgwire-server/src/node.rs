@@ -17,6 +17,7 @@ mod sql_port;
 mod storage;
 mod time;
 mod time_zones;
+mod watchdog;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -30,6 +31,7 @@ use clock::{ClockFault, Random, Tasks, TimeSource};
 use kv::locality::Locality;
 use kv::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Pong};
 use kv::node::{Begin, Node, NodeConfig, Waiting};
+use kv::stall::StallMonitor;
 use parking_lot::Mutex;
 use prost::Message;
 use raft_groups::disk::Dir;
@@ -41,7 +43,7 @@ use tokio::sync::oneshot;
 
 use crate::access::Access;
 use crate::connection::{Shared, Shutdown};
-use crate::faults::{FaultyDir, FaultyTime, FaultyTransport, Hooks};
+use crate::faults::{FaultyDir, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
 use crate::http::{self, HttpState};
 use crate::metrics::Metrics;
 pub use memory::{MemoryBudget, machine_bytes};
@@ -87,6 +89,8 @@ pub struct NodeOptions {
     pub settings: kv::Settings,
     /// What its parts may hold.
     pub memory: MemoryBudget,
+    /// Watches its disk for calls that hang.
+    pub stalls: Arc<StallMonitor>,
     /// Its links can be slowed down and cut.
     pub faulty: bool,
     /// Faults can be set through the HTTP port.
@@ -156,7 +160,9 @@ impl StartingNode {
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
         let (path, error, memory) = (options.data.clone(), options.time.max_error(), options.memory);
         let security = options.security;
-        let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory, security)).await?;
+        let stalls = Arc::clone(&options.stalls);
+        watchdog::start(&stalls);
+        let mut storage = raft.blocking(move || Storage::open(&path, time, error, memory, security, &stalls)).await?;
         let (tls, kv_callers) = (options.certificates.clone(), Some(clients.clone()));
         let config = GrpcConfig { tls, kv_callers, ..GrpcConfig::default() };
         let transport = GrpcTransport::new(NodeId(0), 0, Arc::clone(&storage.hlc), raft.clone(), config);
@@ -168,7 +174,9 @@ impl StartingNode {
         let hooks = clock.zip(faults.clone()).map(|(clock, links)| {
             let disk = FaultyDir::new(Arc::clone(&storage.log_dir));
             storage.log_dir = Arc::clone(&disk) as Arc<dyn Dir>;
-            Hooks { links, clock, disk }
+            let engine = FaultyEngine::new(Arc::clone(&storage.engine));
+            storage.engine = engine.clone();
+            Hooks { links, clock, disk, engine }
         });
         let random = Random::from_entropy();
         Ok(StartingNode { options, storage, transport, faults, hooks, rpc_address, raft, clients, queries, random })
@@ -217,6 +225,7 @@ impl StartingNode {
             log_dir: self.storage.log_dir,
             data_dir: self.storage.dir,
             engine: self.storage.engine,
+            stalls: self.options.stalls,
             transport,
             hlc,
             tasks: self.clients.clone(),

@@ -83,6 +83,11 @@ pub trait File: Send + Sync + 'static {
     fn simulated_sync_delay(&self) -> Duration {
         Duration::ZERO
     }
+
+    /// Whether a sync would hang now. A simulated disk cannot block, so its caller polls this before it syncs.
+    fn simulates_stall(&self) -> bool {
+        false
+    }
 }
 
 /// A directory of files. Names are plain, without separators.

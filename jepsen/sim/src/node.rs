@@ -62,6 +62,7 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
     let config = NodeConfig {
         log_dir: Arc::new(parts.log.clone()),
         data_dir: dir,
+        stalls: Arc::default(),
         engine: parts.engine.clone(),
         transport,
         hlc,

@@ -77,6 +77,7 @@ struct State {
     in_doubt: Option<WriteBatch>,
     /// Decides whether it is behind, with that chance.
     stalls: Option<(Random, f64)>,
+    is_stalled: bool,
 }
 
 impl MemoryEngine {
@@ -98,6 +99,11 @@ impl MemoryEngine {
     /// From now on it says, with some chance each time, that it [is behind](Engine::is_behind).
     pub fn stall(&self, random: Random, chance: f64) {
         self.shared.write().stalls = Some((random, chance));
+    }
+
+    /// Keeps the engine [behind](Engine::is_behind), so that no replica applies anything, or lets it resume.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.shared.write().is_stalled = is_stalled;
     }
 
     /// Whether a call has failed: nothing is written any more.
@@ -218,7 +224,8 @@ impl Engine for MemoryEngine {
     }
 
     fn is_behind(&self) -> bool {
-        self.shared.read().stalls.as_ref().is_some_and(|(random, chance)| random.chance(*chance))
+        let state = self.shared.read();
+        state.is_stalled || state.stalls.as_ref().is_some_and(|(random, chance)| random.chance(*chance))
     }
 
     fn sync(&self) -> Result<(), EngineError> {

@@ -131,6 +131,11 @@ impl Registry {
         self.members.read().values().filter(|member| member.membership == Membership::Active).count()
     }
 
+    /// Whether the cluster has only one node, apart from decommissioned ones.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.members.read().values().filter(|member| member.membership != Membership::Decommissioned).count() <= 1
+    }
+
     /// The IDs of all known nodes, in order.
     pub fn nodes(&self) -> Vec<u64> {
         self.members.read().keys().copied().collect()

@@ -96,6 +96,8 @@ pub struct StatusInfo {
     pub underreplicated: usize,
     /// Why it cannot go on: its process is about to end. `None` while it can.
     pub failure: Option<String>,
+    /// The storage call that hangs, while its disk is stalled.
+    pub stall: Option<String>,
     /// Why its clock is fenced: it serves nothing, and its process is about to end. `None` while it is not.
     pub clock_fault: Option<String>,
     /// How far its clock may be off at the moment.
@@ -440,8 +442,9 @@ impl Admin for Shared {
     }
 
     fn nodes(&self) -> Vec<NodeInfo> {
+        let stalled = self.stalls.stall().map(|_| self.identity.node_id);
         let info = |member: crate::liveness::Member| NodeInfo {
-            live: self.registry.is_live(member.descriptor.node_id),
+            live: self.registry.is_live(member.descriptor.node_id) && stalled != Some(member.descriptor.node_id),
             membership: member.membership,
             newest_version: member.newest_version(),
             store_version: member.store_version(),
@@ -495,6 +498,7 @@ impl Admin for Shared {
             actions: self.maintenance.actions(),
             underreplicated: held.iter().filter(|(_, held)| is_short(held)).count(),
             failure: self.store.failure(),
+            stall: self.stalls.stall(),
             clock_error: error_bound(self.hlc.interval()),
             clock_fault: self.hlc.fault().map(|fault| fault.to_string()),
             disk_full: self.store.disk().is_full().is_some(),

@@ -21,6 +21,7 @@ mod settings;
 mod shared_clock;
 mod solitude;
 mod spread;
+mod stalls;
 mod upgrade;
 mod upkeep;
 mod zones;

@@ -469,7 +469,12 @@ impl Replica {
                 state.limit = Timestamp::MIN;
                 state.transferred_to = Some(target_node);
             }
-            let start = self.clock_now()?.max(state.applied.start);
+            let now = self.clock_now().inspect_err(|_| {
+                // Nothing is proposed. Once its disk is back, this replica must be able to acquire a new sequence.
+                state.own = None;
+                state.transferred_to = None;
+            })?;
+            let start = now.max(state.applied.start);
             let lease = Lease {
                 sequence: held.sequence + 1,
                 holder: target.replica_id,

@@ -307,6 +307,10 @@ pub(super) struct Start {
     /// Free disk space in MiB below which writes are refused.
     #[arg(long, value_name = "MIB", default_value_t = 256)]
     pub disk_floor_mib: u64,
+    /// Exit when the disk has been stalled for this long; 0 for never. Other nodes take over after a few seconds,
+    /// whatever the value. [default: 60s, or never in a cluster of one node]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub max_disk_stall: Option<Duration>,
     /// Memory in MiB for the node, including the operating system's page cache. Caches and buffers are sized from it.
     /// [default: the machine's or container's memory on Linux, otherwise 4096]
     #[arg(long, value_name = "MIB", env = "MERIDIAN_MEMORY_MIB", value_parser = clap::value_parser!(u32).range(256..))]

@@ -92,6 +92,7 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         time: Arc::new(NodeTime::configured(Duration::ZERO)),
         settings: kv::Settings::default(),
         memory: MemoryBudget::of(machine_bytes() / usize::from(demo.nodes)),
+        stalls: Arc::default(),
         faulty: !demo.latency.is_zero(),
         fault_hooks: false,
         beginning,

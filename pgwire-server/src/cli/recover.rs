@@ -64,6 +64,7 @@ fn on_store(data: &Path, work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>) -
             Duration::ZERO,
             MemoryBudget::of(machine_bytes()),
             SecurityMode::Insecure,
+            &Arc::default(),
         )?;
         while !storage.hlc.may_serve() {
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -181,6 +181,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         time: Arc::new(time_source(start.clock_error, maintained, matches!(beginning, Beginning::Bootstrap))?),
         settings,
         memory,
+        stalls: kv::stall::StallMonitor::new(start.max_disk_stall),
         faulty: false,
         fault_hooks: start.fault_hooks,
         beginning,

@@ -2,45 +2,36 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_groups::disk::{Dir, File};
 
+use super::delay::Delay;
+
 /// A directory whose files take longer to sync, by as much as was set last.
 pub struct FaultyDir {
     inner: Arc<dyn Dir>,
-    sync_delay_us: Arc<AtomicU64>,
+    sync_delay: Arc<Delay>,
 }
 
 struct FaultyFile {
     inner: Arc<dyn File>,
-    sync_delay_us: Arc<AtomicU64>,
+    sync_delay: Arc<Delay>,
 }
 
 impl FaultyDir {
     /// Wraps a directory, without a delay.
     pub fn new(inner: Arc<dyn Dir>) -> Arc<Self> {
-        Arc::new(FaultyDir { inner, sync_delay_us: Arc::default() })
+        Arc::new(FaultyDir { inner, sync_delay: Arc::default() })
     }
 
-    /// Sets by how much a sync takes longer, of files that are open already, too.
+    /// Sets by how much a sync takes longer, of files that are open already, too. Zero releases waiting syncs.
     pub fn set_sync_delay_us(&self, delay_us: u64) {
-        self.sync_delay_us.store(delay_us, Ordering::SeqCst);
+        self.sync_delay.set(Duration::from_micros(delay_us));
     }
 
     fn wrap(&self, inner: Arc<dyn File>) -> Arc<dyn File> {
-        Arc::new(FaultyFile { inner, sync_delay_us: Arc::clone(&self.sync_delay_us) })
-    }
-}
-
-impl FaultyFile {
-    #[allow(clippy::disallowed_methods, reason = "a slow disk holds up the thread that waits for it")]
-    fn wait(&self) {
-        let delay_us = self.sync_delay_us.load(Ordering::SeqCst);
-        if delay_us > 0 {
-            std::thread::sleep(Duration::from_micros(delay_us));
-        }
+        Arc::new(FaultyFile { inner, sync_delay: Arc::clone(&self.sync_delay) })
     }
 }
 
@@ -88,12 +79,12 @@ impl File for FaultyFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.wait();
+        self.sync_delay.wait();
         self.inner.sync_data()
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.wait();
+        self.sync_delay.wait();
         self.inner.sync_all()
     }
 

@@ -45,6 +45,14 @@ pub(super) async fn set_disk(State(state): State<HttpState>, RawQuery(query): Ra
     })
 }
 
+/// `POST /faults/engine?stalled=true`: whether writes and syncs of the storage engine hang.
+pub(super) async fn set_engine(State(state): State<HttpState>, RawQuery(query): RawQuery) -> Answer {
+    obey(&state, query, "expected ?stalled=<true or false>\n", |hooks, query| {
+        hooks.engine.set_stalled(only(query, "stalled")?.parse().ok()?);
+        Some(())
+    })
+}
+
 fn obey(
     state: &HttpState,
     query: Option<String>,

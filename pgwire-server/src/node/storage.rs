@@ -16,6 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clock::{Hlc, TimeSource};
 use kv::engine::{BufferedEngine, Engine, FjallEngine, FjallOptions};
+use kv::stall::{MonitoredCeiling, StallMonitor};
 use kv::store::StoreIdentity;
 use raft_groups::disk::{CeilingCell, Dir, DirLock, DurableCell, OsDir};
 
@@ -55,6 +56,7 @@ impl Storage {
         max_clock_error: Duration,
         memory: MemoryBudget,
         security: SecurityMode,
+        stalls: &Arc<StallMonitor>,
     ) -> Result<Storage> {
         let place = || format!("cannot use the data directory {}", path.display());
         let dir = OsDir::open(path).with_context(place)?;
@@ -73,7 +75,7 @@ impl Storage {
         let format = StoreIdentity::load(&*engine.snapshot()).with_context(place)?.map(|store| store.format_version);
         let ceiling = security_history::open(&dir, security, format, ceiling).with_context(place)?;
 
-        let hlc = Arc::new(Hlc::new(source, max_clock_error, ceiling, former));
+        let hlc = Arc::new(Hlc::new(source, max_clock_error, MonitoredCeiling::start(ceiling, stalls), former));
         Ok(Storage { lock, dir, log_dir, hlc, engine: Arc::new(BufferedEngine::new(engine, WRITE_BUFFER_BYTES)) })
     }
 }

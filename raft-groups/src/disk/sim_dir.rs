@@ -44,6 +44,7 @@ struct Disk {
     operations: u64,
     /// The process or the machine that had this disk open is gone.
     dead: bool,
+    is_stalled: bool,
 }
 
 impl SimDir {
@@ -53,12 +54,19 @@ impl SimDir {
     }
 
     fn with_image(image: Image, faults: SimFaults, random: Random) -> Self {
-        SimDir { disk: Arc::new(Mutex::new(Disk { image, faults, random, operations: 0, dead: false })) }
+        SimDir {
+            disk: Arc::new(Mutex::new(Disk { image, faults, random, operations: 0, dead: false, is_stalled: false })),
+        }
     }
 
     /// Changes what goes wrong from now on.
     pub fn set_faults(&self, faults: SimFaults) {
         self.disk.lock().faults = faults;
+    }
+
+    /// Makes the syncs of a log in this directory hang, or lets them resume. A crash or a kill ends the stall.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.disk.lock().is_stalled = is_stalled;
     }
 
     /// Writes, syncs and name changes so far.
@@ -279,6 +287,11 @@ impl File for SimFile {
         let disk = self.disk.lock();
         disk.check_alive()?;
         Ok(disk.image.len(self.inode))
+    }
+
+    fn simulates_stall(&self) -> bool {
+        let disk = self.disk.lock();
+        disk.is_stalled && !disk.dead
     }
 
     fn simulated_sync_delay(&self) -> Duration {

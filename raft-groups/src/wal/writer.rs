@@ -34,6 +34,8 @@ use finish::Recent;
 const MAX_BATCH_BYTES: usize = 4 << 20;
 /// How long a writer without space waits before it looks again.
 const SPACE_RETRY: Duration = Duration::from_millis(200);
+/// How often the writer checks whether a simulated disk is still stalled.
+const SIMULATED_STALL_POLL: Duration = Duration::from_millis(20);
 
 /// The writer's own state.
 pub(super) struct Writer {
@@ -138,6 +140,9 @@ impl Writer {
         let delay = place.segment.file.simulated_sync_delay();
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
+        }
+        while place.segment.file.simulates_stall() {
+            tokio::time::sleep(SIMULATED_STALL_POLL).await;
         }
         self.sync(&place)?;
         self.finish(items, plan, &place);

@@ -194,6 +194,7 @@ impl Cluster {
             log_dir: Arc::new(machine.log.clone()),
             data_dir: Arc::new(machine.log.clone()),
             engine: machine.engine.clone(),
+            stalls: Arc::default(),
             transport: self.network.connect(known, &address, hlc.clone()),
             hlc,
             tasks: self.tasks.clone(),
@@ -338,6 +339,11 @@ impl Cluster {
     /// Sets how much a machine's disk may hold in all.
     pub fn set_free_bytes(&self, id: u64, capacity_bytes: Option<u64>) {
         self.machines[&id].log.set_faults(SimFaults { capacity_bytes, ..SimFaults::default() });
+    }
+
+    /// The disk of a machine's log.
+    pub fn log_disk(&self, id: u64) -> &SimDir {
+        &self.machines[&id].log
     }
 
     /// How much a machine's disk holds.

@@ -1,0 +1,29 @@
+//! Connects a node to its [stall monitor](crate::stall).
+
+use std::sync::Arc;
+
+use super::{NodeConfig, Shared};
+use crate::stall::{Gated, MonitoredDir, MonitoredEngine, Operation, SAMPLE_INTERVAL};
+
+/// Routes the node's storage calls and messages through the monitor, and starts it.
+pub(super) fn install(config: &mut NodeConfig) {
+    let monitor = config.stalls.clone();
+    monitor.start(&config.tasks);
+
+    config.log_dir = MonitoredDir::wrap(config.log_dir.clone(), Operation::Log, &monitor);
+    config.data_dir = MonitoredDir::wrap(config.data_dir.clone(), Operation::FileMaintenance, &monitor);
+    config.transport = Gated::new(config.transport.clone(), &monitor);
+    let is_simulated = config.tasks.is_deterministic();
+    config.engine = Arc::new(MonitoredEngine { inner: config.engine.clone(), monitor, is_simulated });
+}
+
+/// Tells the monitor whether the node has peers, and fails the store once a stall has reached the limit.
+pub(super) async fn run(shared: Arc<Shared>) {
+    loop {
+        shared.stalls.set_has_peers(!shared.registry.is_alone());
+        if let Some(failure) = shared.stalls.failure() {
+            return shared.store.fail(failure.to_owned());
+        }
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+    }
+}
