@@ -378,6 +378,11 @@ impl Node {
         self.shared.store.failed().await
     }
 
+    /// Knows whether the disk is stalled.
+    pub fn stalls(&self) -> &Arc<StallMonitor> {
+        &self.shared.stalls
+    }
+
     /// The clock.
     pub fn hlc(&self) -> &Arc<Hlc> {
         &self.shared.hlc

@@ -1,10 +1,11 @@
-//! The HTTP port: `/health` for load balancers, `/metrics` for Prometheus, and, only with fault hooks switched on,
-//! `POST /faults/…` for tests.
+//! The HTTP port: `/health` for load balancers, `/health/live` for process supervisors, `/metrics` for Prometheus, and,
+//! only with fault hooks switched on, `POST /faults/…` for tests.
 
 mod faults;
+mod probe;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::extract::State;
@@ -12,18 +13,20 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use clock::Tasks;
-use kv::node::{Admin, Waiting};
+use kv::node::Waiting;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::faults::Hooks;
 use crate::metrics::{Metrics, Readings};
+pub use probe::NodeProbe;
+use probe::Observation;
 
 /// What the HTTP port answers from.
 #[derive(Clone)]
 pub struct HttpState {
     /// The node, once it has started; a connection that is kept open does not keep it.
-    pub admin: Arc<OnceLock<Weak<dyn Admin>>>,
+    pub node: Arc<OnceLock<NodeProbe>>,
     /// The counts of its transactions, from then on.
     pub transactions: Arc<OnceLock<txn::SharedCounts>>,
     /// What it waits for until then.
@@ -35,10 +38,10 @@ pub struct HttpState {
 }
 
 impl HttpState {
-    /// The node, or what to answer without one.
-    fn admin(&self) -> Result<Arc<dyn Admin>, Response> {
-        match self.admin.get() {
-            Some(admin) => admin.upgrade().ok_or_else(stopped),
+    /// The node's state, or what to answer without one.
+    async fn observe(&self) -> Result<Observation, Response> {
+        match self.node.get() {
+            Some(node) => node.observe().await.ok_or_else(stopped),
             None => Err(self.starting()),
         }
     }
@@ -55,6 +58,7 @@ impl HttpState {
 pub fn serve(listener: TcpListener, state: HttpState, tasks: &Tasks) -> JoinHandle<()> {
     let router = Router::new()
         .route("/health", get(health))
+        .route("/health/live", get(live))
         .route("/metrics", get(metrics))
         .route("/faults/link", post(faults::set_link))
         .route("/faults/clock", post(faults::set_clock))
@@ -76,26 +80,24 @@ pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
     TcpListener::bind(address).await
 }
 
-/// 200 while the node takes part in the cluster, 503 before it does, when it refuses writes, drains, or cannot go on.
+/// Always 200: a node that needs a restart exits by itself.
+async fn live() -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], "{\"status\":\"alive\"}\n").into_response()
+}
+
+/// 200 while the node can serve clients, otherwise 503 with the reason.
 async fn health(State(state): State<HttpState>) -> Response {
-    let admin = match state.admin() {
-        Ok(admin) => admin,
+    let observation = match state.observe().await {
+        Ok(observation) => observation,
         Err(answer) => return answer,
     };
-    let status = admin.status();
-    let hindrances = [
-        (status.failure.is_some(), "failed"),
-        (status.clock_fault.is_some(), "clock fenced"),
-        (status.draining, "draining"),
-        (status.disk_full, "disk full"),
-    ];
-    let (code, words) = match hindrances.into_iter().find(|(applies, _)| *applies) {
-        Some((_, words)) => (StatusCode::SERVICE_UNAVAILABLE, words),
-        None => (StatusCode::OK, "ok"),
-    };
+    let status = &observation.status;
+    let (problem, reason) = observation.problem().unzip();
+    let code = if problem.is_some() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+
     let body = serde_json::json!({
-        "status": words,
-        "reason": status.failure.or(status.clock_fault),
+        "status": problem.unwrap_or("ok"),
+        "reason": reason,
         "cluster_id": format!("{:032x}", status.cluster_id),
         "node_id": status.node_id,
         "replicas": status.replicas,
@@ -110,10 +112,10 @@ fn stopped() -> Response {
 }
 
 async fn metrics(State(state): State<HttpState>) -> Response {
-    let admin = match state.admin() {
-        Ok(admin) => admin,
+    let observation = match state.observe().await {
+        Ok(observation) => observation,
         // Whoever watches sees that it does not serve, and whether that is for its clock's sake.
-        Err(_) if state.admin.get().is_none() => {
+        Err(_) if state.node.get().is_none() => {
             return rendered(
                 &state.metrics,
                 Readings { clock_fenced: state.waiting.told().is_some().into(), ..Readings::default() },
@@ -121,8 +123,8 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         }
         Err(answer) => return answer,
     };
-    let status = admin.status();
-    let live_nodes = admin.nodes().iter().filter(|node| node.live).count();
+    let ready = observation.problem().is_none();
+    let Observation { status, live_nodes, .. } = observation;
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let as_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let readings = Readings {
@@ -133,6 +135,8 @@ async fn metrics(State(state): State<HttpState>) -> Response {
         underreplicated: count(status.underreplicated),
         hibernating: count(status.hibernating),
         disk_free_bytes: i64::try_from(status.free_bytes).unwrap_or(i64::MAX),
+        disk_stalled: status.stall.is_some(),
+        ready,
         live_nodes: count(live_nodes),
         clock_error: status.clock_error,
         gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),

@@ -31,6 +31,8 @@ pub struct Metrics {
     underreplicated: Gauge,
     hibernating: Gauge,
     disk_free_bytes: Gauge,
+    disk_stalled: Gauge,
+    ready: Gauge,
     live_nodes: Gauge<i64, std::sync::atomic::AtomicI64>,
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
@@ -73,6 +75,10 @@ pub struct Readings {
     pub hibernating: i64,
     /// Free room on the disk.
     pub disk_free_bytes: i64,
+    /// Whether a storage call hangs.
+    pub disk_stalled: bool,
+    /// Whether `/health` returns 200.
+    pub ready: bool,
     /// Nodes heard of lately.
     pub live_nodes: i64,
     /// Checks of replicas begun by this node, by result.
@@ -106,6 +112,8 @@ impl Metrics {
             underreplicated: Gauge::default(),
             hibernating: Gauge::default(),
             disk_free_bytes: Gauge::default(),
+            disk_stalled: Gauge::default(),
+            ready: Gauge::default(),
             live_nodes: Gauge::default(),
             checks: Family::default(),
             clock_fenced: Gauge::default(),
@@ -151,6 +159,8 @@ impl Metrics {
         );
         registry.register("replicas_hibernating", "Idle replicas with a stopped Raft group", self.hibernating.clone());
         registry.register("disk_free_bytes", "Free space on the store's disk", self.disk_free_bytes.clone());
+        registry.register("disk_stalled", "1 while the disk is stalled, otherwise 0", self.disk_stalled.clone());
+        registry.register("ready", "1 while /health returns 200, otherwise 0", self.ready.clone());
         registry.register("live_nodes", "Nodes that this node considers live", self.live_nodes.clone());
         registry.register(
             "replica_checks",
@@ -219,6 +229,8 @@ impl Metrics {
         self.underreplicated.set(readings.underreplicated);
         self.hibernating.set(readings.hibernating);
         self.disk_free_bytes.set(readings.disk_free_bytes);
+        self.disk_stalled.set(i64::from(readings.disk_stalled));
+        self.ready.set(i64::from(readings.ready));
         self.live_nodes.set(readings.live_nodes);
         self.clock_fenced.set(readings.clock_fenced);
         self.clock_error.set(readings.clock_error.as_secs_f64());

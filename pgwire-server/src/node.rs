@@ -6,8 +6,8 @@
 //!   network ─┘                       └─▶ HTTP port
 //! ```
 //!
-//! Three [runtimes](Runtimes): one for Raft, its log and its messages, one for everything that serves clients, one for
-//! queries.
+//! Four [runtimes](Runtimes): one for Raft, its log and its messages, one for everything that serves clients, one for
+//! queries, one for the HTTP port.
 
 pub mod cluster_view;
 mod memory;
@@ -44,7 +44,7 @@ use tokio::sync::oneshot;
 use crate::access::Access;
 use crate::connection::{Shared, Shutdown};
 use crate::faults::{FaultyDir, FaultyEngine, FaultyTime, FaultyTransport, Hooks};
-use crate::http::{self, HttpState};
+use crate::http::{self, HttpState, NodeProbe};
 use crate::metrics::Metrics;
 pub use memory::{MemoryBudget, machine_bytes};
 pub use runtimes::Runtimes;
@@ -121,7 +121,9 @@ pub struct RunningNode {
     http_addr: SocketAddr,
     /// What their connections share.
     clients: Arc<Shared>,
-    /// The ports, and whoever is connected.
+    /// The HTTP port.
+    http_tasks: Tasks,
+    /// The SQL port, and whoever is connected.
     connections: Tasks,
     /// What else runs for clients.
     client_tasks: Tasks,
@@ -144,6 +146,7 @@ pub struct StartingNode {
     raft: Tasks,
     clients: Tasks,
     queries: Tasks,
+    http: Tasks,
     random: Random,
 }
 
@@ -179,7 +182,20 @@ impl StartingNode {
             Hooks { links, clock, disk, engine }
         });
         let random = Random::from_entropy();
-        Ok(StartingNode { options, storage, transport, faults, hooks, rpc_address, raft, clients, queries, random })
+        let http = scope(&runtimes.http);
+        Ok(StartingNode {
+            options,
+            storage,
+            transport,
+            faults,
+            hooks,
+            rpc_address,
+            raft,
+            clients,
+            queries,
+            http,
+            random,
+        })
     }
 
     /// Where other nodes reach this one.
@@ -202,23 +218,23 @@ impl StartingNode {
     pub async fn serve(self) -> Result<RunningNode> {
         let sql_listener = sql_port::bind(self.options.sql_addr).await?;
         let sql_addr = sql_listener.local_addr()?;
-        let http_listener = http::bind(self.options.http_addr).await;
+        let http_listener = self.http.spawn("bind", http::bind(self.options.http_addr)).await?;
         let http_listener = http_listener.with_context(|| format!("cannot listen on {}", self.options.http_addr))?;
         let http_addr = http_listener.local_addr()?;
         let transport = self.seen_transport();
         let columns = self.options.column_cache_size(&*self.storage.dir);
         let begin = begin(self.options.beginning, &*transport);
         // From here on those who watch the node hear what it waits for.
-        let (metrics, waiting, admin) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
+        let (metrics, waiting, probe) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
         let (connections, transactions) = (self.clients.scope(), Arc::new(OnceLock::new()));
         let state = HttpState {
-            admin: Arc::clone(&admin),
+            node: Arc::clone(&probe),
             transactions: Arc::clone(&transactions),
             waiting: waiting.clone(),
             metrics: Arc::clone(&metrics),
             faults: self.hooks,
         };
-        drop(http::serve(http_listener, state, &connections));
+        drop(http::serve(http_listener, state, &self.http));
         let hlc = Arc::clone(&self.storage.hlc);
         let (time, memory) = (self.options.time, self.options.memory);
         let config = NodeConfig {
@@ -253,7 +269,7 @@ impl StartingNode {
         let shared = Arc::new(Shared { sql, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
         let _ = transactions.set(counts);
-        let _ = admin.set(Arc::downgrade(&kv.admin()));
+        let _ = probe.set(NodeProbe::new(&kv, &shared));
         drop(sql_port::serve(sql_listener, Arc::clone(&shared)));
         let kv = Arc::new(kv);
         drop(connections.spawn("compare time zone rules", time_zones::watch(Arc::clone(&shared))));
@@ -266,6 +282,7 @@ impl StartingNode {
             rpc_address: self.rpc_address,
             http_addr,
             clients: shared,
+            http_tasks: self.http,
             connections,
             client_tasks: self.clients,
             query_tasks: self.queries,
@@ -377,6 +394,7 @@ impl RunningNode {
         let ending = async {
             self.kv.halt().await;
             self.connections.stop().await;
+            self.http_tasks.stop().await;
             self.client_tasks.stop().await;
             self.transport.close();
             self.raft_tasks.stop().await;
@@ -396,6 +414,7 @@ impl RunningNode {
         self.kv.drain().await;
         self.clients.stop().await;
         self.connections.stop().await;
+        self.http_tasks.stop().await;
         // Nobody waits for them any more, which has told them to end.
         self.query_tasks.stop().await;
         let stopped = self.kv.shutdown().await;

@@ -55,6 +55,14 @@ impl SqlNode {
         known.filter(|(_, rules)| !rules.agrees()).map(|(node_id, rules)| (node_id, rules.version)).collect()
     }
 
+    /// Returns once a transaction could begin. Immediate on a healthy node.
+    ///
+    /// # Errors
+    /// The error that a statement would get.
+    pub async fn ensure_ready(&self) -> Result<(), SqlError> {
+        self.shared.ensure_ready().await
+    }
+
     /// Cancels whatever the sessions of this node run.
     pub fn cancel_all(&self) {
         self.shared.sessions.all().iter().for_each(|session| session.cancel());

@@ -4,6 +4,7 @@
 //!   raft     Raft, its log, its messages, the port for other nodes          a thread for two processors
 //!   clients  connections, transactions, their calls to other nodes' ranges  a thread a processor
 //!   queries  planning and DataFusion's operators                            a thread a query, of lower priority
+//!   http     health checks and metrics, even while the others are blocked   one thread
 //! ```
 //!
 //! An entry passes through a dozen short tasks of Raft's, one after the other. Each thread that is idle beside them is woken to look for
@@ -34,6 +35,8 @@ pub struct Runtimes {
     pub clients: Runtime,
     /// Queries.
     pub queries: Runtime,
+    /// The HTTP port.
+    pub http: Runtime,
 }
 
 impl Runtimes {
@@ -56,11 +59,13 @@ impl Runtimes {
             raft: start(Builder::new_multi_thread().worker_threads(processors.div_ceil(2)), "raft")?,
             clients: start(&mut Builder::new_multi_thread(), "sql")?,
             queries: start(&mut queries, "query")?,
+            http: start(Builder::new_multi_thread().worker_threads(1), "http")?,
         })
     }
 
     /// Ends them, whatever still runs on them.
     pub fn stop(self) {
+        self.http.shutdown_timeout(STOP_TIMEOUT);
         self.clients.shutdown_timeout(STOP_TIMEOUT);
         self.queries.shutdown_timeout(STOP_TIMEOUT);
         self.raft.shutdown_timeout(STOP_TIMEOUT);

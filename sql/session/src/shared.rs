@@ -156,6 +156,14 @@ impl Shared {
         Verifier::parse(role.password.as_ref()?)
     }
 
+    /// Returns once the node has the catalog lease that every transaction needs.
+    ///
+    /// # Errors
+    /// The error that a statement would get.
+    pub async fn ensure_ready(&self) -> Result<(), SqlError> {
+        self.manager.ensure_lease().await
+    }
+
     /// Whether a role is another, or is a member of it, however indirectly.
     pub fn is_member(&self, user: &str, of: &str) -> bool {
         let catalog = self.manager.current();
