@@ -12,7 +12,7 @@ use prost::Message;
 pub use check::{AskCheck, CheckRange, CheckState, RangeChecked, ReadChecked};
 pub use describe::describe;
 pub use explain::{Explain, Explained, Explanation};
-pub use nodes::{Drained, MembershipSet, NodeList, NodeRecord, SetMembership};
+pub use nodes::{DrainRequest, Drained, MembershipSet, NodeList, NodeRecord, SetMembership};
 
 use crate::api::{BatchRequest, BatchResponse, WireError};
 use crate::consistency::Piece;
@@ -81,7 +81,7 @@ pub enum NodeRequestKind {
     SetMembership(SetMembership),
     /// Take no more clients, and hand your leases over.
     #[prost(message, tag = "15")]
-    Drain(Ping),
+    Drain(DrainRequest),
     /// What did you decide about a range, and why?
     #[prost(message, tag = "16")]
     Explain(Explain),

@@ -16,6 +16,7 @@ mod admin;
 mod checker;
 mod clocks;
 mod departure;
+mod drain;
 mod explain;
 mod fence;
 mod founding;
@@ -69,9 +70,6 @@ use crate::mvcc::CachedEngine;
 use crate::router::{LocalRanges, Router};
 use crate::stall::{Gated, StallMonitor};
 use crate::store::{DiskGuard, Hints, Store, StoreError, StoreIdentity, StoreParts};
-
-/// How long a stopping node tries to say so.
-const GOODBYE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What a node is made of, and how it begins.
 pub struct NodeConfig {
@@ -217,7 +215,7 @@ pub(crate) struct Shared {
     hints: tokio::sync::Mutex<Hints>,
     draining: AtomicBool,
     solitude: Solitude,
-    /// Whether it was asked to drain, and go on without clients.
+    /// Whether it was asked to drain, and go on without clients. It has receivers until the clients have left.
     drain_asked: watch::Sender<bool>,
     /// Why the node's clock is fenced, once it is.
     fenced: watch::Sender<Option<ClockFault>>,
@@ -364,11 +362,11 @@ impl Node {
         }
     }
 
-    /// Returns once the node was asked to drain: its clients are to leave it.
-    pub async fn drain_asked(&self) {
-        // Its sender is gone with the node, and then nobody is left to drain.
-        if self.shared.drain_asked.subscribe().wait_for(|asked| *asked).await.is_err() {
-            std::future::pending::<()>().await;
+    /// Runs `dismiss_clients` once the node is asked to drain. The drain is not complete before that has returned.
+    pub async fn on_drain(&self, dismiss_clients: impl Future<Output = ()>) {
+        let mut asked = self.shared.drain_asked.subscribe();
+        if asked.wait_for(|asked| *asked).await.is_ok() {
+            dismiss_clients.await;
         }
     }
 
@@ -393,15 +391,9 @@ impl Node {
         &self.shared.store
     }
 
-    /// Says that it is about to stop, and hands its leases to others, as far as that is done within a second and a half.
+    /// Announces that the node is about to stop, and transfers its leases for as long as that makes progress.
     pub async fn drain(&self) {
-        let shared = &self.shared;
-        shared.draining.store(true, Ordering::SeqCst);
-        // Without a quorum it does not get through, and then there is nothing to hand over either.
-        let said = tokio::time::timeout(GOODBYE_TIMEOUT, heartbeat::say(shared)).await;
-        if matches!(said, Ok(Ok(()))) {
-            let _ = tokio::time::timeout(2 * GOODBYE_TIMEOUT, shared.give_leases_away()).await;
-        }
+        drain::before_stop(&self.shared).await;
     }
 
     /// Stops in order: [drains](Node::drain), and makes everything durable. On return nothing of the node

@@ -34,6 +34,7 @@ use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clock::{Tasks, TimeSlice};
 use futures::future::BoxFuture;
@@ -69,8 +70,9 @@ pub struct Shared {
 
 impl Shared {
     /// Says goodbye to all clients, and returns once they have left, or have had time enough to hear it.
-    pub async fn stop(&self) {
-        self.shutdown.announce();
+    /// Open transactions may go on for `grace`.
+    pub async fn stop(&self, grace: Duration) {
+        self.shutdown.drain(grace).await;
         self.sql.cancel_all();
         self.shutdown.all_left().await;
     }
@@ -134,8 +136,12 @@ pub async fn serve(socket: impl startup::Socket, client: SocketAddr, server: Soc
     session.watch_client(is_disconnected);
     framed.give_up_at(session.termination().clone());
     let (mut shutdown, termination) = (shared.shutdown.listen(), session.termination().clone());
-    let dismissals =
-        [async move { shutdown.announced().await }.boxed(), async move { termination.cancelled().await }.boxed()];
+    let mut deadline = shared.shutdown.listen();
+    let dismissals = [
+        async move { shutdown.announced().await }.boxed(),
+        async move { deadline.grace_over().await }.boxed(),
+        async move { termination.cancelled().await }.boxed(),
+    ];
     let mut connection = Connection {
         dismissals: dismissals.into_iter().collect(),
         framed,
@@ -212,7 +218,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Whether the node stops, or the session was told to end.
     fn is_dismissed(&self) -> bool {
-        self.shutdown_listener.is_announced() || self.session.termination().is_cancelled()
+        let shutdown = &self.shutdown_listener;
+        let is_idle = || self.is_ready && matches!(self.session.transaction_status(), TransactionStatus::Idle);
+        (shutdown.is_announced() && (is_idle() || shutdown.is_grace_over()))
+            || self.session.termination().is_cancelled()
     }
 
     /// Tells the client which of the two it is.
@@ -250,7 +259,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             tokio::select! {
                 biased;
                 // What the client has sent ahead, a COMMIT perhaps, is not looked at once the session is to end.
-                _ = self.dismissals.next() => break Box::pin(self.dismiss()).await.map(|()| None)?,
+                Some(()) = self.dismissals.next() => {
+                    if self.is_dismissed() {
+                        break Box::pin(self.dismiss()).await.map(|()| None)?;
+                    }
+                }
                 error = transaction.reached() => break self.end_with(&error).await.map(|()| None)?,
                 message = self.framed.read() => break message?,
                 () = self.session.notification_arrived(), if self.is_ready => {

@@ -91,6 +91,8 @@ pub struct NodeOptions {
     pub memory: MemoryBudget,
     /// Watches its disk for calls that hang.
     pub stalls: Arc<StallMonitor>,
+    /// How long open transactions may go on when it drains or stops.
+    pub drain_grace: Duration,
     /// Its links can be slowed down and cut.
     pub faulty: bool,
     /// Faults can be set through the HTTP port.
@@ -121,6 +123,8 @@ pub struct RunningNode {
     http_addr: SocketAddr,
     /// What their connections share.
     clients: Arc<Shared>,
+    /// How long open transactions may go on when it drains or stops.
+    drain_grace: Duration,
     /// The HTTP port.
     http_tasks: Tasks,
     /// The SQL port, and whoever is connected.
@@ -273,7 +277,7 @@ impl StartingNode {
         drop(sql_port::serve(sql_listener, Arc::clone(&shared)));
         let kv = Arc::new(kv);
         drop(connections.spawn("compare time zone rules", time_zones::watch(Arc::clone(&shared))));
-        drop(connections.spawn("drain", drain(Arc::clone(&kv), Arc::clone(&shared))));
+        drop(connections.spawn("drain", drain(Arc::clone(&kv), Arc::clone(&shared), self.options.drain_grace)));
         Ok(RunningNode {
             kv,
             transport: self.transport,
@@ -282,6 +286,7 @@ impl StartingNode {
             rpc_address: self.rpc_address,
             http_addr,
             clients: shared,
+            drain_grace: self.options.drain_grace,
             http_tasks: self.http,
             connections,
             client_tasks: self.clients,
@@ -293,9 +298,8 @@ impl StartingNode {
 }
 
 /// Says goodbye to clients when the node is to drain; the node itself goes on.
-async fn drain(kv: Arc<Node>, clients: Arc<Shared>) {
-    kv.drain_asked().await;
-    clients.stop().await;
+async fn drain(kv: Arc<Node>, clients: Arc<Shared>, grace: Duration) {
+    kv.on_drain(clients.stop(grace)).await;
 }
 
 /// Transactions and SQL over a node's ranges.
@@ -412,7 +416,8 @@ impl RunningNode {
     pub async fn shutdown(self) -> Result<()> {
         // Leases first: clients that go elsewhere find them there. What their transactions hold can still be let go.
         self.kv.drain().await;
-        self.clients.stop().await;
+        let can_commit = self.kv.hlc().fault().is_none();
+        self.clients.stop(if can_commit { self.drain_grace } else { Duration::ZERO }).await;
         self.connections.stop().await;
         self.http_tasks.stop().await;
         // Nobody waits for them any more, which has told them to end.

@@ -23,12 +23,26 @@ pub struct MembershipSet {
     pub replicas: u64,
 }
 
-/// See [`super::NodeAnswerKind::Drained`].
+/// See [`super::NodeRequestKind::Drain`].
 #[derive(Clone, Copy, PartialEq, Message)]
+pub struct DrainRequest {
+    /// Drain even if stopping the node loses a quorum. Binaries of version 4 always do.
+    #[prost(bool, tag = "1")]
+    pub force: bool,
+}
+
+/// See [`super::NodeAnswerKind::Drained`].
+#[derive(Clone, PartialEq, Message)]
 pub struct Drained {
-    /// How many leases are still here.
+    /// How many leases are still to be transferred.
     #[prost(uint64, tag = "1")]
     pub leases: u64,
+    /// Clients are still finishing their transactions.
+    #[prost(bool, tag = "2")]
+    pub has_clients: bool,
+    /// What becomes unavailable when the node stops.
+    #[prost(string, optional, tag = "3")]
+    pub outage: Option<String>,
 }
 
 /// See [`super::NodeAnswerKind::Nodes`].

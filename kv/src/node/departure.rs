@@ -1,7 +1,6 @@
-//! Nodes that leave: for a while, or for good.
+//! Nodes that leave for good.
 //!
 //! ```text
-//!   drain         ─▶ no clients, and its leases go to others, until it is started again; its replicas stay
 //!   decommission  ─▶ record ─▶ the leader of each range replaces the replica there ─▶ none is left ─▶ decommissioned: its process ends
 //!   recommission  ─▶ the record says that it stays, unless it is gone
 //! ```
@@ -9,9 +8,7 @@
 //! A node that is being decommissioned serves what it has until it has nothing. Whether its process still runs does not matter: that of a
 //! dead node is decommissioned in the same way.
 //!
-//! Source: CockroachDB's `node drain` and `node decommission`.
-
-use std::sync::atomic::Ordering;
+//! Source: CockroachDB's `node decommission`.
 
 use bytes::Bytes;
 
@@ -20,7 +17,7 @@ use crate::api::{KvError, Span};
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::liveness::{self, Membership, NodeMembership};
-use crate::message::{Drained, NodeList, NodeRecord};
+use crate::message::{NodeList, NodeRecord};
 use crate::placement::{ClusterView, NodeHealth, NodeView};
 
 impl Shared {
@@ -96,20 +93,6 @@ impl Shared {
                 range.range_id
             )
         })
-    }
-
-    /// Takes no more clients, and hands leases over. May be asked again until none is left.
-    pub(super) async fn drain(&self) -> Drained {
-        if !self.draining.swap(true, Ordering::SeqCst) {
-            tracing::info!("draining: clients and leases go to other nodes");
-            self.drain_asked.send_replace(true);
-        }
-        // The others must not hand anything to it meanwhile.
-        if let Err(error) = super::heartbeat::say(self).await {
-            tracing::info!(%error, "the others do not hear that this node drains");
-        }
-        self.shed_leases().await;
-        Drained { leases: self.leases() as u64 }
     }
 
     /// How many leases this node holds.

@@ -77,7 +77,10 @@ impl Handler for KvHandler {
                 Ok(replicas) => NodeAnswerKind::MembershipSet(MembershipSet { replicas }),
                 Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
             },
-            NodeRequestKind::Drain(_) => NodeAnswerKind::Drained(node.drain().await),
+            NodeRequestKind::Drain(request) => match super::drain::step(&node, request.force).await {
+                Ok(drained) => NodeAnswerKind::Drained(drained),
+                Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
+            },
             NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
             NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
             NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),

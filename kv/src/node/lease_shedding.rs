@@ -4,10 +4,11 @@
 //!   below the floor            ─▶ leases are handed over, and leadership with them: the new holders take writes
 //!   no room for any write      ─▶ a lease handed over would not apply here: leadership alone, and whoever gets it waits until the
 //!                                 lease has run out
-//!   every other voter is full, or is to go  ─▶ nothing: reads go on here
+//!   every other voter is full, or is to go  ─▶ nothing: reads go on here, unless this node drains
 //! ```
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use raft_groups::ReplicaId;
@@ -25,17 +26,39 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 const HEARD_WITHIN: Duration = Duration::from_secs(2);
 
 impl Shared {
-    /// Hands over every range led here that a node with room has a voter of.
-    pub(super) async fn shed_leases(&self) {
-        let own = self.identity.node_id;
-        let has_room = |node: &crate::placement::NodeView| {
-            node.node_id != own && node.health == NodeHealth::Live && !node.disk_full && !node.is_leaving
-        };
-        let roomy: BTreeSet<u64> =
-            self.registry.view().nodes().iter().filter(|node| has_room(node)).map(|node| node.node_id).collect();
+    /// The ranges led here that another voter can take, each with that voter's replica and node.
+    fn transfers(&self) -> Vec<(Held, (ReplicaId, u64))> {
+        let cluster = self.registry.view();
+        let is_draining = self.draining.load(Ordering::SeqCst);
+        let mut preferred = BTreeSet::new();
+        let mut last_resort = BTreeSet::new();
+        for node in cluster.nodes() {
+            if node.node_id == self.identity.node_id || node.health != NodeHealth::Live {
+                continue;
+            }
+            if !node.disk_full && !node.is_leaving {
+                preferred.insert(node.node_id);
+            } else if is_draining {
+                last_resort.insert(node.node_id);
+            }
+        }
+
         let led = self.store.awake().into_iter().filter(|(_, held)| held.log.leader_term().is_some());
-        let heirs = led.filter_map(|(_, held)| heir(&held, &roomy).map(|heir| (held, heir)));
-        let leaving = heirs.map(|(held, (replica, node))| async move {
+        let with_heir = |held: Held| {
+            let heir = heir(&held, &preferred).or_else(|| heir(&held, &last_resort))?;
+            Some((held, heir))
+        };
+        led.filter_map(|(_, held)| with_heir(held)).collect()
+    }
+
+    /// How many ranges [`Self::shed_leases`] would try to hand over.
+    pub(super) fn transferable_ranges(&self) -> usize {
+        self.transfers().len()
+    }
+
+    /// Hands over, concurrently, every range led here that another voter can take.
+    pub(super) async fn shed_leases(&self) {
+        let leaving = self.transfers().into_iter().map(|(held, (replica, node))| async move {
             let handed_over = tokio::time::timeout(HAND_OVER_TIMEOUT, self.hand_over(&held, replica, node)).await;
             if let Ok(Err(reason)) = handed_over {
                 tracing::debug!(range = held.replica.range_id(), reason, "a range was not handed over");

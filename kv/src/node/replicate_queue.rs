@@ -382,16 +382,4 @@ impl Shared {
     pub(super) async fn send_one(&self, kind: RequestKind) -> Result<crate::api::BatchResponse, KvError> {
         self.router.send(BatchRequest { header: BatchHeader::default(), requests: vec![kind.into()] }).await
     }
-
-    /// Hands every lease, and with it leadership, to another voter, one that stays.
-    pub(super) async fn give_leases_away(&self) {
-        for (_, held) in self.store.awake() {
-            if held.log.leader_term().is_none() {
-                continue;
-            }
-            if let Err(reason) = hand_over(self, &held.replica.descriptor(), |_| true).await {
-                tracing::info!(range = held.replica.range_id(), reason, "a lease was not handed over");
-            }
-        }
-    }
 }

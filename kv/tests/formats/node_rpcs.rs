@@ -51,7 +51,7 @@ fn node_rpcs() {
         Announce(Announce::default()), Removed(Removed::default()), Measure(Measure::default()), Init(Ping {}),
         ReadClock(Ping {}), CheckRange(CheckRange::default()), AskCheck(AskCheck::default()),
         ReadChecked(ReadChecked::default()), ListNodes(Ping {}), SetMembership(SetMembership::default()),
-        Drain(Ping {}), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
+        Drain(DrainRequest::default()), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
         AskClosed(AskClosed::default()),
     };
@@ -85,7 +85,8 @@ fn admin_rpcs() {
         Explanation { at: Some(TIMESTAMP), action: text(), reason: text() }
         SetMembership { node_id: U64, membership: Membership::Decommissioning.into() }
         MembershipSet { replicas: U64 }
-        Drained { leases: U64 }
+        DrainRequest { force: true }
+        Drained { leases: U64, has_clients: true, outage: Some(text()) }
         NodeList { nodes: vec![NodeRecord::default()] }
         NodeRecord {
             descriptor: NodeDescriptor { node_id: U64, ..Default::default() }, status: Some(NodeStatus::default()),

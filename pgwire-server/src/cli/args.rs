@@ -174,7 +174,7 @@ pub(super) enum NodeCommand {
     /// List the nodes and their status.
     Status(Host),
     /// Prepare the node at --host for shutdown: stop accepting clients and transfer its leases.
-    Drain(Host),
+    Drain(Drain),
     /// Move all replicas off the given nodes, so that they can be removed permanently.
     Decommission(Decommission),
     /// Cancel the decommissioning of the given nodes.
@@ -193,6 +193,16 @@ pub(super) struct Host {
     /// Connect without TLS, to a node that runs without certificates. This is the default without --certs-dir.
     #[arg(long, conflicts_with = "certs_dir")]
     pub insecure: bool,
+}
+
+/// `meridian node drain`
+#[derive(Debug, Args)]
+pub(super) struct Drain {
+    #[command(flatten)]
+    pub host: Host,
+    /// Drain even if stopping the node leaves ranges without a quorum, as when shutting down the whole cluster.
+    #[arg(long)]
+    pub force: bool,
 }
 
 /// `meridian node recommission`
@@ -333,6 +343,9 @@ pub(super) struct Start {
     /// The cluster setting `server.time_until_store_dead` overrides it.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
     pub node_dead_after: Duration,
+    /// Time that open transactions get to finish after `meridian node drain`, SIGTERM or SIGINT.
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
+    pub drain_grace: Duration,
     /// Let tests break this node's links, clock and disk through its HTTP port.
     #[arg(long, hide = true, conflicts_with = "certs_dir")]
     pub fault_hooks: bool,

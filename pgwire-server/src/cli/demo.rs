@@ -93,6 +93,7 @@ fn options(demo: &Demo, index: u16, path: &std::path::Path, beginning: Beginning
         settings: kv::Settings::default(),
         memory: MemoryBudget::of(machine_bytes() / usize::from(demo.nodes)),
         stalls: Arc::default(),
+        drain_grace: Duration::ZERO,
         faulty: !demo.latency.is_zero(),
         fault_hooks: false,
         beginning,

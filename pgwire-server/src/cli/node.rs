@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use kv::liveness::Membership;
-use kv::message::{NodeAnswerKind, NodeRecord, NodeRequestKind, Ping, SetMembership};
+use kv::message::{DrainRequest, NodeAnswerKind, NodeRecord, NodeRequestKind, Ping, SetMembership};
 
 use super::args::{Decommission, NodeCommand, Wait};
 use super::remote::Remote;
@@ -18,7 +18,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) fn run(command: NodeCommand) -> Result<()> {
     match command {
         NodeCommand::Status(host) => Remote::run(&host, status),
-        NodeCommand::Drain(host) => Remote::run(&host, drain),
+        NodeCommand::Drain(options) => Remote::run(&options.host, async |remote| drain(remote, options.force).await),
         NodeCommand::Decommission(decommission) => {
             Remote::run(&decommission.nodes.host, async |remote| remove(remote, &decommission).await)
         }
@@ -72,21 +72,26 @@ fn table(nodes: &[NodeRecord]) -> String {
     lines.iter().map(padded).collect()
 }
 
-async fn drain(remote: &Remote) -> Result<()> {
+async fn drain(remote: &Remote, force: bool) -> Result<()> {
     let end = tokio::time::Instant::now() + DRAIN_TIMEOUT;
     let mut told = None;
     loop {
-        let NodeAnswerKind::Drained(drained) = remote.ask(NodeRequestKind::Drain(Ping {})).await? else {
+        let NodeAnswerKind::Drained(drained) = remote.ask(NodeRequestKind::Drain(DrainRequest { force })).await? else {
             return Err(remote.strange());
         };
-        if told.replace(drained.leases) != Some(drained.leases) {
+        let progress = (drained.leases, drained.has_clients);
+        if told.replace(progress) != Some(progress) {
             println!("{} left", counted(drained.leases, "lease"));
+            if drained.has_clients {
+                println!("waiting for open transactions");
+            }
         }
-        if drained.leases == 0 {
-            println!("drained: the process may be stopped");
+
+        if drained.leases == 0 && !drained.has_clients {
+            println!("drained: {}", drained.outage.as_deref().unwrap_or("the process may be stopped"));
             return Ok(());
         }
-        if tokio::time::Instant::now() > end {
+        if drained.leases > 0 && tokio::time::Instant::now() > end {
             let left = counted(drained.leases, "lease");
             bail!("{left} left that no other node can take: there is no live voter of the range elsewhere");
         }

@@ -182,6 +182,7 @@ fn options(start: Start, beginning: Beginning) -> Result<NodeOptions> {
         settings,
         memory,
         stalls: kv::stall::StallMonitor::new(start.max_disk_stall),
+        drain_grace: start.drain_grace,
         faulty: false,
         fault_hooks: start.fault_hooks,
         beginning,

@@ -106,7 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) fn begin_cancellable(&mut self) -> sql::CancelToken {
         self.begun = tokio::time::Instant::now();
         let token = self.session.begin_cancellable();
-        if self.shutdown_listener.is_announced() {
+        if self.shutdown_listener.is_grace_over() {
             token.cancel();
         }
         token

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::cluster::{Cluster, row, simulate};
 use crate::liveness::Membership;
+use crate::node::drain;
 
 const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
@@ -150,12 +151,12 @@ fn a_node_that_drains_has_no_leases() {
         let leader = cluster.holder().await;
         let other = if leader == 1 { 2 } else { 1 };
         let left = async {
-            while cluster.node(leader).shared.drain().await.leases > 0 {
+            while drain::step(&cluster.node(leader).shared, false).await.expect("a quorum stays").leases > 0 {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };
         tokio::time::timeout(Duration::from_secs(20), left).await.expect("others take them");
-        tokio::time::timeout(Duration::from_secs(1), cluster.node(leader).drain_asked())
+        tokio::time::timeout(Duration::from_secs(1), cluster.node(leader).on_drain(async {}))
             .await
             .expect("clients are told");
         for _ in 0..30 {
@@ -171,5 +172,57 @@ fn a_node_that_drains_has_no_leases() {
         assert!(!cluster.node(leader).admin().status().draining);
         cluster.replicated(3).await;
         cluster.reads_everything(leader).await;
+    });
+}
+
+#[test]
+fn a_drain_that_loses_a_quorum_must_be_forced() {
+    simulate(306, async {
+        let mut cluster = filled(306, 3).await;
+        cluster.kill(3).await;
+        let node = cluster.node(2);
+
+        let refusal = drain::step(&node.shared, false).await.expect_err("n3 has just died").to_string();
+        assert!(refusal.contains("ranges 1, 2") && refusal.contains("n3 is down"), "{refusal}");
+        assert!(!node.admin().status().draining);
+
+        assert!(drain::step(&node.shared, true).await.expect("forced").outage.is_some());
+        assert!(node.admin().status().draining);
+    });
+}
+
+#[test]
+fn two_of_three_nodes_cannot_drain_at_once() {
+    simulate(307, async {
+        let cluster = filled(307, 3).await;
+        let drains = [2, 3].map(|id| drain::step(&cluster.node(id).shared, false));
+        assert!(futures::future::join_all(drains).await.iter().any(Result::is_err));
+    });
+}
+
+#[test]
+fn the_only_node_drains_with_a_warning() {
+    simulate(308, async {
+        let cluster = filled(308, 1).await;
+        let drained = drain::step(&cluster.node(1).shared, false).await.expect("drained");
+        assert!(drained.leases == 0 && drained.outage.is_some(), "{drained:?}");
+    });
+}
+
+#[test]
+fn a_stopping_node_with_a_slow_disk_hands_over_every_range() {
+    use raft_groups::disk::SimFaults;
+
+    use crate::replica::Proposer;
+
+    simulate(309, async {
+        let cluster = filled(309, 3).await;
+        let holder = cluster.holder().await;
+        let delay = Duration::from_millis(400);
+        cluster.log_disk(holder).set_faults(SimFaults { sync_delay: (delay, delay), ..SimFaults::default() });
+
+        cluster.node(holder).drain().await;
+        let ranges = cluster.node(holder).store().all();
+        assert!(ranges.iter().all(|(_, held)| held.log.leader_term().is_none()), "{}", cluster.describe());
     });
 }
