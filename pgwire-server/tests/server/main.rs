@@ -5,6 +5,7 @@
 
 mod cli;
 mod corpus;
+mod health;
 mod long_keys;
 mod manual;
 mod privacy;

@@ -112,6 +112,12 @@ impl Node {
         Ok(())
     }
 
+    /// Waits for the process to exit by itself, and returns its exit code.
+    pub async fn exit_code(&mut self) -> Result<Option<i32>> {
+        let exited = tokio::time::timeout(TIMEOUT, self.process.wait()).await;
+        Ok(exited.with_context(|| format!("meridian did not exit:\n{}", self.log()))??.code())
+    }
+
     /// Sends SIGKILL and waits for the process to exit.
     pub async fn kill(mut self) -> Result<()> {
         Ok(self.process.kill().await?)
