@@ -50,6 +50,7 @@ mod evaluate;
 mod extent;
 pub mod gates;
 pub mod lease;
+pub mod lineage;
 pub mod liveness;
 pub mod message;
 pub mod mutation;

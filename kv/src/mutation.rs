@@ -104,6 +104,8 @@ clock::mutants! {
     ClosedBeforeApplied = "closed-before-applied",
     /// The victim of a deadlock depends on where the walk along its cycle began.
     VictimByWalk = "victim-by-walk",
+    /// A store is used although it has lost votes and entries that it had synced.
+    StaleStoreVotes = "stale-store-votes",
     /// A gated feature can be used before the upgrade is finalized.
     GateIgnored = "gate-ignored",
     /// An upgrade is finalized without the members that are down.

@@ -25,6 +25,7 @@ mod handler;
 mod heartbeat;
 mod hibernation;
 mod identity;
+mod init;
 mod learners;
 mod lease_shedding;
 mod maintenance;
@@ -36,6 +37,7 @@ mod replicate_queue;
 mod shared_clock;
 mod side_transport;
 mod stalls;
+mod store_check;
 pub mod upgrade;
 mod zones;
 
@@ -64,6 +66,7 @@ pub use zones::Conformance;
 use crate::Settings;
 use crate::api::Sender;
 use crate::engine::{Engine, EngineError};
+use crate::lineage::{GuardedTransport, LineageError};
 use crate::liveness::{NodeDescriptor, Registry};
 use crate::locality::Locality;
 use crate::mvcc::CachedEngine;
@@ -145,6 +148,15 @@ pub enum Begin {
     },
 }
 
+impl Begin {
+    fn addresses(&self) -> Vec<String> {
+        match self {
+            Begin::Bootstrap => Vec::new(),
+            Begin::Join(join) | Begin::JoinOrBootstrap { join, .. } => join.clone(),
+        }
+    }
+}
+
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
@@ -154,6 +166,9 @@ pub enum NodeError {
     /// The log failed, or is damaged.
     #[error("the write-ahead log failed")]
     Wal(#[from] WalError),
+    /// The store has lost writes, or is a copy.
+    #[error(transparent)]
+    Lineage(#[from] LineageError),
     /// A Raft group did not start.
     #[error("a raft group did not start")]
     Group(#[from] GroupError),
@@ -194,6 +209,7 @@ pub(crate) struct Shared {
     router: Arc<Router>,
     registry: Arc<Registry>,
     transport: Arc<dyn Transport>,
+    lineage: Arc<GuardedTransport>,
     wal: Wal,
     stalls: Arc<StallMonitor>,
     hlc: Arc<Hlc>,
@@ -240,6 +256,7 @@ impl Node {
         // Every frame bears a timestamp, Raft's too: before true time has reached the former life's ceiling, peers would refuse
         // them all (`timestamp_bound`).
         until_clock_serves(&config.hlc).await?;
+        let (wal, lineage) = store_check::open(&mut config).await?;
         let registry = Arc::new(Registry::new(config.hlc.clone(), config.settings.clone()));
         let router = Arc::new(Router::new(
             config.transport.clone(),
@@ -247,16 +264,14 @@ impl Node {
             config.hlc.clone(),
             config.settings.clone(),
         ));
-        let join = match &config.begin {
-            Begin::Bootstrap => Vec::new(),
-            Begin::Join(join) | Begin::JoinOrBootstrap { join, .. } => join.clone(),
-        };
+        let join = config.begin.addresses();
         let identity = identity::establish(&mut config, &registry, &router).await?;
         let node_id = identity.node_id;
         config.transport.set_identity(identity.cluster_id(), NodeId(node_id));
         registry.set_own(node_id);
         fence::until_clocks_agree(&config, &registry, node_id).await?;
-        let (wal, store) = open_store(&config, node_id, &registry, &router).await?;
+        store_check::begin_run(&config, &lineage, &identity, &registry, &join).await?;
+        let store = open_store(&config, &wal, node_id, &registry, &router).await?;
         let as_local: Arc<dyn LocalRanges> = store.clone();
         router.set_local(Arc::downgrade(&as_local));
         config.hlc.keep_ceiling(&config.tasks);
@@ -280,6 +295,7 @@ impl Node {
             router,
             registry,
             transport: config.transport,
+            lineage,
             wal,
             stalls: config.stalls,
             hlc: config.hlc,
@@ -308,6 +324,7 @@ impl Node {
     fn start_loops(&self) {
         let (shared, tasks) = (&self.shared, &self.shared.tasks);
         drop(tasks.spawn("heartbeat", heartbeat::run(shared.clone())));
+        drop(tasks.spawn("store check", store_check::run(shared.clone())));
         drop(tasks.spawn("zones", zones::run(shared.clone())));
         drop(tasks.spawn("maintenance", maintenance::run(shared.clone())));
         drop(tasks.spawn("hibernation", hibernation::run(shared.clone())));
@@ -405,7 +422,8 @@ impl Node {
         let shared = &self.shared;
         self.drain().await;
         shared.store.shutdown().await;
-        let synced = shared.store.sync_engine().await;
+        let marked = store_check::finish(shared).await;
+        let synced = marked.and(shared.store.sync_engine().await);
         shared.wal.close().await;
         self.end_tasks().await;
         Ok(synced?)
@@ -424,15 +442,14 @@ impl Node {
     }
 }
 
-/// Opens the log and the store, and starts the replicas.
+/// Opens the store, and starts the replicas.
 async fn open_store(
     config: &NodeConfig,
+    wal: &Wal,
     node_id: u64,
     registry: &Registry,
     router: &Arc<Router>,
-) -> Result<(Wal, Arc<Store>), NodeError> {
-    let (log_dir, wal_options, raft_tasks) = (config.log_dir.clone(), config.wal.clone(), config.raft_tasks.clone());
-    let wal = config.raft_tasks.blocking(move || Wal::open(log_dir, wal_options, raft_tasks)).await?;
+) -> Result<Arc<Store>, NodeError> {
     let multi_raft = MultiRaft::new(
         NodeId(node_id),
         wal.clone(),
@@ -458,7 +475,7 @@ async fn open_store(
         gates: registry.gates().clone(),
     })
     .await?;
-    Ok((wal, store))
+    Ok(store)
 }
 
 /// Waits until the timestamps of the node's former life lie in the past.

@@ -29,6 +29,7 @@ pub use plan::{Plan, PlanError, Survey, SurveyedReplica, Voters};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::engine::{Engine, EngineError, Overlay, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
+use crate::lineage::{self, LineageError};
 use crate::liveness::NODE_ID_COUNTER;
 use crate::mvcc::{self, ReadAt, WriteMode, WriteOutcome};
 use crate::replica::RangeState;
@@ -49,9 +50,29 @@ pub enum RecoveryError {
     /// The log failed.
     #[error("the write-ahead log failed")]
     Log(#[from] std::io::Error),
+    /// The log and the engine do not belong together.
+    #[error(transparent)]
+    Lineage(#[from] LineageError),
     /// The store is not fit for it; nothing was changed.
     #[error("{0}")]
     Refused(String),
+}
+
+/// Lets a stopped store that was refused start with the data that it has. A log that does not match the engine is
+/// discarded. Nodes that know of the lost writes still refuse the store. Returns false if there was nothing to change.
+///
+/// # Errors
+/// When the engine is missing; when the store fails, after which this must be repeated.
+pub async fn accept_data_loss(engine: &dyn Engine, wal: &Wal) -> Result<bool, RecoveryError> {
+    let checked = lineage::local::check(&*engine.snapshot(), wal);
+    match checked {
+        Ok(()) => Ok(lineage::local::clear_refusal(wal).await?),
+        Err(LineageError::LogMismatch | LineageError::EngineBehind { .. }) => {
+            lineage::local::rebuild_log(engine, wal).await?;
+            Ok(true)
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// What a stopped store has.
@@ -60,6 +81,7 @@ pub enum RecoveryError {
 /// When it cannot be read, belongs to no cluster, or is not to be trusted.
 pub fn survey(engine: &dyn Engine, wal: &Wal) -> Result<Survey, RecoveryError> {
     let reader = engine.snapshot();
+    lineage::local::check(&*reader, wal)?;
     let identity = StoreIdentity::load(&*reader)?;
     let identity = identity.ok_or_else(|| RecoveryError::Refused("the store belongs to no cluster".to_owned()))?;
     if let Some(condemned) = Condemned::load(&*reader)? {
@@ -143,6 +165,7 @@ pub async fn apply(
     for (log, applied, replica_id) in logs {
         force_sole_voter(&log, &applied, replica_id.into(), node_id.into()).await?;
     }
+    lineage::local::forget_peers(engine, wal).await?;
     // Last, since it says that all is done.
     engine.write(batch)?;
     engine.sync()?;

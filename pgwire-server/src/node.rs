@@ -25,21 +25,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
-use bytes::Bytes;
 use clock::{ClockFault, Random, Tasks, TimeSource};
 use kv::locality::Locality;
-use kv::message::{NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, Pong};
 use kv::node::{Begin, Node, NodeConfig, Waiting};
 use kv::stall::StallMonitor;
-use parking_lot::Mutex;
-use prost::Message;
 use raft_groups::disk::Dir;
 use raft_groups::network::{GrpcConfig, GrpcTransport, NodeTls};
-use raft_groups::{Class, GroupConfig, Handler, NodeId, Transport, WalOptions};
+use raft_groups::{GroupConfig, NodeId, Transport, WalOptions};
 use sql::{ColumnCacheSize, ColumnFileRoom, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
-use tokio::sync::oneshot;
 
 use crate::access::Access;
 use crate::connection::{Shared, Shutdown};
@@ -227,7 +221,7 @@ impl StartingNode {
         let http_addr = http_listener.local_addr()?;
         let transport = self.seen_transport();
         let columns = self.options.column_cache_size(&*self.storage.dir);
-        let begin = begin(self.options.beginning, &*transport);
+        let begin = begin(self.options.beginning, &self.rpc_address, &transport, &self.storage);
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting, probe) = (Metrics::new(), Waiting::default(), Arc::new(OnceLock::new()));
         let (connections, transactions) = (self.clients.scope(), Arc::new(OnceLock::new()));
@@ -268,7 +262,8 @@ impl StartingNode {
             waiting,
         };
         let kv = self.clients.spawn("start node", Node::start(config)).await??;
-        let (sql, counts) = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory, columns).await?;
+        let sql = start_sql(&kv, &time, &self.clients, &self.queries, &self.random, memory, columns);
+        let (sql, counts) = unless_failed(&kv, sql).await?;
         let (access, tasks) = (self.options.access, connections.clone());
         let shared = Arc::new(Shared { sql, access, tasks, metrics, shutdown: Shutdown::default() });
         // The first and only word on them.
@@ -335,14 +330,19 @@ async fn start_sql(
 }
 
 /// What the node's first life begins with; one that is to join can be told to found a cluster instead.
-fn begin(beginning: Beginning, transport: &dyn Transport) -> Begin {
+fn begin(beginning: Beginning, address: &str, transport: &Arc<dyn Transport>, storage: &Storage) -> Begin {
     match beginning {
         Beginning::Bootstrap => Begin::Bootstrap,
-        Beginning::Join(join) => {
-            let (told, bootstrap) = oneshot::channel();
-            transport.register(Class::Kv, Arc::new(InitHandler { told: Mutex::new(Some(told)) }));
-            Begin::JoinOrBootstrap { join, bootstrap }
-        }
+        Beginning::Join(join) => Begin::join_or_init(join, address, transport, &storage.engine),
+    }
+}
+
+/// Runs a step of the start, which may wait for a quorum, unless the store fails first.
+async fn unless_failed<T>(kv: &Node, step: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::select! {
+        biased;
+        failure = kv.failed() => anyhow::bail!("this node cannot go on: {failure}"),
+        done = step => done,
     }
 }
 
@@ -427,26 +427,5 @@ impl RunningNode {
         self.transport.close();
         self.raft_tasks.stop().await;
         Ok(stopped?)
-    }
-}
-
-/// Answers `meridian init` while the node has no cluster yet.
-struct InitHandler {
-    told: Mutex<Option<oneshot::Sender<()>>>,
-}
-
-#[async_trait]
-impl Handler for InitHandler {
-    async fn handle(&self, _from: NodeId, _class: Class, body: Bytes) -> Result<Bytes, String> {
-        match NodeRequest::decode(body).map_err(|error| error.to_string())?.kind {
-            Some(NodeRequestKind::Init(_)) => match self.told.lock().take() {
-                Some(told) => {
-                    let _ = told.send(());
-                    Ok(NodeAnswer::encode_kind(NodeAnswerKind::Done(Pong {})))
-                }
-                None => Err("the node is being initialised already".to_owned()),
-            },
-            _ => Err("the node belongs to no cluster yet: run `meridian init` once".to_owned()),
-        }
     }
 }

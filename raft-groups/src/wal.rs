@@ -30,6 +30,7 @@
 //! live entries forward is after TiKV's raft-engine.
 
 mod batch;
+mod cell;
 mod error;
 mod format;
 mod group_log;
@@ -59,6 +60,7 @@ use segment_log::SegmentLog;
 use shared::{Lifecycle, Shared};
 use writer::Writer;
 
+pub use cell::LogCell;
 pub use error::WalError;
 pub use group_log::{GroupLog, OnSynced};
 pub use types::{LogEntry, LogSize, LogState};
@@ -159,7 +161,19 @@ impl Wal {
     /// The groups that have something in the log, in order.
     pub fn groups(&self) -> Vec<GroupId> {
         let groups = self.handle.shared.all_groups();
-        groups.iter().filter(|group| group.state.lock().exists).map(|group| group.id).collect()
+        let existing = groups.iter().filter(|group| group.state.lock().exists).map(|group| group.id);
+        existing.filter(|id| *id < cell::FIRST_CELL_GROUP).collect()
+    }
+
+    /// The cell with this number.
+    pub fn cell(&self, number: u8) -> LogCell {
+        LogCell(self.group(GroupId(cell::FIRST_CELL_GROUP.0 + u64::from(number))))
+    }
+
+    /// The segment number and byte offset up to which the log is synced; zeros for an empty log. It covers every
+    /// answered write and never decreases, even across a power loss.
+    pub fn synced_end(&self) -> (u64, u64) {
+        *self.handle.shared.synced_end.lock()
     }
 
     /// Writes and syncs what is queued, and stops; later calls answer [`WalError::Closed`]. On return nothing

@@ -11,6 +11,7 @@
 //! leaves nothing of it behind. Handles are shared: faults overlap, and the monitor looks at all nodes while they run.
 
 mod fault_injection;
+mod images;
 mod sampling;
 mod striking;
 mod upgrade;

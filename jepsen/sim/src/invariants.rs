@@ -16,6 +16,7 @@
 //! | [`push_stands`] | what pushers are told, and what becomes of their pushees |
 //! | [`read_protected`] | every read answered, read again at the end |
 //! | [`closed_ts_final`] | the same of followers |
+//! | [`store_remembers`] | the Raft answers of a node whose store has lost writes |
 //! | [`clock_fencing`] | what a node does after its clock was fenced |
 //!
 //! Two more, `progress` and `boundedness`, hold only once all is healed: the [run](super::run) checks them at its end.
@@ -34,6 +35,7 @@ pub mod range_tiling;
 pub mod read_protected;
 pub mod replica_checks;
 pub mod replica_equality;
+pub mod store_remembers;
 pub mod timestamp_bound;
 
 use std::collections::BTreeMap;
@@ -75,6 +77,9 @@ pub trait Invariant: Send {
     /// A node's clock is off by more than its bound from now on, until the node begins a new life.
     fn clock_went_wrong(&mut self, _node: NodeId) {}
 
+    /// A node's store has lost writes that it had synced, and that all other nodes know of.
+    fn store_lost_writes(&mut self, _node: NodeId) {}
+
     /// A node told what it did.
     ///
     /// # Errors
@@ -109,6 +114,7 @@ pub fn all(clock_error: Duration, record_retention: Duration) -> Vec<Box<dyn Inv
         Box::new(lease_sequence::LeaseSequence),
         Box::new(applied_is_synced::AppliedIsSynced),
         Box::new(lease_disjointness::LeaseDisjointness::default()),
+        Box::new(store_remembers::StoreRemembers::default()),
         Box::new(range_tiling::RangeTiling),
         Box::new(merge_is_final::MergeIsFinal::default()),
         Box::new(replica_equality::ReplicaEquality::default()),

@@ -136,6 +136,14 @@ impl Monitor {
         });
     }
 
+    /// A node's store has lost writes that it had synced.
+    pub(super) fn store_lost_writes(&self, node: NodeId) {
+        self.check(|invariant| {
+            invariant.store_lost_writes(node);
+            Ok(())
+        });
+    }
+
     /// The run is over, all is healed and applied.
     pub fn look_back(&self, sample: &Sample) {
         self.check(|invariant| invariant.end(sample));

@@ -10,6 +10,7 @@ mod drawn;
 mod founding;
 mod liveness;
 mod progress;
+mod stale_store;
 
 use std::time::{Duration, Instant};
 
@@ -201,6 +202,9 @@ async fn safety_and_liveness(
     liveness::liveness(cluster, database).await;
     cluster.expect_finalization().await;
     if verdict.counts.ok > 0 {
+        if !options.plain {
+            stale_store::run(cluster, options.seed).await;
+        }
         return Some(verdict);
     }
     // Everything fell to the faults, which may be so. Now that they are over, it may not.

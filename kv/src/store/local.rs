@@ -4,6 +4,7 @@
 //!   \x01 s i                       StoreIdentity: the cluster, the node, the format
 //!   \x01 s h                       Hints: where the first range was, and who was there
 //!   \x01 s f                       Fencings: how often in a row the node's clock was fenced
+//!   \x01 s l                       a mark of the log: see `lineage`
 //!   \x01 s r                       that a recovery plan is applied only in part
 //!   \x01 s x                       Condemned: that the store is not to be trusted
 //!   \x01 i <range> t               Tombstone: which replica IDs are spent

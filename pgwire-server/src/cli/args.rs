@@ -166,6 +166,15 @@ pub(super) enum RecoverCommand {
         #[arg(long)]
         yes: bool,
     },
+    /// Let a stopped node that was refused as stale, or for a lost log, start with the data that it has.
+    AcceptDataLoss {
+        /// The node's data directory.
+        #[arg(long, value_name = "DIR")]
+        data: PathBuf,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// `meridian node …`

@@ -38,7 +38,7 @@ pub(super) fn protect_store(data: &Path) {
     }
     // Only these hold rows. The directory may also contain files that are not ours.
     if crate::node::Storage::exists(data) {
-        for path in ["engine", "log"].map(|name| data.join(name)) {
+        for path in ["engine", "log"].map(|name| data.join(name)).into_iter().filter(|path| path.exists()) {
             report(&path, restrict_tree(&path, denied));
         }
     }

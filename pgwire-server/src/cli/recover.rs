@@ -50,6 +50,19 @@ pub(super) fn run(command: RecoverCommand) -> Result<()> {
             );
             Ok(())
         }),
+        RecoverCommand::AcceptDataLoss { data, yes } => on_store(&data, async |storage, wal| {
+            println!(
+                "Acknowledged writes that this store lacks are lost. If log/ does not match engine/, it is erased."
+            );
+            println!("If the other nodes have a quorum, replace this node instead: they will still refuse it.");
+            ensure!(yes || is_confirmed()?, "nothing was changed");
+            if recovery::accept_data_loss(&*storage.engine, wal).await? {
+                println!("The store can be opened again. Run CHECK TABLE on each table once it serves.");
+            } else {
+                println!("The store has not been refused, and its log matches its engine: nothing was changed.");
+            }
+            Ok(())
+        }),
     }
 }
 

@@ -101,6 +101,13 @@ impl SimDir {
         SimDir::with_image(disk.image.clone(), disk.faults.lasting(), random)
     }
 
+    /// An independent copy of the directory, as a snapshot of its volume would be. Faults are off in it.
+    #[must_use]
+    pub fn copy(&self) -> SimDir {
+        let disk = self.disk.lock();
+        SimDir::with_image(disk.image.clone(), SimFaults::default(), disk.random.fork("copy"))
+    }
+
     /// Flips the bits of `mask` in one byte of a file, synced or not: the decay of a disk.
     ///
     /// # Errors

@@ -38,6 +38,25 @@ pub fn voter_sets(log: &GroupLog, applied: &AppliedState) -> io::Result<Vec<Vec<
     Ok(membership.get_joint_config().iter().map(nodes).collect())
 }
 
+/// Whether the log has a vote as recent as the applied state. A replica saves a leader's vote before it accepts entries
+/// or a snapshot from it, so only a log that has lost synced records has none.
+pub fn has_vote_for(log: &GroupLog, applied: &AppliedState) -> bool {
+    let vote = log.state().vote.and_then(|vote| decode_vote(vote).ok());
+    vote.map_or(0, |vote| vote.leader_id.term) >= applied.last_applied.unwrap_or_default().term
+}
+
+/// Makes an empty log continue from the applied state, durably. REQUIRES: the applied state is durable.
+///
+/// # Errors
+/// When the log fails.
+pub async fn restart_log(log: &GroupLog, applied: &AppliedState, replica: ReplicaId) -> Result<(), WalError> {
+    let Some(last) = applied.last_applied else { return Ok(()) };
+    log.purge(last);
+
+    let vote = VoteRecord { term: last.term + 1, voted_for: replica.0, is_granted: false };
+    log.save_vote(encode_vote(&vote.into())).await
+}
+
 /// Makes a replica its group's only member, durably. Once started it elects itself, and commits all that its log has.
 ///
 /// REQUIRES: the group is stopped, the applied state is durable, and no quorum of the former voters ever runs again. What they had

@@ -22,7 +22,7 @@ pub enum WalError {
     /// Bytes that were once synced no longer read as they were written. The store must not be used.
     #[error(
         "the log is corrupt at byte {offset} of {file}: {detail}; this store has lost acknowledged data and must be \
-         replaced"
+         replaced: see \"Replace a node's store\" in docs/operations/disaster-recovery.md"
     )]
     Corrupt {
         /// The file, within the log's directory.

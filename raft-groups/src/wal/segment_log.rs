@@ -58,6 +58,11 @@ impl SegmentLog {
         self.previous
     }
 
+    /// The sequence number of the last segment, and the offset after its last batch.
+    pub(super) fn end(&self) -> (u64, u64) {
+        (self.segments.back().map_or(0, |last| last.sequence), self.end)
+    }
+
     /// Notes that the last segment is written and synced up to `end`.
     pub(super) fn advance(&mut self, end: u64) {
         self.end = end;

@@ -27,6 +27,8 @@ pub(super) struct Shared {
     pub groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
     pub lifecycle: watch::Sender<Lifecycle>,
     pub counters: Counters,
+    /// See `Wal::synced_end`.
+    pub synced_end: Mutex<(u64, u64)>,
 }
 
 /// Figures for metrics.
@@ -44,7 +46,13 @@ pub(super) struct Counters {
 impl Shared {
     pub(super) fn new(groups: BTreeMap<GroupId, Arc<Group>>) -> Arc<Shared> {
         let (queue, groups, counters) = (Queue::default(), Mutex::new(groups), Counters::default());
-        Arc::new(Shared { queue, groups, lifecycle: watch::Sender::new(Lifecycle::Running), counters })
+        Arc::new(Shared {
+            queue,
+            groups,
+            synced_end: Mutex::default(),
+            lifecycle: watch::Sender::new(Lifecycle::Running),
+            counters,
+        })
     }
 
     pub(super) fn group(&self, id: GroupId) -> Arc<Group> {

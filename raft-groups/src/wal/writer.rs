@@ -54,6 +54,7 @@ struct Place {
 
 impl Writer {
     pub(super) fn new(shared: Arc<Shared>, options: WalOptions, log: SegmentLog) -> Writer {
+        *shared.synced_end.lock() = log.end();
         let recent = Recent::new(options.cache_bytes);
         let writer = Writer { shared, options, log, batch: Batch::new(), recent };
         writer.count_segments();

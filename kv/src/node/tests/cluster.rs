@@ -162,7 +162,7 @@ impl Cluster {
         true
     }
 
-    fn add_machine(&mut self, locality: &'static str) -> u64 {
+    pub fn add_machine(&mut self, locality: &'static str) -> u64 {
         let id = self.machines.len() as u64 + 1;
         let log = SimDir::new(self.random.fork(&format!("disk {id}")));
         let engine = Arc::new(MemoryEngine::new());
@@ -177,7 +177,7 @@ impl Cluster {
         self.machine(id).node = Some(node);
     }
 
-    fn config(&mut self, id: u64) -> NodeConfig {
+    pub fn config(&mut self, id: u64) -> NodeConfig {
         self.lives += 1;
         let machine = &self.machines[&id];
         let is_new = machine.last_time.is_min();
@@ -321,6 +321,18 @@ impl Cluster {
         let done = work(&*machine.engine, &wal).await;
         (machine.log, machine.engine) = (machine.log.crash(), Arc::new(machine.engine.crash(0)));
         done
+    }
+
+    /// A copy of a machine's log and engine.
+    pub fn image(&self, id: u64) -> (SimDir, MemoryEngine) {
+        let machine = &self.machines[&id];
+        (machine.log.copy(), machine.engine.crash(usize::MAX))
+    }
+
+    /// Gives a machine copies of a log and an engine, for its next start.
+    pub fn restore(&mut self, id: u64, log: &SimDir, engine: &MemoryEngine) {
+        let machine = self.machine(id);
+        (machine.log, machine.engine) = (log.copy(), Arc::new(engine.crash(usize::MAX)));
     }
 
     /// Changes a machine's engine beneath its node.

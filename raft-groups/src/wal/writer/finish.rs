@@ -14,6 +14,7 @@ use crate::wal::segment::Location;
 impl Writer {
     /// Notes that the batch is synced. The items are yet to be answered.
     pub(super) fn finish(&mut self, items: &[Item], plan: Plan, place: &Place) {
+        *self.shared.synced_end.lock() = self.log.end();
         for group in &plan.stated {
             group.state.lock().kept.move_to(&place.segment);
         }
